@@ -309,7 +309,7 @@ async function createStore(
   }
   if (options.store === 'kubernetes') {
     const binary = apiServerBinary()
-    if (binary === null) throw new Error('there is no API server: node scripts/kubernetes.mjs builds it or says why')
+    if (binary === null) throw new Error('there is no API server: node scripts/kubernetes.mjs installs it or says why')
     return new KubernetesStore(await Kubernetes.create({ binary, etcd: programs.etcd, folder }), options.scope)
   }
   if (options.store === 'zookeeper') {

@@ -10,20 +10,18 @@ import { freePorts } from './ports.ts'
 import { type Program, startProgram } from './processes.ts'
 import { until } from './wait.ts'
 
-/** What `scripts/kubernetes.mjs` has built; `null`: it is not there, and tests that need it say so. */
-export function apiServerBinary(): string | null {
-  return found(process.env['KUBE_APISERVER'], 'kube-apiserver')
+/** The path of what `scripts/kubernetes.mjs` has installed; `null`: it is not there, and tests that need it say so. */
+export function kubernetesProgram(
+  name: 'kube-apiserver' | 'kube-controller-manager' | 'kubectl' | 'helm',
+): string | null {
+  const path = resolve(process.env['KUBERNETES_BIN'] ?? join(homedir(), '.cache/matriarch/kubernetes/bin'), name)
+  return existsSync(path) ? path : null
 }
 
-/** Likewise: what makes the pods of a StatefulSet, the Endpoints of a Service, accounts and their tokens. */
-export function controllersBinary(): string | null {
-  return found(process.env['KUBE_CONTROLLER_MANAGER'], 'kube-controller-manager')
-}
+export const apiServerBinary = (): string | null => kubernetesProgram('kube-apiserver')
 
-function found(given: string | undefined, name: string): string | null {
-  const place = [given, join(homedir(), '.cache/matriarch', name)].find((one) => one !== undefined && existsSync(one))
-  return place === undefined ? null : resolve(place)
-}
+/** What makes the pods of a StatefulSet, the Endpoints of a Service, accounts and their tokens. */
+export const controllersBinary = (): string | null => kubernetesProgram('kube-controller-manager')
 
 export interface KubernetesOptions {
   readonly binary: string
@@ -45,7 +43,7 @@ const ADMIN = randomBytes(16).toString('hex')
 /** As far as a node does not do their work, and nothing needs a cloud. */
 const CONTROLLERS =
   'deployment,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodelifecycle,podgc,' +
-  'pvc-protection,replicaset,root-ca-cert-publisher,serviceaccount,serviceaccount-token,statefulset'
+  'pvc-protection,replicaset,root-ca-cert-publisher,serviceaccount,serviceaccount-token,statefulset,taint-eviction-controller'
 
 /** A real API server on an etcd of its own; the rest of a control plane where it is asked for. */
 export class Kubernetes {
@@ -119,7 +117,6 @@ export class Kubernetes {
       'service-account-private-key-file': key,
       'root-ca-file': join(folder, 'certificates/apiserver.crt'),
       'cert-dir': join(folder, 'certificates-of-controllers'),
-      port: 0,
       'secure-port': port,
       'bind-address': '127.0.0.1',
       'node-monitor-period': '1s',

@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util'
 import { findConsul } from './consul.mjs'
 import { DEBIAN_ARCHIVE, whyNoHosts } from './debian.mjs'
 import { imageArchive, recipe } from './image.mjs'
-import { findControlPlane } from './kubernetes.mjs'
+import { findKubernetes } from './kubernetes.mjs'
 import { runLint } from './lint.mjs'
 import { findNewerPostgres } from './newer-postgres.mjs'
 import { MAJORS, otherPostgres } from './other-postgres.mjs'
@@ -120,7 +120,7 @@ function hasConsul() {
   return program !== undefined
 }
 
-/** On a real API server, which is built once. Where it cannot be had, one line says why. */
+/** On a real API server, which is installed once. Where it cannot be had, one line says why. */
 async function runKubernetes() {
   if (!hasApiServer()) return { passed: 0, failed: 0, skipped: 1 }
   const adapter = await runTests(tests('src').filter(isKubernetes), { limit: 8 * MINUTE, atOnce: 1 })
@@ -130,10 +130,10 @@ async function runKubernetes() {
 }
 
 function hasApiServer() {
-  const { program, controllers, missing } = findControlPlane()
-  if (program) Object.assign(process.env, { KUBE_APISERVER: program, KUBE_CONTROLLER_MANAGER: controllers })
+  const { folder, missing } = findKubernetes()
+  if (folder) process.env.KUBERNETES_BIN = folder
   else process.stdout.write(`    skipped: no control plane of Kubernetes here: ${missing}\n`)
-  return program !== undefined
+  return folder !== undefined
 }
 
 async function runZooKeeper() {

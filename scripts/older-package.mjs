@@ -28,7 +28,7 @@ export function olderPackage(name, releases, packages = [name]) {
   return folder
 }
 
-/** An apt of its own in an empty folder, which knows the packages and the sources of one release. @param name for the error */
+/** An apt of its own in an empty folder, which knows the packages of one release. @param name for the error */
 export function aptFor(folder, name, releases) {
   const { origin, uri } = mirror()
   const release = releases[origin]
@@ -38,7 +38,7 @@ export function aptFor(folder, name, releases) {
   }
   const components = origin === 'Ubuntu' ? 'main universe' : 'main'
   const source = `[signed-by=${KEYS[origin]}] ${uri} ${release} ${components}\n`
-  writeFileSync(join(folder, 'sources.list'), `deb ${source}deb-src ${source}`)
+  writeFileSync(join(folder, 'sources.list'), `deb ${source}`)
   writeFileSync(join(folder, 'status'), '')
   const settings = {
     'Dir::State::lists': 'lists',
@@ -55,11 +55,6 @@ export function aptFor(folder, name, releases) {
     unpack: (names, root) => {
       get('download', ...names)
       for (const name of names) run('sh', ['-c', 'dpkg -x "$1"_*.deb "$2"', 'sh', name, root], debs)
-    },
-    /** The source as its authors published it, without Debian's changes. */
-    unpackSource: (name, root) => {
-      get('source', '--download-only', name)
-      run('sh', ['-c', 'tar -xf "$1"_*.orig.tar.* --strip-components=1 -C "$2"', 'sh', name, root], debs)
     },
   }
 }

@@ -59,7 +59,7 @@ export class KubernetesLab {
   static async start({ nodes: names, images, etcd }: LabOptions): Promise<KubernetesLab> {
     const [binary, controllers] = [apiServerBinary(), controllersBinary()]
     if (binary === null || controllers === null) {
-      throw new Error('there is no control plane: node scripts/kubernetes.mjs builds it or says why')
+      throw new Error('there is no control plane: node scripts/kubernetes.mjs installs it or says why')
     }
     const network = await Network.open()
     const folder = mkdtempSync(join(tmpdir(), 'matriarch-pods-'))

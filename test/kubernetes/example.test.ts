@@ -19,17 +19,16 @@ const STATEFUL_SET = '/apis/apps/v1/namespaces/default/statefulsets/demo'
 const LIMIT_MS = 180_000
 const skip =
   controllersBinary() === null
-    ? 'there is no control plane: node scripts/kubernetes.mjs builds it or says why'
+    ? 'there is no control plane: node scripts/kubernetes.mjs installs it or says why'
     : await whyNoPods()
 
 let lab: KubernetesLab
 let programs: string
 
-/** As somebody applies it who has put in the image; what differs is that this API server is older, and that nobody waits here. */
+/** The example as a user applies it, with shorter times. */
 function example(): string {
   let text = readFileSync('examples/kubernetes/cluster.yaml', 'utf8')
   const changes = [
-    ['apiVersion: policy/v1\n', 'apiVersion: policy/v1beta1\n'],
     ['ttl: 30\n', 'ttl: 20\n'],
     ['loop_wait: 10\n', 'loop_wait: 2\n'],
     ['retry_timeout: 10\n', 'retry_timeout: 5\n'],

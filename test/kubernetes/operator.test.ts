@@ -18,7 +18,7 @@ const NAMESPACE = '/api/v1/namespaces/default'
 const LIMIT_MS = 240_000
 const skip =
   controllersBinary() === null
-    ? 'there is no control plane: node scripts/kubernetes.mjs builds it or says why'
+    ? 'there is no control plane: node scripts/kubernetes.mjs installs it or says why'
     : await whyNoPods()
 
 let lab: KubernetesLab

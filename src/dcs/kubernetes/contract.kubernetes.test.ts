@@ -14,7 +14,7 @@ import { createKubernetes, parseKubernetesOptions } from './index.ts'
 const TTL_MS = 3000
 const TIMING = { ttlMs: TTL_MS, loopWaitMs: 600, retryTimeoutMs: 3000 }
 const binary = apiServerBinary()
-const skip = binary === null ? 'there is no API server: node scripts/kubernetes.mjs builds it or says why' : false
+const skip = binary === null ? 'there is no API server: node scripts/kubernetes.mjs installs it or says why' : false
 
 describe('kubernetes', { skip }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'kubernetes-test-'))
