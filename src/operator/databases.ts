@@ -1,7 +1,7 @@
 import { Client } from 'pg'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
-import type { Manifest, RoleFlag } from './core/manifest.ts'
-import { quoted, roleSteps, type ServerFacts } from './core/roles.ts'
+import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
+import { quoted, roleSteps, type ServerFacts } from './core/steps/roles.ts'
 
 interface Access {
   readonly host: string

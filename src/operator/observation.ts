@@ -3,11 +3,11 @@ import { isObject, type JsonObject } from '../cluster/json.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
-import type { Manifest } from './core/manifest.ts'
+import type { Manifest } from './core/manifest/manifest.ts'
 import { labelsOf, ordinalOf } from './core/names.ts'
-import type { WaitingMember } from './core/restart-order.ts'
-import type { Member, Pod } from './core/rollout.ts'
 import type { Settings } from './core/settings.ts'
+import type { WaitingMember } from './core/steps/restart-order.ts'
+import type { Member, Pod } from './core/steps/rollout.ts'
 
 /** A cluster as it is: what Kubernetes and the agents say of it. */
 export interface Observation {

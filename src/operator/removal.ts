@@ -2,7 +2,7 @@ import type { Budget } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import type { KubernetesApi, Reference } from './api.ts'
 import { textAt } from './core/fields.ts'
-import { API_VERSION, type Manifest } from './core/manifest.ts'
+import { API_VERSION, type Manifest } from './core/manifest/manifest.ts'
 import { labelsOf } from './core/names.ts'
 import type { Settings } from './core/settings.ts'
 

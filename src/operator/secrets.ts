@@ -3,10 +3,10 @@ import type { JsonObject } from '../cluster/json.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { textAt } from './core/fields.ts'
-import type { Manifest } from './core/manifest.ts'
+import type { Manifest } from './core/manifest/manifest.ts'
 import { labelsOf, secretOf } from './core/names.ts'
-import { rightsOf } from './core/roles.ts'
 import type { Settings } from './core/settings.ts'
+import { rightsOf } from './core/steps/roles.ts'
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
 const LENGTH = 64

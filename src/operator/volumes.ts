@@ -1,9 +1,9 @@
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { textAt } from './core/fields.ts'
-import type { Manifest } from './core/manifest.ts'
+import type { Manifest } from './core/manifest/manifest.ts'
 import { claimOf } from './core/names.ts'
-import type { Pod } from './core/rollout.ts'
+import type { Pod } from './core/steps/rollout.ts'
 
 const UNITS: Readonly<Record<string, number>> = {
   K: 1e3,

@@ -4,8 +4,8 @@ import { isObject } from '../../src/cluster/json.ts'
 import { textForm } from '../../src/cluster/values.ts'
 import { parseYaml } from '../../src/config/yaml.ts'
 import { imageConfiguration } from '../../src/image/configuration.ts'
-import { parseManifest } from '../../src/operator/core/parse-manifest.ts'
-import { applianceConfiguration, podEnvironment } from '../../src/operator/core/pod-environment.ts'
+import { parseManifest } from '../../src/operator/core/manifest/parse-manifest.ts'
+import { applianceConfiguration, podEnvironment } from '../../src/operator/core/objects/pod-environment.ts'
 import { DEFAULT_SETTINGS } from '../../src/operator/core/settings.ts'
 
 test('the container image understands every variable that the operator gives its pods', () => {

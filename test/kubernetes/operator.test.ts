@@ -11,7 +11,7 @@ import { whyNoPods } from '../../lab/pods/permission.ts'
 import { stagePrograms } from '../../lab/programs.ts'
 import { removeTree } from '../../lab/remove-tree.ts'
 import { until } from '../../lab/wait.ts'
-import { clusterDefinition } from '../../src/operator/core/definition.ts'
+import { clusterDefinition } from '../../src/operator/core/manifest/definition.ts'
 
 const CLUSTER = '/apis/acid.zalan.do/v1/namespaces/default/postgresqls/orders'
 const NAMESPACE = '/api/v1/namespaces/default'

@@ -1,4 +1,4 @@
-import type { Manifest } from './manifest.ts'
+import type { Manifest } from './manifest/manifest.ts'
 import type { Settings } from './settings.ts'
 
 type Labels = Readonly<Record<string, string>>

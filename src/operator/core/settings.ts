@@ -1,6 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
 import { parseBool, parseInteger, shortForm } from '../../cluster/values.ts'
-import { type FieldProblem, plainText } from './reader.ts'
+import { type FieldProblem, plainText } from './manifest/reader.ts'
 
 /** How the operator treats all clusters: an `OperatorConfiguration`, or a ConfigMap with the same keys (spec appliance-and-operator.md 3.15). */
 export type Settings = {

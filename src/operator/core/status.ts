@@ -1,7 +1,7 @@
 import type { Json, JsonObject } from '../../cluster/json.ts'
-import type { Manifest } from './manifest.ts'
-import type { FieldProblem } from './reader.ts'
-import type { Member, RolloutStep } from './rollout.ts'
+import type { Manifest } from './manifest/manifest.ts'
+import type { FieldProblem } from './manifest/reader.ts'
+import type { Member, RolloutStep } from './steps/rollout.ts'
 
 /** The one word that other tools look for. */
 export type ClusterWord =

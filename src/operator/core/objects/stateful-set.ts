@@ -1,9 +1,9 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { textAt } from './fields.ts'
-import { DATA_MOUNT, type Manifest } from './manifest.ts'
-import { labelsOf } from './names.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { textAt } from '../fields.ts'
+import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
+import { labelsOf } from '../names.ts'
+import { durationMs, type Settings } from '../settings.ts'
 import { podEnvironment, TLS_CA_MOUNT, TLS_MOUNT } from './pod-environment.ts'
-import { durationMs, type Settings } from './settings.ts'
 
 /** User and groups of PostgreSQL in the image. */
 const USER = 101

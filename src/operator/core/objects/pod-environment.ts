@@ -1,8 +1,8 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { textAt } from './fields.ts'
-import { DATA_MOUNT, type Manifest } from './manifest.ts'
-import { secretOf } from './names.ts'
-import type { Settings } from './settings.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { textAt } from '../fields.ts'
+import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
+import { secretOf } from '../names.ts'
+import type { Settings } from '../settings.ts'
 
 /**
  * Parameters that a member has in its own file. To change one of them the pods are replaced; every other parameter is in the

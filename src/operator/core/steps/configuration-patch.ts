@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { valueAt } from './fields.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { valueAt } from '../fields.ts'
 
 /** Paths of the values that the operator has set, as JSON texts of lists of keys: `["postgresql","parameters","work_mem"]`. */
 export type ManagedPaths = readonly string[]

@@ -1,7 +1,7 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import type { Manifest } from './manifest.ts'
-import { labelsOf, roleLabels } from './names.ts'
-import type { Settings } from './settings.ts'
+import type { JsonObject } from '../../../cluster/json.ts'
+import type { Manifest } from '../manifest/manifest.ts'
+import { labelsOf, roleLabels } from '../names.ts'
+import type { Settings } from '../settings.ts'
 
 /** On pods whose data is being made or upgraded: nobody may evict them. */
 const CRITICAL = { 'critical-operation': 'true' }

@@ -1,7 +1,7 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import type { Manifest, ServiceSpec } from './manifest.ts'
-import { labelsOf, replicaService, roleLabels } from './names.ts'
-import type { Settings } from './settings.ts'
+import type { JsonObject } from '../../../cluster/json.ts'
+import type { Manifest, ServiceSpec } from '../manifest/manifest.ts'
+import { labelsOf, replicaService, roleLabels } from '../names.ts'
+import type { Settings } from '../settings.ts'
 
 const NOBODY = '127.0.0.1/32'
 

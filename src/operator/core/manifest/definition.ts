@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/json.ts'
 import { API_GROUP } from './manifest.ts'
 import { CPU, MEMORY } from './reader.ts'
 

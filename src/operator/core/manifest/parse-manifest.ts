@@ -1,6 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
-import { textAt } from './fields.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { textForm } from '../../../cluster/values.ts'
+import { textAt } from '../fields.ts'
 import {
   type ClusterSpec,
   DATA_MOUNT,

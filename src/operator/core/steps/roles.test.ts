@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Manifest, RoleFlag } from './manifest.ts'
+import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
 import { roleSteps, type ServerFacts } from './roles.ts'
 
 const manifest = (users: Record<string, readonly RoleFlag[]>, databases: Record<string, string> = {}) =>

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/json.ts'
+import { valueAt } from '../fields.ts'
+import { parseManifest } from '../manifest/parse-manifest.ts'
+import { secretOf } from '../names.ts'
+import { DEFAULT_SETTINGS } from '../settings.ts'
 import { budgets } from './budgets.ts'
-import { valueAt } from './fields.ts'
-import { secretOf } from './names.ts'
-import { parseManifest } from './parse-manifest.ts'
 import { applianceConfiguration, podEnvironment } from './pod-environment.ts'
 import { services } from './services.ts'
-import { DEFAULT_SETTINGS } from './settings.ts'
 import { statefulSet } from './stateful-set.ts'
 
 function manifest(spec: JsonObject = {}) {

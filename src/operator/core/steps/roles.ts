@@ -1,4 +1,4 @@
-import type { Manifest, RoleFlag } from './manifest.ts'
+import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
 
 /** What a server has. Roles without rights to log in count as well. */
 export interface ServerFacts {

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import type { Settings } from './settings.ts'
+import type { JsonObject } from '../../../cluster/json.ts'
+import type { Settings } from '../settings.ts'
 
 /** The account of the pods in one namespace and what it may do there: keep the lock and say what the own pod is. */
 export function access(namespace: string, settings: Settings): readonly JsonObject[] {

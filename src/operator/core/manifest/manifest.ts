@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../cluster/json.ts'
+import type { Json, JsonObject } from '../../../cluster/json.ts'
 import type { FieldProblem } from './reader.ts'
 
 export const API_GROUP = 'acid.zalan.do'
