@@ -27,11 +27,12 @@ test('a tool ends with the program that has started it', async (t) => {
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const file = join(folder, 'state')
   const told = (): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '')
-  const script = `trap 'echo ended > ${file}; exit' TERM; echo begun > ${file}; while :; do sleep 0.1; done`
+  // The shell reports its ended `sleep` on standard error, which has no reader by then.
+  const script = `exec 2>/dev/null; trap 'echo ended > ${file}; exit' TERM; echo begun > ${file}; while :; do sleep 0.1; done`
   const program = `
     const { runTool } = await import(${JSON.stringify(new URL('./tool.js', import.meta.url).href)})
-    void runTool(['sh', '-c', ${JSON.stringify(script)}], { limitMs: 60_000, signal: new AbortController().signal })
     process.on('SIGINT', () => process.exit(1))
+    void runTool(['sh', '-c', ${JSON.stringify(script)}], { limitMs: 60_000, signal: new AbortController().signal })
     setInterval(() => {}, 1000)`
   const child = spawn(process.execPath, ['--input-type=module', '-e', program], { stdio: 'ignore' })
   t.after(() => child.kill('SIGKILL'))
