@@ -14,6 +14,7 @@ import { runLint } from './lint.mjs'
 import { findNewerPostgres } from './newer-postgres.mjs'
 import { MAJORS, otherPostgres } from './other-postgres.mjs'
 import { findPatroni } from './patroni.mjs'
+import { pathWithPromtool } from './promtool.mjs'
 import { globSources } from './sources.mjs'
 import { grouped, isPure } from './test-groups.mjs'
 import { findZooKeeper } from './zookeeper.mjs'
@@ -61,8 +62,7 @@ const SUITES = [
     name: 'unit',
     title: 'unit tests',
     quick: true,
-    // Some wait for sockets and processes: others use the processors meanwhile.
-    run: () => runTests(unitTests(), { limit: 10 * MINUTE, atOnce: 3 }),
+    run: runUnit,
   },
   {
     name: 'store',
@@ -104,6 +104,12 @@ const SUITES = [
 const ESSENTIAL = ['life', 'outages']
 /** On each of the others, for the sake of time; `--only acceptance --dcs NAME` runs all of them there. */
 const LIFE = ['life']
+
+function runUnit() {
+  const env = options.quick ? {} : { PATH: pathWithPromtool() }
+  // Some wait for sockets and processes: others use the processors meanwhile.
+  return runTests(unitTests(), { limit: 10 * MINUTE, atOnce: 3, env })
+}
 
 /** On the real thing, which may have to be fetched. Where it cannot be had, one line says why. */
 async function runConsul() {
