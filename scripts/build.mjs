@@ -21,6 +21,7 @@ const PROGRAMS = [
   { entry: 'src/operator/main.ts', file: 'dist/operator.cjs' },
   { entry: 'src/image/main.ts', file: 'dist/image/configure.cjs' },
   { entry: 'src/image/label-pod-main.ts', file: 'dist/image/label-pod.cjs' },
+  { entry: 'src/image/pooler/main.ts', file: 'dist/image/pooler.cjs' },
   { entry: 'src/client/client.ts', file: 'dist/client.mjs', format: 'es', banner: '' },
   { entry: 'lab/demo/main.ts', file: '.build/tools/demo.cjs' },
   { entry: 'lab/pods/main.ts', file: '.build/tools/kubernetes.cjs' },

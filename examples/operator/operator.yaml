@@ -20,30 +20,37 @@ metadata:
 rules:
   - apiGroups: [acid.zalan.do]
     resources: [postgresqls, postgresqls/status]
-    verbs: [get, list, watch, patch, update]
+    verbs: [get, list, watch, patch]
   - apiGroups: [acid.zalan.do]
     resources: [operatorconfigurations]
     verbs: [get]
   # What a cluster consists of.
   - apiGroups: ['']
-    resources: [services, secrets, serviceaccounts, persistentvolumeclaims]
-    verbs: [get, list, create, patch, update, delete]
+    resources: [services, secrets, serviceaccounts]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: ['']
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, patch, delete]
   - apiGroups: [apps]
-    resources: [statefulsets]
-    verbs: [get, list, create, patch, update, delete]
+    resources: [statefulsets, deployments]
+    verbs: [get, list, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
-    verbs: [get, list, create, patch, update, delete]
+    verbs: [get, list, create, patch, delete]
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
-    verbs: [get, create, patch, update]
-  # Pods are looked at and replaced. The rest is what the agents may do: nobody can give away rights that he has not.
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: ['']
+    resources: [events]
+    verbs: [create]
+  # Pods are looked at, replaced, and created in a dry run.
+  # The rest is what the agents may do: the operator can only give rights that it has.
   - apiGroups: ['']
     resources: [pods]
-    verbs: [get, list, watch, patch, update, delete]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: ['']
     resources: [configmaps, endpoints]
-    verbs: [get, list, watch, create, patch, update, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # Whether a node is being drained.
   - apiGroups: ['']
     resources: [nodes]
@@ -56,6 +63,25 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: postgres-operator}
 subjects: [{kind: ServiceAccount, name: postgres-operator, namespace: postgres-operator}]
 ---
+# Of several pods of the operator, the one with the Lease works.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: postgres-operator-lease
+  namespace: postgres-operator
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: postgres-operator-lease
+  namespace: postgres-operator
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: postgres-operator-lease}
+subjects: [{kind: ServiceAccount, name: postgres-operator, namespace: postgres-operator}]
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -64,6 +90,8 @@ metadata:
 data:
   # PostgreSQL with its agent: docs/image.md says how to build it.
   docker_image: registry.example/matriarch:latest
+  # An account for each cluster: its pods cannot change another cluster in the same namespace.
+  pod_service_account_name: '{cluster}-postgres-pod'
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -81,7 +109,7 @@ spec:
       labels: {name: postgres-operator}
     spec:
       serviceAccountName: postgres-operator
-      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000}
+      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: operator
           image: registry.example/matriarch:latest

@@ -26,6 +26,8 @@ export interface ContainerOptions {
   readonly env: Readonly<Record<string, string>>
   readonly user: number
   readonly group: number
+  /** Only what is mounted can be written to. */
+  readonly isReadOnly: boolean
   /** Folders of this machine, by where they are mounted. */
   readonly mounts: Readonly<Record<string, string>>
 }
@@ -35,7 +37,7 @@ export interface ContainerOptions {
  * that this machine keeps for running programs (sockets, temporary files, processes) is hidden.
  */
 const INSIDE = `set -e
-  folder=$1 hostname=$2 user=$3 group=$4
+  folder=$1 hostname=$2 user=$3 group=$4 access=$5
   mount --make-rprivate /
   mount -t tmpfs -o mode=755 container "$folder/root"
   cd "$folder/root"
@@ -54,6 +56,8 @@ const INSIDE = `set -e
     mount --bind "$from" ".$(chroot . realpath "$to")"
   done < "$folder/mounts"
   chroot . sh -e < "$folder/set-up"
+  mount -o "remount,bind,$access" .
+  for own in run tmp; do grep -q " /$own$" "$folder/mounts" || mount -o "remount,bind,$access" $own; done
   exec env -i sh -c '
     set -a; . "$1"; set +a; root=$2 user=$3 group=$4; shift 4
     exec chroot "$root" setpriv --reuid "$user" --regid "$group" --clear-groups "$@"
@@ -72,7 +76,8 @@ export class Container {
   static async start(options: ContainerOptions): Promise<Container> {
     const { image, namespace, hostname, folder, user, group, command } = options
     mkdirSync(join(folder, 'root'), { recursive: true })
-    const mounts = Object.entries({ ...image.folders, ...options.mounts })
+    // A folder is mounted before those inside of it.
+    const mounts = Object.entries({ ...image.folders, ...options.mounts }).sort(([a], [b]) => a.length - b.length)
     const env = Object.entries({ ...image.env, HOSTNAME: hostname, ...options.env })
     writeFileSync(join(folder, 'mounts'), mounts.map(([to, from]) => `${from} ${to}\n`).join(''))
     writeFileSync(join(folder, 'set-up'), image.setUp)
@@ -81,7 +86,17 @@ export class Container {
     writeFileSync(join(folder, 'environment'), environment, { mode: 0o600 })
     const separate = ['unshare', '--mount', '--uts', '--ipc', '--pid', '--fork', '--kill-child']
     const script = `${INSIDE} ${command.map(quoted).join(' ')}`
-    const inside = ['sh', '-c', script, 'sh', folder, hostname, String(user), String(group)]
+    const inside = [
+      'sh',
+      '-c',
+      script,
+      'sh',
+      folder,
+      hostname,
+      String(user),
+      String(group),
+      options.isReadOnly ? 'ro' : 'rw',
+    ]
     const argv = ['nsenter', `--net=/run/netns/${namespace}`, ...separate, ...inside]
     const env0 = { PATH: process.env['PATH'] ?? '' }
     return new Container(

@@ -46,6 +46,10 @@ export function memberImage({ agent, node, postgresBin }: Programs): Image {
       ln -s ${node} /usr/lib/matriarch/node/node
       echo ${postgresBin.split('/').at(-2)} > ${image}/majors
       mkdir -p /home/postgres/pgdata
+      ln -sf /run/pgpass /home/postgres/.pgpass
+      ln -sf /run/pgbackrest.conf /etc/pgbackrest.conf
+      mkdir -p /etc/matriarch
+      ln -sf /run/postgres.yml /etc/matriarch/patroni.yml
       chown postgres /run /home/postgres
     `,
   }

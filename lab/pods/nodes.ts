@@ -2,11 +2,14 @@ import type { Kubernetes } from '../kubernetes.ts'
 import type { Network } from '../network.ts'
 import { command } from '../shell.ts'
 import { sleep } from '../wait.ts'
+import { serveLogs } from './log-server.ts'
 import type { List, Metadata, PodObject } from './objects.ts'
 import { pathOf } from './objects.ts'
 import { Pod, type PodSurroundings } from './pod.ts'
+import { writeServiceNames } from './service-names.ts'
 
 const LOOK_EVERY_MS = 200
+const NAMES_EVERY_MS = 500
 const HEARTBEAT_EVERY_MS = 3000
 const CAPACITY = { cpu: '8', memory: '32Gi', pods: '100' }
 
@@ -46,13 +49,17 @@ export class Nodes {
   }
 
   async start(): Promise<void> {
+    const { folder, nodeAddress } = this.#surroundings
+    const status = await serveLogs(folder, nodeAddress, this.#closing.signal)
+    await writeServiceNames(this.#api, folder)
     for (const { name } of this.#nodes) {
       const metadata = { name, labels: { 'kubernetes.io/hostname': name } }
-      await this.#api.call('POST', '/api/v1/nodes', { metadata })
+      await this.#api.call('POST', '/api/v1/nodes', { metadata, status })
     }
     this.#work = Promise.all([
       this.#repeat(HEARTBEAT_EVERY_MS, () => this.#beat()),
       this.#repeat(LOOK_EVERY_MS, () => this.#look()),
+      this.#repeat(NAMES_EVERY_MS, () => writeServiceNames(this.#api, folder)),
     ])
   }
 
@@ -124,6 +131,8 @@ export class Nodes {
 
   /** To the node that has the fewest. @param names of the nodes of all pods @returns that of this one, if there is any */
   async #bind({ metadata }: PodObject, names: readonly string[]): Promise<readonly string[]> {
+    // A drain evicts right after it has cordoned the node.
+    await this.#beat()
     const podsOn = ({ name }: Node): number => names.filter((one) => one === name).length
     const [node] = this.#nodes
       .filter(({ isUp, isCordoned }) => isUp && !isCordoned)

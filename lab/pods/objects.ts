@@ -28,7 +28,12 @@ export interface Environment {
 
 /** What a volume, or one of the parts of a projected one, takes its files from. */
 export interface VolumeSource {
-  readonly secret?: { readonly secretName?: string; readonly name?: string; readonly optional?: boolean }
+  readonly secret?: {
+    readonly secretName?: string
+    readonly name?: string
+    readonly optional?: boolean
+    readonly defaultMode?: number
+  }
   readonly configMap?: Reference
   readonly serviceAccountToken?: { readonly path: string; readonly expirationSeconds?: number }
   readonly downwardAPI?: {
@@ -69,7 +74,11 @@ export interface ContainerSpec {
   readonly readinessProbe?: Probe
   readonly livenessProbe?: Probe
   readonly lifecycle?: { readonly preStop?: { readonly exec?: { readonly command: readonly string[] } } }
-  readonly securityContext?: { readonly runAsUser?: number; readonly runAsGroup?: number }
+  readonly securityContext?: {
+    readonly runAsUser?: number
+    readonly runAsGroup?: number
+    readonly readOnlyRootFilesystem?: boolean
+  }
 }
 
 export interface PodObject {

@@ -7,6 +7,7 @@ import { Container, type Image } from './container.ts'
 import { type ContainerSpec, type PodObject, pathOf } from './objects.ts'
 import { probe } from './probe.ts'
 import { expanded, References } from './references.ts'
+import { withServiceNames } from './service-names.ts'
 
 export interface PodSurroundings {
   readonly api: Kubernetes
@@ -133,7 +134,7 @@ export class Pod {
     const mounts = (spec.volumeMounts ?? []).map(({ name, mountPath, subPath = '' }) => {
       return [mountPath, join(this.#volumes?.[name] ?? '', subPath)] as const
     })
-    const image = images(spec.image)
+    const image = withServiceNames(images(spec.image), folder)
     const container = await Container.start({
       image,
       namespace: `${this.host.namespace}`,
@@ -144,6 +145,7 @@ export class Pod {
       env: { ...env, ...own },
       user,
       group: security.runAsGroup ?? user,
+      isReadOnly: security.readOnlyRootFilesystem === true,
       mounts: Object.fromEntries(mounts),
     })
     this.#running.set(spec.name, {

@@ -49,16 +49,17 @@ export class References {
     const { namespace } = this.#pod.metadata
     const claim = volume.persistentVolumeClaim?.claimName
     const folder = claim === undefined ? join(own, volume.name) : join(claims, `${namespace}.${claim}`)
+    const { fsGroup } = this.#pod.spec.securityContext ?? {}
     const isNew = !existsSync(folder)
     mkdirSync(folder, { recursive: true })
     if (claim !== undefined || volume.emptyDir) {
-      const { fsGroup } = this.#pod.spec.securityContext ?? {}
       if (isNew && fsGroup !== undefined) chownSync(folder, 0, fsGroup)
       if (isNew) chmodSync(folder, fsGroup === undefined ? 0o777 : 0o2775)
       return folder
     }
     for (const source of volume.projected?.sources ?? [volume]) {
-      for (const [name, text] of Object.entries(await this.#files(source))) replaceFile(join(folder, name), text)
+      for (const [name, text] of Object.entries(await this.#files(source)))
+        replaceFile(join(folder, name), text, source.secret?.defaultMode, fsGroup)
     }
     return folder
   }
@@ -116,8 +117,9 @@ export function expanded(text: string, values: Readonly<Record<string, string>>)
 }
 
 /** Whoever reads it sees the old text or the new one. */
-function replaceFile(path: string, text: Buffer): void {
+function replaceFile(path: string, text: Buffer, mode = 0o644, group = 0): void {
   if (existsSync(path) && readFileSync(path).equals(text)) return
-  writeFileSync(`${path}.new`, text)
+  writeFileSync(`${path}.new`, text, { mode })
+  chownSync(`${path}.new`, 0, group)
   renameSync(`${path}.new`, path)
 }

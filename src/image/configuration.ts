@@ -53,6 +53,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const store = storeSection(variables, facts, places)
   const isUnlabelled = variables.text('KUBERNETES_SERVICE_HOST') !== null && !('kubernetes' in store)
   const callback = variables.text('CALLBACK_SCRIPT') ?? (isUnlabelled ? LABEL_POD : null)
+  const routerPassword = variables.text('RESTAPI_ROUTER_PASSWORD')
   const namespace = variables.text('NAMESPACE')
   const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
 
@@ -65,6 +66,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       listen: `*:${apiPort}`,
       connect_address: variables.text('RESTAPI_CONNECT_ADDRESS') ?? `${address}:${apiPort}`,
       ...(rest.isOwn ? {} : { certfile: rest.certificate, keyfile: rest.key }),
+      ...(routerPassword ? { routers: { username: 'router', password: routerPassword } } : {}),
       ...(rest.authority ? { cafile: rest.authority } : {}),
     },
     bootstrap: {

@@ -1,7 +1,7 @@
 import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
 import type { Gateway, Request } from '../dcs/http-gateway.ts'
 import type { Budget } from '../ports/clock.ts'
-import { listAt, textAt } from './core/fields.ts'
+import { listAt, mapAt, textAt } from './core/fields.ts'
 
 /** An object in the API: the path of its kind and its names. */
 export interface Reference {
@@ -65,6 +65,13 @@ export class KubernetesApi {
     const path = collectionOf(reference)
     const outcome = await this.#call({ method: 'POST', path, ...json(object) }, budget)
     return outcome.kind === 'refused' && outcome.status === 409 ? this.get(reference, budget) : outcome
+  }
+
+  /** Whether the API server would create such an object, under another name. Nothing is stored. */
+  rehearse(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
+    const trial = { ...object, metadata: { ...mapAt(object, 'metadata'), name: `${MANAGER}-trial` } }
+    const path = collectionOf(referenceOf(object))
+    return this.#call({ method: 'POST', path, query: { dryRun: 'All' }, ...json(trial) }, budget)
   }
 
   /** @param part such as `status` */
@@ -169,6 +176,11 @@ export function referenceOf(object: JsonObject): Reference {
     namespace: textAt(object, 'metadata', 'namespace'),
     name: textAt(object, 'metadata', 'name'),
   }
+}
+
+/** A request that was not carried out, in words. */
+export function troubleOf({ kind, name }: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): string {
+  return `${kind} ${name}: ${outcome.kind === 'absent' ? 'it is not there' : outcome.reason}`
 }
 
 function collectionOf({ apiVersion, kind, namespace }: Omit<Reference, 'name'>): string {

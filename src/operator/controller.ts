@@ -14,13 +14,16 @@ interface Deps {
   readonly log: Log
   readonly settings: Settings
   readonly reconciler: Reconciler
-  /** Empty: all. */
-  readonly namespace: string
+  /** An empty name stands for all. */
+  readonly namespaces: readonly string[]
+  /** Only objects with this value of the annotation are this operator's; empty: those without it. */
+  readonly controllerId: string
 }
 
 const CLUSTERS = { apiVersion: API_VERSION, kind: 'postgresql' } as const
 const PODS = { apiVersion: 'v1', kind: 'Pod' } as const
 const NODES = { apiVersion: 'v1', kind: 'Node' } as const
+const CONTROLLER = 'acid.zalan.do/controller'
 const LIST_MS = 30_000
 const PAUSE_MS = 2000
 /** A watch that ends at once would list everything again and again. */
@@ -34,6 +37,8 @@ export class Controller {
   readonly #deps: Deps
   readonly #queue: WorkQueue<Reference>
   readonly #clusters = new Map<string, Reference>()
+  /** Node and cluster by pod. */
+  readonly #places = new Map<string, { readonly node: string; readonly cluster: string }>()
   readonly #seen = new Map<string, string>()
 
   constructor(deps: Deps) {
@@ -52,11 +57,13 @@ export class Controller {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { namespace, settings } = this.#deps
+    const { namespaces, settings } = this.#deps
     await Promise.all([
       this.#queue.run(signal),
-      this.#follow(CLUSTERS, namespace, {}, (object, isGone) => this.#manifest(object, isGone), signal),
-      this.#follow(PODS, namespace, settings.cluster_labels, (object, isGone) => this.#pod(object, isGone), signal),
+      ...namespaces.flatMap((namespace) => [
+        this.#follow(CLUSTERS, namespace, {}, (object, isGone) => this.#manifest(object, isGone), signal),
+        this.#follow(PODS, namespace, settings.cluster_labels, (object, isGone) => this.#pod(object, isGone), signal),
+      ]),
       this.#follow(NODES, '', {}, (object) => this.#node(object), signal),
     ])
   }
@@ -88,7 +95,7 @@ export class Controller {
   #manifest(object: JsonObject, isGone: boolean): void {
     const reference = { ...CLUSTERS, ...namesOf(object) }
     const key = keyOf(reference)
-    if (isGone) {
+    if (isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId) {
       this.#clusters.delete(key)
       this.#seen.delete(`manifest ${key}`)
       this.#queue.remove(key)
@@ -96,9 +103,10 @@ export class Controller {
     }
     this.#clusters.set(key, reference)
     // What we write into the status ourselves is no reason to look again.
-    const { generation, deletionTimestamp, annotations, finalizers } = mapAt(object, 'metadata')
-    const changed = JSON.stringify([generation, deletionTimestamp, annotations, finalizers, object['spec']])
-    if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference)
+    const { uid, generation, deletionTimestamp, annotations } = mapAt(object, 'metadata')
+    const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations])
+    const isUrgent = this.#seen.has(`manifest ${key}`) || valueAt(object, 'status', 'observedGeneration') !== generation
+    if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, isUrgent)
   }
 
   /** Agents write into their pods with every cycle. Only what decides about a next step counts. */
@@ -111,9 +119,19 @@ export class Controller {
     const [ip, deleted] = [textAt(object, 'status', 'podIP'), textAt(object, 'metadata', 'deletionTimestamp')]
     const member = parseJson(textAt(object, 'metadata', 'annotations', 'status'))
     const waits = valueAt(member, 'pending_restart')
-    const seen = JSON.stringify([isGone, deleted, ip, ready, labels, waits])
+    const seen = JSON.stringify([
+      isGone,
+      deleted,
+      ip,
+      ready,
+      labels,
+      waits,
+      textAt(member, 'state'),
+      textAt(member, 'replication_state'),
+    ])
     if (this.#isNew(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster)
-    if (isGone) this.#seen.delete(`pod ${namespace}/${name}`)
+    this.#places.set(`pod ${namespace}/${name}`, { node: textAt(object, 'spec', 'nodeName'), cluster: key })
+    if (isGone) for (const kept of [this.#seen, this.#places]) kept.delete(`pod ${namespace}/${name}`)
   }
 
   #node(object: JsonObject): void {
@@ -121,7 +139,10 @@ export class Controller {
     const { name } = namesOf(object)
     const isKnown = this.#seen.has(`node ${name}`)
     if (!this.#isNew(`node ${name}`, String(isClosed)) || (!isKnown && !isClosed)) return
-    for (const [key, cluster] of this.#clusters) this.#queue.add(key, cluster)
+    for (const { node, cluster: key } of this.#places.values()) {
+      const cluster = this.#clusters.get(key)
+      if (cluster && node === name) this.#queue.add(key, cluster, true)
+    }
   }
 
   #isNew(key: string, value: string): boolean {

@@ -1,7 +1,10 @@
 import { Client } from 'pg'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
-import { quoted, roleSteps, type ServerFacts } from './core/steps/roles.ts'
+import { poolerLookup } from './core/steps/pooler-lookup.ts'
+import { quoted, roleSteps, type ServerFacts, usersOf } from './core/steps/roles.ts'
+import type { Observation } from './observation.ts'
+import { type Look, messageOf } from './parts/look.ts'
 
 interface Access {
   readonly host: string
@@ -28,17 +31,41 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
   ['rolbypassrls', 'bypassrls'],
 ]
 
+/** Users and databases follow the manifest, as soon as there is a primary. @returns what went wrong */
+export async function keepDatabases(
+  { manifest, settings, log, recent }: Pick<Look, 'manifest' | 'settings' | 'log' | 'recent'>,
+  { leaderIp, members }: Pick<Observation, 'leaderIp' | 'members'>,
+  passwords: ReadonlyMap<string, string>,
+): Promise<string | null> {
+  const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
+  if (!isReady || leaderIp === null || manifest.spec.standby || !settings.enable_database_access) return null
+  const user = settings.super_username
+  return recent.unlessDone(`${manifest.uid} databases`, [manifest.generation, leaderIp, ...passwords], async () => {
+    try {
+      const changed = await syncDatabases(
+        manifest,
+        { host: leaderIp, user, password: passwords.get(user) ?? '' },
+        passwords,
+      )
+      if (changed > 0) log.info(`${manifest.namespace}/${manifest.name}: ${changed} changes to users and databases`)
+      return null
+    } catch (error) {
+      return `users and databases: ${messageOf(error)}`
+    }
+  })
+}
+
 /**
  * Creates the users and databases of the manifest that the leader lacks, and gives the users the passwords of their Secrets.
  * @param passwords by user
  * @returns how much was changed
  */
-export async function syncDatabases(
+async function syncDatabases(
   manifest: Manifest,
   access: Access,
   passwords: ReadonlyMap<string, string>,
 ): Promise<number> {
-  if (manifest.spec.users.size === 0 && manifest.spec.databases.size === 0) return 0
+  if (usersOf(manifest.spec).size === 0 && manifest.spec.databases.size === 0) return 0
   const client = await connect(access)
   try {
     const { rows } = await client.query<Role>('SELECT * FROM pg_catalog.pg_authid')
@@ -58,21 +85,42 @@ export async function syncDatabases(
       await client.query(`ALTER ROLE ${quoted(step.user)} PASSWORD '${secret}'`)
       changed += 1
     }
-    return changed
+    return changed + (await installLookup(manifest, access, client))
   } finally {
     await client.end().catch(() => undefined)
   }
 }
 
+async function installLookup({ spec: { pooler } }: Manifest, access: Access, client: Client): Promise<number> {
+  if (!pooler) return 0
+  const { isThere, make } = poolerLookup(pooler)
+  const { rows } = await client.query<{ datname: string }>('SELECT datname FROM pg_database WHERE datallowconn')
+  let changed = 0
+  for (const { datname } of rows) {
+    const inside = await connect(access, datname)
+    try {
+      if ((await inside.query(isThere)).rows.length > 0) continue
+      await inside.query(make)
+      changed += 1
+    } finally {
+      await inside.end().catch(() => undefined)
+    }
+  }
+  return changed
+}
+
 const NO_TLS = 'The server does not support SSL connections'
 
 /** Encrypted where the server can. Its certificate may be its own: the password is proved (SCRAM) without being sent. */
-async function connect(access: Access): Promise<Client> {
+async function connect(access: Access, database = 'postgres'): Promise<Client> {
   const attempt = async (ssl: false | { rejectUnauthorized: false }): Promise<Client> => {
     const client = new Client({
       ...access,
       ssl,
-      database: 'postgres',
+      database,
+      // The owner of a database can set defaults for it: they must not steer a superuser.
+      options:
+        '-c search_path=pg_catalog -c role=none -c default_transaction_read_only=off -c synchronous_commit=local',
       connectionTimeoutMillis: CONNECT_MS,
       query_timeout: STATEMENT_MS,
     })

@@ -1,3 +1,5 @@
+import { createHash } from 'node:crypto'
+import { hostname } from 'node:os'
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { VERSION } from '../cluster/version.ts'
 import { EARLY_LOG } from '../config/section-log.ts'
@@ -16,6 +18,7 @@ import { Controller } from './controller.ts'
 import { clusterDefinition } from './core/manifest/definition.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { DEFAULT_SETTINGS, parseSettings, type Settings } from './core/settings.ts'
+import { Lease } from './lease.ts'
 import { Reconciler } from './reconciler.ts'
 
 const USAGE = `usage: matriarch operator
@@ -28,7 +31,8 @@ commands:
   settings              write all settings with their defaults
 
 environment:
-  WATCHED_NAMESPACE                      where clusters are looked after; empty: the own namespace, *: all of them
+  WATCHED_NAMESPACE                      where clusters are looked after: a,b,c; empty: the own namespace, *: all of them
+  CONTROLLER_ID                          only clusters whose annotation acid.zalan.do/controller has this value
   CONFIG_MAP_NAME                        a ConfigMap with settings
   POSTGRES_OPERATOR_CONFIGURATION_OBJECT an object with settings; counts before the ConfigMap
 `
@@ -60,10 +64,17 @@ async function perform(args: readonly string[]): Promise<number> {
   const settings = await readSettings(api, own, log, end.signal)
   if (settings === null) return 1
   const watched = process.env['WATCHED_NAMESPACE'] || own
-  const namespace = watched === '*' ? '' : watched
+  const namespaces = watched === '*' ? [''] : watched.split(/[\s,]+/).filter(Boolean)
+  const controllerId = process.env['CONTROLLER_ID'] ?? ''
   const common = { api, clock: systemClock, log, settings }
-  log.info(`Matriarch's operator ${VERSION} looks after clusters in ${namespace === '' ? 'all namespaces' : namespace}`)
-  await new Controller({ ...common, namespace, reconciler: new Reconciler(common) }).run(end.signal)
+  log.info(`Matriarch's operator ${VERSION} looks after clusters in ${watched === '*' ? 'all namespaces' : watched}`)
+  // Operators with the same clusters share a Lease.
+  const share = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
+  const lease = new Lease({ ...common, identity: hostname() }, { namespace: own, name: `postgres-operator-${share}` })
+  await lease.whileHeld(
+    (held) => new Controller({ ...common, namespaces, controllerId, reconciler: new Reconciler(common) }).run(held),
+    end.signal,
+  )
   await logging.flush()
   return 0
 }

@@ -3,11 +3,11 @@ import { isObject, type JsonObject } from '../cluster/json.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
-import type { Manifest } from './core/manifest/manifest.ts'
-import { labelsOf, ordinalOf } from './core/names.ts'
-import type { Settings } from './core/settings.ts'
+import { AGENT_USER, ordinalOf } from './core/names.ts'
+import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
+import type { Look } from './parts/look.ts'
 
 /** A cluster as it is: what Kubernetes and the agents say of it. */
 export interface Observation {
@@ -16,6 +16,12 @@ export interface Observation {
   readonly members: readonly Member[] | null
   /** The agent of the leader, or of another member where there is none. */
   readonly agent: MatriarchClient | null
+  /** By name of the pod. */
+  readonly agents: ReadonlyMap<string, MatriarchClient>
+  readonly restarts: readonly WaitingMember[]
+  readonly isPaused: boolean
+  /** Of the PostgreSQL that runs, such as `17`. */
+  readonly majorVersion: string | null
   readonly leaderIp: string | null
   readonly configuration: JsonObject | null
 }
@@ -24,47 +30,58 @@ const AGENT_PORT = 8008
 const AGENT_MS = 3000
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
-/** @param revision of the template as it is now. @returns why the pods are not known, as text */
+interface Known {
+  /** As the API has them. */
+  readonly pods: readonly JsonObject[]
+  /** Of the template as it is now. */
+  readonly revision: string | null
+  /** Of the agents' REST servers. */
+  readonly password: string
+}
+
 export async function observe(
-  api: KubernetesApi,
-  manifest: Manifest,
-  settings: Settings,
-  revision: string | null,
-  budget: Budget,
-): Promise<Observation | string> {
-  const listed = await api.list(
-    { apiVersion: 'v1', kind: 'Pod' },
-    manifest.namespace,
-    labelsOf(manifest, settings),
-    budget,
-  )
-  if (typeof listed === 'string') return listed
-  const cordoned = await cordonedNodes(api, listed.items, budget)
-  const pods = listed.items
+  { api, manifest, budget }: Pick<Look, 'api' | 'manifest' | 'budget'>,
+  { pods: items, revision, password }: Known,
+): Promise<Observation> {
+  const { signal } = budget
+  const cordoned = await cordonedNodes(api, items, budget)
+  const pods = items
     .map((item) => readPod(item, manifest.name, revision, cordoned))
     .filter(({ ordinal }) => ordinal >= 0)
     .sort((a, b) => a.ordinal - b.ordinal)
-  const asked = pods.filter(({ ip }) => ip !== '').map((pod) => ({ pod, agent: agentAt(pod.ip) }))
-  for (const { agent } of asked) {
-    const topology = await agent.cluster({ signal: budget.signal }).catch(() => null)
+  // A pod that is not ready may be cut off: it answers late, or with an old view.
+  const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
+  const agents = new Map(asked.map(({ name, ip }) => [name, agentAt(ip, password)]))
+  for (const agent of agents.values()) {
+    const topology = await agent.cluster({ signal }).catch(() => null)
     if (topology === null || !Array.isArray(topology.members)) continue
     const members = topology.members.map(readMember)
-    const leader = members.find(({ isLeader }) => isLeader)
-    const at = asked.find(({ pod }) => pod.name === leader?.name)
-    const configuration = await agent.configuration({ signal: budget.signal }).catch(() => null)
+    const leader = asked.find((pod) => members.some(({ name, isLeader }) => isLeader && name === pod.name))
+    const [configuration, status] = await Promise.all([
+      agent.configuration({ signal }).catch(() => null),
+      agent.status({ signal }).catch(() => null),
+    ])
+    const version = status?.server_version
     return {
       pods,
       members,
-      agent: at?.agent ?? agent,
-      leaderIp: at?.pod.ip ?? null,
+      agents,
+      agent: agents.get(leader?.name ?? '') ?? agent,
+      restarts: waitingMembers(topology),
+      isPaused: topology.pause === true,
+      majorVersion: typeof version === 'number' ? String(Math.floor(version / 10_000)) : null,
+      leaderIp: leader?.ip ?? null,
       configuration: isObject(configuration) ? configuration : null,
     }
   }
-  return { pods, members: null, agent: null, leaderIp: null, configuration: null }
+  const unknown = { members: null, agent: null, majorVersion: null, leaderIp: null, configuration: null }
+  return { ...unknown, pods, agents, restarts: [], isPaused: false }
 }
 
-export function agentAt(ip: string): MatriarchClient {
-  return new MatriarchClient({ url: `http://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`, timeoutMs: AGENT_MS })
+/** @param password for requests that change something: `agentPassword` has it */
+export function agentAt(ip: string, password: string): MatriarchClient {
+  const url = `http://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`
+  return new MatriarchClient({ url, credentials: { username: AGENT_USER, password }, timeoutMs: AGENT_MS })
 }
 
 function readPod(
@@ -83,6 +100,7 @@ function readPod(
     isReady: conditions.some((one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True'),
     isEnding: textAt(pod, 'metadata', 'deletionTimestamp') !== '',
     mustMove: cordoned.has(textAt(pod, 'spec', 'nodeName')),
+    trouble: podTrouble(pod),
     ip: textAt(pod, 'status', 'podIP'),
   }
 }
@@ -98,7 +116,7 @@ function readMember({ name, role, state, lag }: TopologyMember): Member {
   }
 }
 
-export function waitingMembers({ members }: ClusterTopology): readonly WaitingMember[] {
+function waitingMembers({ members }: ClusterTopology): readonly WaitingMember[] {
   return members
     .filter(({ pending_restart: isWaiting }) => isWaiting === true)
     .map(({ name, role, pending_restart_reason: reasons = {} }) => ({

@@ -1,50 +1,79 @@
-import type { Budget } from '../ports/clock.ts'
-import type { Log } from '../ports/log.ts'
-import type { KubernetesApi, Reference } from './api.ts'
-import { textAt } from './core/fields.ts'
-import { API_VERSION, type Manifest } from './core/manifest/manifest.ts'
+import type { Json, JsonObject } from '../cluster/json.ts'
+import { referenceOf, troubleOf } from './api.ts'
+import { listAt, textAt } from './core/fields.ts'
 import { labelsOf } from './core/names.ts'
-import type { Settings } from './core/settings.ts'
+import type { Look } from './parts/look.ts'
 
 /** Kubernetes keeps an object with it until we have removed what belongs to the cluster. */
-export const FINALIZER = 'postgres-operator.acid.zalan.do'
+const FINALIZER = 'postgres-operator.acid.zalan.do'
 
-interface Deps {
-  readonly api: KubernetesApi
-  readonly log: Log
-  readonly settings: Settings
+type Scope = Pick<Look, 'api' | 'log' | 'settings' | 'budget'>
+type Kind = readonly [apiVersion: string, kind: string]
+
+/** @param object of the kind `postgresql` @returns what went wrong */
+export async function keepFinalizer(scope: Scope, object: JsonObject): Promise<string | null> {
+  const finalizers = listAt(object, 'metadata', 'finalizers')
+  const isDeleted = textAt(object, 'metadata', 'deletionTimestamp') !== ''
+  if (!scope.settings.enable_finalizers || isDeleted || finalizers.includes(FINALIZER)) return null
+  return setFinalizers(scope, object, [...finalizers, FINALIZER])
 }
 
 /** Everything of a cluster that is being deleted, pods first: an agent that still runs would make its objects anew. @returns what it waits for */
-export async function remove({ api, log, settings }: Deps, manifest: Manifest, budget: Budget): Promise<string | null> {
-  const { namespace, name, finalizers, spec } = manifest
+export async function remove(scope: Scope, object: JsonObject): Promise<string | null> {
+  const { api, log, settings, budget } = scope
+  const { namespace, name } = referenceOf(object)
+  const finalizers = listAt(object, 'metadata', 'finalizers')
   if (!finalizers.includes(FINALIZER)) return null
-  if (spec.deletionProtection) return 'it is not deleted: spec.deletionProtection is true'
-  const at = (apiVersion: string, kind: string, one = name): Reference => ({ apiVersion, kind, namespace, name: one })
-  const selector = labelsOf(manifest, settings)
-  await api.delete(at('apps/v1', 'StatefulSet'), budget)
-  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, selector, budget)
+  const stopped = await deleteAll(scope, object, [
+    ['apps/v1', 'Deployment'],
+    ['apps/v1', 'StatefulSet'],
+    ['v1', 'Pod'],
+  ])
+  if (stopped !== null) return stopped
+  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf({ name }, settings), budget)
   if (typeof pods === 'string') return pods
   if (pods.items.length > 0) return `${pods.items.length} pods are ending`
-  const kinds: readonly (readonly [string, string])[] = [
+  const rest: readonly Kind[] = [
     ...(settings.enable_persistent_volume_claim_deletion ? [['v1', 'PersistentVolumeClaim'] as const] : []),
     ...(settings.enable_secrets_deletion ? [['v1', 'Secret'] as const] : []),
     ['policy/v1', 'PodDisruptionBudget'],
     ['v1', 'Service'],
     ['v1', 'Endpoints'],
     ['v1', 'ConfigMap'],
+    ['rbac.authorization.k8s.io/v1', 'RoleBinding'],
+    ['rbac.authorization.k8s.io/v1', 'Role'],
+    ['v1', 'ServiceAccount'],
   ]
+  const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
+  const obstacle = (await deleteAll(scope, object, rest)) ?? (await setFinalizers(scope, object, others))
+  if (obstacle === null) log.info(`${namespace}/${name} is deleted`)
+  return obstacle
+}
+
+/** Objects with the labels of the cluster. */
+async function deleteAll(
+  { api, settings, budget }: Scope,
+  object: JsonObject,
+  kinds: readonly Kind[],
+): Promise<string | null> {
+  const { namespace, name } = referenceOf(object)
   for (const [apiVersion, kind] of kinds) {
-    const found = await api.list({ apiVersion, kind }, namespace, selector, budget)
+    const found = await api.list({ apiVersion, kind }, namespace, labelsOf({ name }, settings), budget)
     if (typeof found === 'string') return found
     for (const item of found.items) {
-      const outcome = await api.delete(at(found.apiVersion, kind, textAt(item, 'metadata', 'name')), budget)
-      if (outcome.kind === 'refused' || outcome.kind === 'unknown') return `${kind}: ${outcome.reason}`
+      const reference = { ...referenceOf(item), apiVersion: found.apiVersion, kind }
+      const outcome = await api.delete(reference, budget)
+      if ('reason' in outcome) return troubleOf(reference, outcome)
     }
   }
-  const left = finalizers.filter((finalizer) => finalizer !== FINALIZER)
-  const outcome = await api.merge(at(API_VERSION, 'postgresql'), { metadata: { finalizers: left } }, budget)
-  if (outcome.kind === 'refused' || outcome.kind === 'unknown') return outcome.reason
-  log.info(`${namespace}/${name} is deleted`)
   return null
+}
+
+async function setFinalizers(
+  { api, budget }: Scope,
+  object: JsonObject,
+  finalizers: readonly Json[],
+): Promise<string | null> {
+  const outcome = await api.merge(referenceOf(object), { metadata: { finalizers } }, budget)
+  return 'reason' in outcome ? `finalizer: ${outcome.reason}` : null
 }

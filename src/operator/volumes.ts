@@ -1,50 +1,35 @@
-import type { Budget } from '../ports/clock.ts'
-import type { KubernetesApi } from './api.ts'
 import { textAt } from './core/fields.ts'
-import type { Manifest } from './core/manifest/manifest.ts'
+import { amountOf } from './core/manifest/quantity.ts'
 import { claimOf } from './core/names.ts'
 import type { Pod } from './core/steps/rollout.ts'
+import type { Look } from './parts/look.ts'
 
-const UNITS: Readonly<Record<string, number>> = {
-  K: 1e3,
-  M: 1e6,
-  G: 1e9,
-  T: 1e12,
-  P: 1e15,
-  E: 1e18,
-  Ki: 2 ** 10,
-  Mi: 2 ** 20,
-  Gi: 2 ** 30,
-  Ti: 2 ** 40,
-  Pi: 2 ** 50,
-  Ei: 2 ** 60,
+export interface Volumes {
+  /** What the largest claim asks for; `null`: there is none. */
+  readonly size: string | null
+  readonly failure: string | null
 }
 
-/** Bytes of a quantity such as `10Gi`. */
-export function bytesOf(quantity: string): number {
-  const [, number = '', unit = ''] = /^([\d.e]+)([A-Za-z]*)$/.exec(quantity) ?? []
-  return Number(number) * (UNITS[unit] ?? 1)
-}
-
-/** Volumes grow while PostgreSQL runs; they never shrink. @returns what went wrong */
+/** Volumes grow while PostgreSQL runs; they never shrink. */
 export async function growVolumes(
-  api: KubernetesApi,
-  manifest: Manifest,
+  { api, manifest, settings, budget }: Pick<Look, 'api' | 'manifest' | 'settings' | 'budget'>,
   pods: readonly Pod[],
-  budget: Budget,
-): Promise<string | null> {
+): Promise<Volumes> {
   const { namespace, name, spec } = manifest
   const storage = spec.volume.size
-  for (const { ordinal } of pods) {
+  const grow = async ({ ordinal }: Pod): Promise<Volumes> => {
     const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name: claimOf(name, ordinal) }
     const found = await api.get(claim, budget)
-    if (found.kind !== 'done') continue
-    const current = textAt(found.object, 'spec', 'resources', 'requests', 'storage')
-    const [has, wants] = [bytesOf(current), bytesOf(storage)]
-    if (wants < has) return `volume ${claim.name} has ${current} and cannot shrink to ${storage}`
-    if (wants === has) continue
+    if (found.kind !== 'done') return { size: null, failure: null }
+    const size = textAt(found.object, 'spec', 'resources', 'requests', 'storage')
+    const [has, wants] = [amountOf(size), amountOf(storage)]
+    if (wants === has || settings.storage_resize_mode === 'off') return { size, failure: null }
+    const about = `spec.volume.size is ${storage}, but volume ${claim.name} has ${size}`
+    if (wants < has) return { size, failure: `${about} and cannot shrink` }
     const outcome = await api.merge(claim, { spec: { resources: { requests: { storage } } } }, budget)
-    if (outcome.kind === 'refused' || outcome.kind === 'unknown') return `volume ${claim.name}: ${outcome.reason}`
+    return 'reason' in outcome ? { size, failure: `${about}: ${outcome.reason}` } : { size: storage, failure: null }
   }
-  return null
+  const all = await Promise.all(pods.map(grow))
+  const [largest = null] = all.flatMap(({ size }) => size ?? []).sort((a, b) => amountOf(b) - amountOf(a))
+  return { size: largest, failure: all.find(({ failure }) => failure !== null)?.failure ?? null }
 }

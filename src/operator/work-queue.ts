@@ -13,8 +13,9 @@ interface Deps<T> {
 
 interface Entry<T> {
   readonly item: T
-  /** Somebody has asked for it since work on it began. */
-  isAsked: boolean
+  /** When it was first asked for since work on it began. */
+  askedAt: Instant
+  isUrgent: boolean
   /** When it is due in any case. */
   againAt: Instant
   isBusy: boolean
@@ -32,11 +33,12 @@ export class WorkQueue<T> {
     this.#deps = deps
   }
 
-  /** Due at once. */
-  add(key: string, item: T): void {
-    const entry = this.#entries.get(key)
-    if (entry) entry.isAsked = true
-    else this.#entries.set(key, { item, isAsked: true, againAt: NEVER, isBusy: false })
+  /** Due at once. @param isUrgent a user waits for it: it goes before the others that are due */
+  add(key: string, item: T, isUrgent = false): void {
+    const entry = this.#entries.get(key) ?? { item, askedAt: NEVER, isUrgent, againAt: NEVER, isBusy: false }
+    this.#entries.set(key, entry)
+    if (entry.askedAt === NEVER) entry.askedAt = this.#deps.clock.now()
+    entry.isUrgent ||= isUrgent
     this.#wake()
   }
 
@@ -46,19 +48,20 @@ export class WorkQueue<T> {
 
   async run(signal: AbortSignal): Promise<void> {
     const { clock, workers, restMs } = this.#deps
+    signal.addEventListener('abort', () => this.#wake(), { once: true })
     while (!signal.aborted) {
       const entries = [...this.#entries.values()]
       const waiting = entries.filter(({ isBusy }) => !isBusy)
       const hasRoom = entries.length - waiting.length < workers
-      const next = waiting.find(({ isAsked }) => isAsked) ?? waiting.sort((a, b) => a.againAt - b.againAt)[0]
-      const leftMs = hasRoom && next ? (next.isAsked ? 0 : next.againAt - clock.now()) : restMs
+      const next = waiting.reduce((first, one) => (first && !isBefore(one, first) ? first : one), waiting[0])
+      const leftMs = hasRoom && next ? dueAt(next) - clock.now() : restMs
       if (next && leftMs <= 0) {
         void this.#work(next, signal)
         continue
       }
       const woken = new AbortController()
       this.#wake = () => woken.abort()
-      await clock.sleep(Math.min(leftMs, restMs), AbortSignal.any([signal, woken.signal]))
+      await clock.sleep(Math.min(leftMs, restMs), woken.signal)
     }
   }
 
@@ -66,7 +69,8 @@ export class WorkQueue<T> {
   async #work(entry: Entry<T>, signal: AbortSignal): Promise<void> {
     const { clock, restMs, work } = this.#deps
     entry.isBusy = true
-    entry.isAsked = false
+    entry.askedAt = NEVER
+    entry.isUrgent = false
     if (entry.againAt <= clock.now()) entry.againAt = NEVER
     const againMs = await work(entry.item, signal)
     entry.isBusy = false
@@ -74,4 +78,13 @@ export class WorkQueue<T> {
     if (againAt < entry.againAt) entry.againAt = againAt
     this.#wake()
   }
+}
+
+function dueAt({ askedAt, againAt }: Entry<unknown>): number {
+  return Math.min(askedAt, againAt)
+}
+
+/** Else in the order in which they became due: things that change all the time do not starve the others. */
+function isBefore(one: Entry<unknown>, other: Entry<unknown>): boolean {
+  return one.isUrgent === other.isUrgent ? dueAt(one) < dueAt(other) : one.isUrgent
 }

@@ -16,6 +16,8 @@ import type { PoolerConfig } from './pgbouncer/pooler.ts'
 export interface ClusterRoute {
   readonly scope: string
   readonly members: readonly string[]
+  /** A REST address whose host name stands for the addresses of all members. */
+  readonly discover: string | null
   readonly credentials: { readonly username: string; readonly password: string } | null
   readonly tls: TlsClientFiles
   readonly holdLimitMs: number
@@ -105,13 +107,15 @@ function usedTwice(clusters: readonly ClusterRoute[]): readonly (readonly [strin
 }
 
 function clusterRoute(scope: string, section: Section): ClusterRoute {
-  unknown(section, ['members', 'credentials', 'tls', 'hold_limit', 'pgbouncer', 'haproxy'])
+  unknown(section, ['members', 'discover', 'credentials', 'tls', 'hold_limit', 'pgbouncer', 'haproxy'])
   const members = section.list('members') ?? []
-  if (members.length === 0) section.fatal('members', 'is empty: expected the REST addresses of members')
-  for (const url of members)
+  const discover = section.text('discover')
+  if (members.length === 0 && discover === null)
+    section.fatal('members', 'is empty: expected the REST addresses of members')
+  for (const url of discover === null ? members : [...members, discover])
     if (!URL.canParse(url) || !/^https?:/.test(url))
       section.fatal(
-        'members',
+        url === discover ? 'discover' : 'members',
         `"${url}" is no address of a REST server: expected http://host:8008 or https://host:8008`,
       )
   const credentials = section.section('credentials')
@@ -124,6 +128,7 @@ function clusterRoute(scope: string, section: Section): ClusterRoute {
   return {
     scope,
     members,
+    discover,
     credentials: username !== null && password !== null ? { username, password } : null,
     tls: {
       cacert: tls.text('ca'),
@@ -163,9 +168,9 @@ function poolers(section: Section): readonly PoolerConfig[] {
       section.fatal('sockets', `"${socket}" is no socket of PgBouncer: expected …/.s.PGSQL.6432`)
   if (include !== '' && !include.startsWith('/')) section.fatal('include', 'is no absolute path')
   const databases = databaseNames(section, 'databases')
-  // Without a word about databases all that clients ask for lead to the primary.
-  const all = databases.length === 0 ? [['*', null] as const] : databases
   const readers = Object.fromEntries(databaseNames(section, 'readers'))
+  // Without a word about databases all that clients ask for lead to the primary.
+  const all = databases.length === 0 && !('*' in readers) ? [['*', null] as const] : databases
   return sockets.map((socket) => ({ socket, include, databases: Object.fromEntries(all), readers }))
 }
 

@@ -10,6 +10,7 @@ import { chooseReaders, NO_READERS, type Reader } from './core/readers.ts'
 import type { Action, Facts, Route, Target } from './core/route.ts'
 import { step } from './core/step.ts'
 import { Haproxy } from './haproxy/haproxy.ts'
+import { discover } from './members/discovery.ts'
 import { Members } from './members/members.ts'
 import { type Held, Pooler, textOf } from './pgbouncer/pooler.ts'
 
@@ -26,6 +27,7 @@ const EARLY_MS = 200
 /** How soon a router that was told to look has decided. */
 const NOTICED_MS = 500
 const LOST = 'the primary is lost'
+const ELSEWHERE: Held = { outcome: 'held', open: 0 }
 const NEVER = new AbortController().signal
 
 /** Leads the clients of the poolers of one cluster: hears its members, decides, steers the poolers. */
@@ -87,6 +89,7 @@ export class Router {
     const { clock } = this.#parts
     signal.addEventListener('abort', this.#news, { once: true })
     this.#members.start()
+    if (this.#config.discover !== null) void discover(this.#config.discover, this.#members, clock, signal)
     while (!signal.aborted) {
       this.#hasNews = false
       this.#members.follow()
@@ -144,7 +147,12 @@ export class Router {
     const answerMs = handover && Math.max(handover.limitMs - EARLY_MS, handover.limitMs / 2)
     const member = this.#route.target?.member
     const order = { because: handover?.because ?? LOST, answerMs, limitMs: holdLimitMs }
-    const held = await Promise.all(this.#poolers.map((pooler) => pooler.hold(order)))
+    const readsPrimary = this.#readers.chosen.some((reader) => reader.member === member)
+    // Clients that are all at standbys need not wait, and the primary need not wait for their long queries.
+    const isConcerned = ({ config }: Pooler): boolean => readsPrimary || Object.keys(config.databases).length > 0
+    const held = await Promise.all(
+      this.#poolers.map(async (pooler) => (isConcerned(pooler) ? pooler.hold(order) : ELSEWHERE)),
+    )
     if (!handover || member === undefined) return
     const { outcome, open } = all(held)
     await this.#members.answer(member, { router: this.#parts.name, handover: handover.id, outcome, open })

@@ -1,168 +1,184 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { controllersBinary } from '../../lab/kubernetes.ts'
-import { memberImage } from '../../lab/pods/image.ts'
-import { KubernetesLab } from '../../lab/pods/kubernetes-lab.ts'
+import { controllersBinary, NAMESPACE } from '../../lab/kubernetes.ts'
+import { Clients } from '../../lab/operator/clients.ts'
+import { CLUSTERS, ManagedCluster, SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
+import { kubectl, type OperatorLab, startOperatorLab } from '../../lab/operator/operator-lab.ts'
 import type { List, PodObject } from '../../lab/pods/objects.ts'
 import { whyNoPods } from '../../lab/pods/permission.ts'
-import { stagePrograms } from '../../lab/programs.ts'
-import { removeTree } from '../../lab/remove-tree.ts'
 import { until } from '../../lab/wait.ts'
-import { clusterDefinition } from '../../src/operator/core/manifest/definition.ts'
 
-const CLUSTER = '/apis/acid.zalan.do/v1/namespaces/default/postgresqls/orders'
-const NAMESPACE = '/api/v1/namespaces/default'
-const LIMIT_MS = 240_000
 const skip =
   controllersBinary() === null
     ? 'there is no control plane: node scripts/kubernetes.mjs installs it or says why'
     : await whyNoPods()
 
-let lab: KubernetesLab
-let programs: string
+let place: OperatorLab
+let orders: ManagedCluster
 
 before(async () => {
   if (skip) return
-  programs = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
-  const staged = stagePrograms(process.cwd(), join(programs, 'program'), { name: 'postgres', uid: 101, gid: 103 })
-  cpSync('packaging/image', join(programs, 'program/packaging/image'), { recursive: true })
-  lab = await KubernetesLab.start({
-    nodes: ['node1', 'node2', 'node3'],
-    images: () => memberImage(staged),
-    etcd: staged.etcd,
-  })
-  await lab.apply(JSON.stringify(clusterDefinition()))
-  await lab.apply(readFileSync('examples/operator/operator.yaml', 'utf8'))
+  place = await startOperatorLab()
+  orders = new ManagedCluster(place.lab, 'orders')
+  const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' }
+  await place.lab.api.call('PATCH', NAMESPACE, { metadata: { labels } })
 })
 
-after(async () => {
-  await lab?.close()
-  if (programs) await removeTree(programs)
-})
+after(() => place?.close())
 
-interface ClusterObject {
-  readonly metadata: { readonly generation: number }
-  readonly status?: {
-    readonly PostgresClusterStatus: string
-    readonly observedGeneration: number
-    readonly reason: string
-    readonly currentPrimary: string | null
-    readonly readyInstances: number
-  }
+const clients = (service: string, user = 'app', database = 'orders'): Clients =>
+  new Clients(place, orders, { service, user, database })
+const uids = async (): Promise<readonly string[]> => (await orders.pods()).map(({ metadata }) => metadata.uid)
+
+/** Clients of the pooler write all the time: none sees an error, and every transaction is there afterwards. */
+async function unnoticed(work: () => Promise<unknown>): Promise<void> {
+  const writers = clients('orders-pooler')
+  await writers.ask('TRUNCATE pgbench_history')
+  const { errors, transactions } = await writers.during(work)
+  assert.deepEqual(errors, [])
+  assert(transactions > 0)
+  assert.equal(await writers.ask('SELECT count(*) FROM pgbench_history'), String(transactions))
 }
 
-async function pods(): Promise<readonly PodObject[]> {
-  return ((await lab.api.call('GET', `${NAMESPACE}/pods`)) as List<PodObject>).items
-}
-
-/** The operator has looked at the last change and is content. @returns the leader */
-function settled(count: number): Promise<string> {
-  return until(`the cluster of ${count} is as its manifest says`, LIMIT_MS, async () => {
-    const { metadata, status } = (await lab.api.call('GET', CLUSTER)) as ClusterObject
-    const isSettled =
-      status?.PostgresClusterStatus === 'Running' &&
-      status.observedGeneration === metadata.generation &&
-      status.readyInstances === count &&
-      (await pods()).length === count
-    return isSettled && status.currentPrimary
+/** Waits for the answer to the last change. @returns the reason in the status */
+function told(word: string): Promise<string> {
+  return until(`the status is ${word}`, SETTLE_MS, async () => {
+    const { metadata, status } = await orders.read()
+    return status?.PostgresClusterStatus === word && status.observedGeneration === metadata.generation && status.reason
   })
-}
-
-function change(spec: object): Promise<unknown> {
-  return lab.api.call('PATCH', CLUSTER, { spec })
-}
-
-/** In the container of the leader. */
-async function ask(leader: string, text: string): Promise<string | null> {
-  const command = ['psql', '-XAt', '-h', '/run/postgresql', '-U', 'postgres', '-c', text]
-  return (await lab.container(leader).run(command, 10_000))?.trim() ?? null
 }
 
 function story(title: string, tell: () => Promise<void>): void {
-  test(title, { skip, timeout: 2 * LIMIT_MS }, async () => {
+  test(title, { skip, timeout: 2 * SETTLE_MS }, async () => {
     try {
       await tell()
     } catch (error) {
-      const status = await lab.api.call('GET', CLUSTER).catch(() => null)
-      throw new Error(
-        `${error instanceof Error ? error.message : String(error)}\n${JSON.stringify(status, null, 1)}\n${lab.logTails(25)}`,
-        { cause: error },
-      )
+      const status = JSON.stringify((await orders.read().catch(() => null))?.status, null, 1)
+      throw new Error(`${String(error)}\n${status}\n${place.lab.logTails(25)}`, { cause: error })
     }
   })
 }
 
-story('a manifest becomes a cluster with its users and databases', async () => {
+story('a manifest becomes a cluster with its users and databases, where only restricted pods are allowed', async () => {
   const text = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8')
-  await lab.apply(
-    text.replace("version: '17'", "version: '15'").replace('numberOfInstances: 3', 'numberOfInstances: 2'),
-  )
-  const leader = await settled(2)
+    .replace("version: '17'", `version: '${place.major}'`)
+    .replace('numberOfInstances: 3', 'numberOfInstances: 2')
+  await place.lab.apply(`${text}  patroni: {loop_wait: 2}\n`)
+  const leader = await orders.settled()
   const owner = "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = 'orders'"
-  assert.equal(await ask(leader, owner), 'app')
-  assert.equal(await ask(leader, 'SHOW max_connections'), '200')
+  assert.equal(await orders.ask(leader, owner), 'app')
+  assert.equal(await clients('orders').ask('SHOW max_connections'), '200')
 })
 
-story('a parameter that needs a restart gets one, and no pod is replaced', async () => {
-  const before = (await pods()).map(({ metadata }) => metadata.uid)
-  await change({ postgresql: { parameters: { max_connections: '150' } } })
-  const leader = await settled(2)
-  await until('max_connections is 150', LIMIT_MS, async () => (await ask(leader, 'SHOW max_connections')) === '150')
-  assert.deepEqual(
-    (await pods()).map(({ metadata }) => metadata.uid),
-    before,
+story('a member can change neither its image nor objects of others, and its agent obeys no stranger', async () => {
+  const leader = await orders.settled()
+  const touch = (path: string): Promise<string | null> => place.lab.container(leader).run(['touch', path], 30_000)
+  assert.deepEqual([await touch('/tmp/x'), await touch('/home/postgres/x')], ['', null])
+  const may = (what: string): Promise<string> =>
+    kubectl(place.lab.api, ['auth', 'can-i', '--as=system:serviceaccount:default:orders-postgres-pod', 'patch', what])
+  await may('configmaps/orders-leader')
+  for (const other of ['configmaps/billing-leader', 'pods/billing-0']) await assert.rejects(may(other))
+  const [address] = await orders.addresses('orders')
+  assert.equal((await fetch(`http://${address}:8008/config`, { method: 'PATCH', body: '{"ttl":99}' })).status, 401)
+})
+
+story('one pooler leads to the primary, the other to the replica', async () => {
+  await orders.change({ connectionPooler: {}, enableReplicaConnectionPooler: true })
+  await orders.settled()
+  assert.equal(await clients('orders-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
+  const readers = clients('orders-pooler-repl')
+  await until(
+    'readers are at the replica',
+    SETTLE_MS,
+    async () => (await readers.ask('SELECT pg_is_in_recovery()')) === 't',
   )
+  await assert.rejects(clients('orders').ask("SELECT pooler.user_lookup('postgres')"), /permission denied/)
+  await orders.change({ enableReplicaConnectionPooler: false })
+  await orders.settled()
+  await assert.rejects(orders.addresses('orders-pooler-repl'), /not found/)
+  await clients('orders').prepare()
 })
 
-story('a new template replaces the replica, then another member leads, then the old leader is replaced', async () => {
-  const leader = await settled(2)
-  assert.equal(await ask(leader, 'CREATE TABLE kept AS SELECT generate_series(1, 1000) AS id'), 'SELECT 1000')
-  const before = (await pods()).map(({ metadata }) => metadata.uid)
-  await change({ env: [{ name: 'TZ', value: 'UTC' }] })
-  const next = await settled(2)
-  assert.notEqual(next, leader)
-  assert(!(await pods()).some(({ metadata }) => before.includes(metadata.uid)))
-  assert.equal(await ask(next, 'SELECT count(*) FROM kept'), '1000')
+story('a parameter that needs a restart gets one, no pod is replaced, and no client notices', async () => {
+  const before = await uids()
+  await unnoticed(async () => {
+    await orders.change({ postgresql: { parameters: { max_connections: '150' } } })
+    assert.equal(await orders.ask(await orders.settled(), 'SHOW max_connections'), '150')
+  })
+  assert.deepEqual(await uids(), before)
+})
+
+story('a new image replaces the replica, then another member leads, then the old leader is replaced', async () => {
+  const leader = await orders.settled()
+  const before = await uids()
+  await unnoticed(async () => {
+    await orders.change({ dockerImage: 'registry.example/matriarch:next' })
+    assert.notEqual(await orders.settled(), leader)
+  })
+  assert(!(await uids()).some((uid) => before.includes(uid)))
+  const events = await kubectl(place.lab.api, ['events', '--for=postgresql/orders'])
+  assert.match(events, new RegExp(`Switchover .* takes over from ${leader}: its template has changed`))
 })
 
 story('a node is drained: another member leads before the pod of the leader goes', async () => {
-  const leader = await settled(2)
-  const pod = (await pods()).find(({ metadata }) => metadata.name === leader)
-  const node = `/api/v1/nodes/${pod?.spec.nodeName}`
-  await lab.api.call('PATCH', node, { spec: { unschedulable: true } })
-  await until('no pod is on that node', LIMIT_MS, async () =>
-    (await pods()).every(({ spec }) => spec.nodeName !== undefined && spec.nodeName !== pod?.spec.nodeName),
-  )
-  assert.notEqual(await settled(2), leader)
-  await lab.api.call('PATCH', node, { spec: { unschedulable: null } })
+  const leader = await orders.settled()
+  const node = (await orders.pods()).find(({ metadata }) => metadata.name === leader)?.spec.nodeName ?? ''
+  await unnoticed(async () => {
+    await kubectl(place.lab.api, ['drain', node, '--delete-emptydir-data'])
+    assert.notEqual(await orders.settled(), leader)
+  })
+  await kubectl(place.lab.api, ['uncordon', node])
 })
 
 story('a cluster shrinks to the pods that stay, whoever led before', async () => {
-  await change({ numberOfInstances: 1 })
-  assert.equal(await settled(1), 'orders-0')
-  assert.equal(await ask('orders-0', 'SELECT count(*) FROM kept'), '1000')
+  await orders.change({ numberOfInstances: 1, connectionPooler: null })
+  assert.equal(await orders.settled(), 'orders-0')
+  assert.equal(await orders.ask('orders-0', 'SELECT count(*) FROM pgbench_accounts', 'orders'), '100000')
+})
+
+story('what cannot be done is refused on apply, with the name of its field', async () => {
+  const refused = [
+    [{ volume: { size: '9Gi' } }, /spec.volume.size.*cannot shrink from 10Gi to 9Gi/],
+    [
+      { patroni: { synchronous_mode: true, synchronous_node_count: 2 } },
+      /spec.numberOfInstances.*expected more members/,
+    ],
+    [{ patroni: { synchronous_mode: true, synchronous_mode_strict: true } }, /spec.numberOfInstances.*at least 2/],
+    [
+      { postgresql: { version: String(Number(place.major) - 1) } },
+      /spec.postgresql.version.*(cannot go back|Unsupported value)/,
+    ],
+  ] as const
+  for (const [spec, message] of refused) await assert.rejects(orders.change(spec), message)
 })
 
 story('a mistake in the manifest is told, and changes nothing', async () => {
-  await change({ databases: { orders: 'bob' } })
-  const reason = await until('the status says so', LIMIT_MS, async () => {
-    const { status } = (await lab.api.call('GET', CLUSTER)) as ClusterObject
-    return status?.PostgresClusterStatus === 'Invalid' && status.reason
-  })
-  assert.equal(reason, 'spec.databases.orders belongs to bob, who is not in spec.users')
-  await change({ databases: { orders: 'app' } })
-  assert.equal(await settled(1), 'orders-0')
+  const set = (): Promise<string> =>
+    kubectl(place.lab.api, ['get', 'statefulset/orders', '-o=jsonpath={.metadata.uid}'])
+  const before = [await uids(), await set()]
+  await orders.change({ databases: { orders: 'bob' } })
+  assert.equal(await told('Invalid'), 'spec.databases.orders belongs to bob, who is not in spec.users')
+  await orders.change({ databases: { orders: 'app' }, tls: { secretName: 'missing' } })
+  assert.equal(await told('UpdateFailed'), 'spec.tls names the Secret missing, which is not there')
+  await orders.change({ tls: null, sidecars: [{ name: 'No Name', image: 'exporter' }] })
+  assert.match(await told('UpdateFailed'), /No Name/)
+  await orders.change({ sidecars: [{ name: 'unrestricted', image: 'exporter' }] })
+  assert.match(await told('UpdateFailed'), /violates PodSecurity/)
+  await orders.change({ sidecars: null })
+  assert.equal(await orders.settled(), 'orders-0')
+  assert.deepEqual([await uids(), await set()], before)
 })
 
-story('a manifest is deleted: nothing of its cluster is left', async () => {
-  await lab.api.call('DELETE', CLUSTER)
-  await until('the cluster is gone', LIMIT_MS, async () => {
-    const kinds = ['pods', 'persistentvolumeclaims', 'services', 'configmaps', 'secrets']
-    const left = await Promise.all(kinds.map((kind) => lab.api.call('GET', `${NAMESPACE}/${kind}`)))
-    const names = (left as List<PodObject>[]).flatMap(({ items }) => items.map(({ metadata }) => metadata.name))
-    return !names.some((name) => name.includes('orders'))
+story('a manifest is deleted, even one with a mistake: nothing of its cluster is left', async () => {
+  await orders.change({ databases: { orders: 'bob' } })
+  await place.lab.api.call('DELETE', `${CLUSTERS}/orders`)
+  await until('the cluster is gone', SETTLE_MS, async () => {
+    const kinds = ['pods', 'persistentvolumeclaims', 'services', 'configmaps', 'secrets', 'serviceaccounts']
+    const paths = [CLUSTERS, ...kinds.map((kind) => `${NAMESPACE}/${kind}`)]
+    const left = await Promise.all(paths.map((path) => place.lab.api.call('GET', path)))
+    return !(left as List<PodObject>[]).some(({ items }) =>
+      items.some(({ metadata }) => metadata.name.includes('orders')),
+    )
   })
 })

@@ -1,3 +1,5 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { textAt } from './fields.ts'
 import type { Manifest } from './manifest/manifest.ts'
 import type { Settings } from './settings.ts'
 
@@ -10,8 +12,9 @@ export function labelsOf({ name }: Pick<Manifest, 'name'>, settings: Settings): 
 
 /** The label with which an agent marks its pod; Services and budgets look for it. */
 export const ROLE = { primary: 'master', replica: 'replica' } as const
+export type Role = keyof typeof ROLE
 
-export function roleLabels(manifest: Pick<Manifest, 'name'>, settings: Settings, role: keyof typeof ROLE): Labels {
+export function roleLabels(manifest: Pick<Manifest, 'name'>, settings: Settings, role: Role): Labels {
   return { ...labelsOf(manifest, settings), [settings.pod_role_label]: ROLE[role] }
 }
 
@@ -27,10 +30,35 @@ export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, setting
 }
 
 export const replicaService = (name: string): string => `${name}-repl`
+/** Its name stands for the addresses of all members, ready or not. */
+export const podsService = (name: string): string => `${name}-pods`
+export const poolerName = (name: string, role: Role): string => `${name}-pooler${role === 'replica' ? '-repl' : ''}`
+export const accountOf = (name: string, settings: Settings): string =>
+  settings.pod_service_account_name.replace('{cluster}', name)
+/** The user of the agents' REST servers, and the Secret with its password and that of the routers. */
+export const AGENT_USER = 'operator'
+export const agentsSecret = (name: string): string => `${name}.agents`
+export const authoritySecret = (name: string): string => `${name}.ca`
+export const certificateSecret = (name: string): string => `${name}.tls`
 export const claimOf = (name: string, ordinal: number): string => `pgdata-${name}-${ordinal}`
 
 /** The number at the end of a pod's name; -1 where it is none of the cluster's. */
 export function ordinalOf(pod: string, cluster: string): number {
   const rest = pod.startsWith(`${cluster}-`) ? pod.slice(cluster.length + 1) : ''
   return /^\d{1,6}$/.test(rest) ? Number(rest) : -1
+}
+
+/** How many pods a StatefulSet has to have so that none of these goes. */
+export function podCount(pods: readonly JsonObject[], cluster: string): number {
+  return Math.max(0, ...pods.map((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), cluster) + 1))
+}
+
+/** Every name by which clients inside of Kubernetes reach the cluster. */
+export function hostNames(
+  { name, namespace }: Pick<Manifest, 'name' | 'namespace'>,
+  settings: Settings,
+): readonly string[] {
+  const services = [name, replicaService(name), poolerName(name, 'primary'), poolerName(name, 'replica')]
+  const domains = ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.${settings.cluster_domain}`]
+  return services.flatMap((service) => domains.map((domain) => service + domain))
 }

@@ -39,6 +39,11 @@ const DEFAULTS = {
   enable_patroni_failsafe_mode: true,
   enable_master_load_balancer: false,
   enable_replica_load_balancer: false,
+  enable_master_pooler_load_balancer: false,
+  enable_replica_pooler_load_balancer: false,
+  custom_service_annotations: {},
+  custom_pod_annotations: {},
+  cluster_domain: 'cluster.local',
   min_instances: -1,
   max_instances: -1,
   default_cpu_request: '',
@@ -47,7 +52,7 @@ const DEFAULTS = {
   default_memory_limit: '',
   resync_period: '30m',
   repair_period: '5m',
-  workers: 4,
+  workers: 16,
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }

@@ -1,6 +1,8 @@
 import type { Json, JsonObject } from '../../cluster/json.ts'
+import { listAt, textAt } from './fields.ts'
 import type { Manifest } from './manifest/manifest.ts'
 import type { FieldProblem } from './manifest/reader.ts'
+import type { WaitingMember } from './steps/restart-order.ts'
 import type { Member, RolloutStep } from './steps/rollout.ts'
 
 /** The one word that other tools look for. */
@@ -13,10 +15,17 @@ export type ClusterWord =
   | 'SyncFailed'
   | 'Invalid'
 
+export type PoolerState = { readonly name: string; readonly readyInstances: number }
+
 export interface StatusFacts {
-  readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec'>
+  readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted'>
   readonly members: readonly Member[] | null
   readonly step: RolloutStep
+  readonly restarts: readonly WaitingMember[]
+  readonly poolers: readonly PoolerState[]
+  /** What the cluster really has; `null`: not known now. */
+  readonly majorVersion: string | null
+  readonly volumeSize: string | null
   /** What could not be done, with its reason. */
   readonly failures: readonly string[]
   /** The status as it is. */
@@ -32,47 +41,90 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const leader = members?.find(({ isLeader }) => isLeader) ?? null
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
-  const isWhole = healthy >= wanted && step.kind === 'nothing'
-  const reason = failures[0] ?? reasonOf(step, healthy, wanted)
-  const hasRun = previous['PostgresClusterStatus'] !== undefined && previous['PostgresClusterStatus'] !== 'Creating'
-  const word = wordOf(failures.length > 0, isWhole, hasRun)
+  const waiting = waitsFor(facts)
+  const isWhole = waiting === null
+  const reason = failures[0] ?? waiting ?? (manifest.isDeleted ? PROTECTED : `${healthy} of ${wanted} members run`)
+  const word = wordOf(failures.length > 0, isWhole, previous)
+  const isWritable = leader?.isHealthy === true
   return {
     PostgresClusterStatus: word,
     observedGeneration: manifest.generation,
-    phase: isWhole ? 'Healthy' : leader ? 'Degraded' : wanted === 0 ? 'Stopped' : 'Unavailable',
+    phase: wanted === 0 ? 'Stopped' : !isWritable ? 'Unavailable' : healthy >= wanted ? 'Healthy' : 'Degraded',
     reason,
     currentPrimary: leader?.name ?? null,
     targetPrimary: step.kind === 'switchover' ? step.to : (leader?.name ?? null),
     readyInstances: healthy,
-    instances: (members ?? []).map(memberJson),
+    instances: (members ?? []).map((member) => memberJson(member, facts.restarts)),
+    poolers: facts.poolers.length > 0 ? facts.poolers : null,
+    majorVersion: facts.majorVersion ?? previous['majorVersion'] ?? null,
+    volumeSize: facts.volumeSize ?? previous['volumeSize'] ?? null,
     conditions: [
-      condition('Writable', leader !== null && leader.isHealthy, leader ? `${leader.name} is the leader` : reason),
+      condition('Writable', isWritable && !manifest.spec.standby, leader ? `${leader.name} is the leader` : reason),
       condition('Ready', isWhole, reason),
-      condition('Reconciled', failures.length === 0, failures.join('; ') || 'the cluster is as the manifest says'),
+      condition('Reconciled', failures.length === 0, failures.join('; ') || 'nothing has failed'),
       condition('FieldsUnderstood', manifest.ignored.length === 0, ignoredText(manifest.ignored)),
     ].map((now) => withTime(now, previous['conditions'], nowIso)),
   }
 }
 
+const PROTECTED = 'the object was deleted, and the cluster goes on: spec.deletionProtection is true'
+
+/** What is under way; `null`: the cluster is as its manifest says. */
+export function waitsFor({
+  step,
+  poolers,
+  manifest,
+}: Pick<StatusFacts, 'step' | 'poolers' | 'manifest'>): string | null {
+  if (step.kind !== 'nothing') return stepText(step)
+  const wanted = manifest.spec.instances === 0 ? 0 : (manifest.spec.pooler?.instances ?? 0)
+  const short = poolers.find(({ readyInstances }) => readyInstances < wanted)
+  return short ? `waits: ${short.readyInstances} of ${wanted} pods of ${short.name} are ready` : null
+}
+
+interface Before {
+  readonly generation: number
+  readonly previous: JsonObject
+}
+
 /** Of a manifest that cannot be understood. The cluster stays as it is. */
-export function invalidStatus(problems: readonly FieldProblem[], previous: JsonObject, nowIso: string): JsonObject {
+export function invalidStatus(before: Before, problems: readonly FieldProblem[], nowIso: string): JsonObject {
   const reason = problems.map(({ key, message }) => `${key} ${message}`).join('; ')
-  const now = condition('Reconciled', false, reason)
+  return { ...failedStatus(before, reason, nowIso), PostgresClusterStatus: 'Invalid' }
+}
+
+/** Of a look that has ended early. What the status says of the members stays. */
+export function failedStatus({ generation, previous }: Before, reason: string, nowIso: string): JsonObject {
+  const changed = [condition('Ready', false, reason), condition('Reconciled', false, reason)]
+  const others = listAt(previous, 'conditions').filter(
+    (one) => !changed.some(({ type }) => type === textAt(one, 'type')),
+  )
   return {
-    ...previous,
-    PostgresClusterStatus: 'Invalid',
+    PostgresClusterStatus: wordOf(true, false, previous),
+    observedGeneration: generation,
     reason,
-    conditions: [withTime(now, previous['conditions'], nowIso)],
+    conditions: [...others, ...changed.map((now) => withTime(now, previous['conditions'], nowIso))],
   }
 }
 
-function wordOf(hasFailed: boolean, isWhole: boolean, hasRun: boolean): ClusterWord {
-  if (hasFailed) return hasRun ? 'UpdateFailed' : 'CreateFailed'
-  if (isWhole) return 'Running'
-  return hasRun ? 'Updating' : 'Creating'
+export function deletingStatus(obstacle: string): JsonObject {
+  return {
+    PostgresClusterStatus: 'Updating',
+    phase: 'Deleting',
+    reason: `is being deleted: ${obstacle}`,
+    currentPrimary: null,
+    targetPrimary: null,
+  }
 }
 
-function reasonOf(step: RolloutStep, healthy: number, wanted: number): string {
+function wordOf(hasFailed: boolean, isWhole: boolean, previous: JsonObject): ClusterWord {
+  const word = textAt(previous, 'PostgresClusterStatus')
+  const isNew = ['', 'Creating', 'CreateFailed'].includes(word) || (word === 'Invalid' && !previous['majorVersion'])
+  if (hasFailed) return isNew ? 'CreateFailed' : 'UpdateFailed'
+  if (isWhole) return 'Running'
+  return isNew ? 'Creating' : 'Updating'
+}
+
+export function stepText(step: Exclude<RolloutStep, { kind: 'nothing' }>): string {
   switch (step.kind) {
     case 'wait':
       return `waits: ${step.reason}`
@@ -82,17 +134,22 @@ function reasonOf(step: RolloutStep, healthy: number, wanted: number): string {
       return `${step.to} takes over from ${step.from}: ${step.reason}`
     case 'scale':
       return `the number of pods becomes ${step.to}`
-    case 'nothing':
-      return `${healthy} of ${wanted} members run`
+    case 'restart':
+      return `restarts PostgreSQL of ${step.member} for ${step.parameters.join(', ')}`
   }
 }
 
-function memberJson({ name, isLeader, isSynchronous, isHealthy, lagBytes }: Member): JsonObject {
+function memberJson(
+  { name, isLeader, isSynchronous, isHealthy, lagBytes }: Member,
+  restarts: readonly WaitingMember[],
+): JsonObject {
+  const waiting = restarts.find((one) => one.name === name)
   return {
     name,
     role: isLeader ? 'leader' : isSynchronous ? 'sync_standby' : 'replica',
     healthy: isHealthy,
-    ...(isLeader ? {} : { lagBytes: lagBytes === null ? null : roundedLag(lagBytes) }),
+    ...(isLeader || lagBytes === null ? {} : { lagBytes: roundedLag(lagBytes) }),
+    ...(waiting ? { pendingRestart: waiting.reasons.map(({ parameter }) => parameter) } : {}),
   }
 }
 

@@ -18,11 +18,14 @@ export interface Backend {
 const LIMIT_MS = 3000
 
 /** Asks one member after the other for all of them. @returns `null`: none answers */
-export async function findBackends({ members, tls }: ClusterRoute, clock: Clock): Promise<readonly Backend[] | null> {
+export async function findBackends(
+  { members, discover, tls }: ClusterRoute,
+  clock: Clock,
+): Promise<readonly Backend[] | null> {
   const verification = tls.cacert === null ? 'none' : 'chain'
   const http = createHttpClient({ userAgent: 'matriarch-router', tls: () => loadTls(tls, verification) }, clock)
   try {
-    for (const member of members) {
+    for (const member of discover === null ? members : [...members, discover]) {
       const answer = await http.request(
         { method: 'GET', url: new URL('/cluster', member) },
         { deadline: later(clock.now(), LIMIT_MS), signal: new AbortController().signal },

@@ -7,6 +7,7 @@ export class Members {
   readonly #parts: ListenerParts
   readonly #listeners = new Map<string, { readonly listener: MemberListener; readonly end: AbortController }>()
   readonly #configured: ReadonlySet<string>
+  #found: ReadonlySet<string> = new Set()
 
   constructor(urls: readonly string[], parts: ListenerParts) {
     this.#parts = parts
@@ -19,6 +20,12 @@ export class Members {
 
   start(): void {
     for (const origin of this.#configured) this.#listen(origin)
+  }
+
+  /** @param urls all that the name service has now */
+  found(urls: readonly string[]): void {
+    this.#found = new Set(urls.map(originOf))
+    for (const origin of this.#found) this.#listen(origin)
   }
 
   stop(): void {
@@ -36,7 +43,8 @@ export class Members {
     for (const [name, url] of named)
       if (!names.has(name) && URL.canParse(url) && /^https?:/.test(url)) this.#listen(originOf(url))
     for (const [origin, { listener, end }] of this.#listeners) {
-      if (this.#configured.has(origin) || known.has(origin) || listener.seen.isHeard) continue
+      if (this.#configured.has(origin) || this.#found.has(origin) || known.has(origin) || listener.seen.isHeard)
+        continue
       end.abort()
       this.#listeners.delete(origin)
     }

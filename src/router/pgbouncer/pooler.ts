@@ -231,6 +231,7 @@ export async function placesOfWriters(
   console: Console,
   { readers }: Pick<PoolerConfig, 'readers'>,
 ): Promise<readonly string[]> {
+  if ('*' in readers) return []
   const rows = await console.ask('SHOW DATABASES')
   const ours = rows.filter(({ name }) => name !== 'pgbouncer' && !Object.hasOwn(readers, String(name)))
   return [...new Set(ours.map((row) => `${String(row['host'])}:${String(row['port'])}`))]

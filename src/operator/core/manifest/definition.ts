@@ -1,14 +1,17 @@
 import type { JsonObject } from '../../../cluster/json.ts'
 import { API_GROUP } from './manifest.ts'
 import { CPU, MEMORY } from './reader.ts'
+import { OBJECT_RULES, SPEC_RULES } from './rules.ts'
 
 const text = { type: 'string' } as const
+/** Rules can only use texts whose length has a limit. */
+const short = { type: 'string', maxLength: 32 } as const
 const flag = { type: 'boolean' } as const
 const texts = { type: 'array', items: text } as const
 const textMap = { type: 'object', additionalProperties: text } as const
 const anything = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } as const
 const list = { type: 'array', items: anything } as const
-const matching = (pattern: RegExp): JsonObject => ({ type: 'string', pattern: pattern.source })
+const matching = (pattern: RegExp): JsonObject => ({ ...short, pattern: pattern.source })
 const count = (minimum: number, maximum?: number): JsonObject => ({
   type: 'integer',
   minimum,
@@ -30,7 +33,9 @@ const SPEC = map(
     teamId: text,
     numberOfInstances: count(0, 100),
     dockerImage: text,
-    postgresql: map({ version: { type: 'string', pattern: '^1[2-8]$' }, parameters: textMap }, ['version']),
+    postgresql: map({ version: { ...short, enum: ['12', '13', '14', '15', '16', '17', '18'] }, parameters: textMap }, [
+      'version',
+    ]),
     volume: map({ size: matching(MEMORY), storageClass: text }, ['size']),
     resources: RESOURCES,
     patroni: map({
@@ -55,7 +60,21 @@ const SPEC = map(
     additionalVolumes: list,
     tolerations: list,
     topologySpreadConstraints: list,
-    allowedSourceRanges: texts,
+    allowedSourceRanges: { ...texts, nullable: true },
+    enableConnectionPooler: flag,
+    enableReplicaConnectionPooler: flag,
+    connectionPooler: map({
+      numberOfInstances: count(1, 100),
+      mode: { ...text, enum: ['session', 'transaction'] },
+      maxDBConnections: count(1),
+      user: text,
+      schema: text,
+      resources: RESOURCES,
+    }),
+    tls: map({ secretName: text, certificateFile: text, privateKeyFile: text, caFile: text, caSecretName: text }, [
+      'secretName',
+    ]),
+    spiloRunAsUser: count(1),
     podAnnotations: textMap,
     serviceAnnotations: textMap,
     deletionProtection: flag,
@@ -102,7 +121,14 @@ export function clusterDefinition(): JsonObject {
             openAPIV3Schema: {
               type: 'object',
               required: ['spec'],
-              properties: { apiVersion: text, kind: text, metadata: { type: 'object' }, spec: SPEC, status: anything },
+              properties: {
+                apiVersion: text,
+                kind: text,
+                metadata: { type: 'object' },
+                spec: { ...SPEC, 'x-kubernetes-validations': SPEC_RULES },
+                status: map({ PostgresClusterStatus: short, majorVersion: short, volumeSize: short }),
+              },
+              'x-kubernetes-validations': OBJECT_RULES,
             },
           },
         },

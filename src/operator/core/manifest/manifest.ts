@@ -4,6 +4,10 @@ import type { FieldProblem } from './reader.ts'
 export const API_GROUP = 'acid.zalan.do'
 export const API_VERSION = `${API_GROUP}/v1`
 
+/** Room for the suffix `-repl` within the 63 characters of a Service's name. */
+export const NAME_MAX = 58
+export const CLUSTER_NAME = /^[a-z]([-a-z0-9]*[a-z0-9])?$/
+
 /** Where the data lies: nothing else may be put there. */
 export const DATA_MOUNT = '/home/postgres/pgdata'
 
@@ -68,7 +72,8 @@ export interface ServicesSpec {
 }
 
 export interface ServiceSpec {
-  readonly type: 'ClusterIP' | 'LoadBalancer' | 'NodePort'
+  /** `null`: as the settings of the operator say. */
+  readonly type: 'ClusterIP' | 'LoadBalancer' | 'NodePort' | null
   /** `null`: any. */
   readonly nodePort: number | null
   readonly annotations: Readonly<Record<string, string>>
@@ -106,7 +111,12 @@ export interface TlsSpec {
 export interface PoolerSpec {
   readonly instances: number
   readonly mode: 'session' | 'transaction'
-  readonly image: string | null
+  /** Before the primary, and before the replicas; `null`: there is no such pooler. */
+  readonly services: Readonly<Record<'primary' | 'replica', ServiceSpec | null>>
+  /** PgBouncer logs in as this user, and finds the passwords of clients with a function in this schema. */
+  readonly user: string
+  readonly schema: string
+  /** To each database, of all instances together. */
   readonly maxConnections: number
   readonly resources: JsonObject
 }

@@ -1,11 +1,14 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textForm } from '../../../cluster/values.ts'
 import { textAt } from '../fields.ts'
+import { contradictions } from './contradictions.ts'
 import {
+  CLUSTER_NAME,
   type ClusterSpec,
   DATA_MOUNT,
   type HaSpec,
   type ManifestOutcome,
+  NAME_MAX,
   type PodSpec,
   type PoolerSpec,
   ROLE_FLAGS,
@@ -17,9 +20,6 @@ import {
 } from './manifest.ts'
 import { CPU, type FieldProblem, FieldReader, MEMORY } from './reader.ts'
 
-/** Room for the suffix `-repl` within the 63 characters of a Service's name. */
-const NAME_MAX = 58
-const CLUSTER_NAME = /^[a-z]([-a-z0-9]*[a-z0-9])?$/
 const USER_NAME = /^[a-z0-9]([-_a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-_a-z0-9]*[a-z0-9])?)*$/
 const DATABASE_NAME = /^[a-zA-Z_][a-zA-Z0-9_]*$/
 /** As in the names of Secrets and of PostgreSQL. */
@@ -37,6 +37,7 @@ export function parseManifest(object: JsonObject): ManifestOutcome {
     metadata.complain('name', `is ${name}: expected lower-case letters, digits and "-", at most ${NAME_MAX} characters`)
   }
   const understood = readSpec(spec)
+  if (understood) problems.push(...contradictions(name, understood))
   if (problems.length > 0 || understood === null) return { kind: 'invalid', problems }
   return {
     kind: 'manifest',
@@ -168,21 +169,24 @@ function readDatabases(spec: FieldReader, users: ClusterSpec['users']): ClusterS
   return databases
 }
 
-function readServices(spec: FieldReader): ServicesSpec {
-  const common = spec.textMap('serviceAnnotations') ?? {}
-  const service = (name: 'master' | 'replica'): ServiceSpec => {
-    const capital = name === 'master' ? 'Master' : 'Replica'
-    const isNodePort = spec.flag(`enable${capital}NodePort`) === true
-    const isBalanced = spec.flag(`enable${capital}LoadBalancer`) === true
-    return {
-      type: isNodePort ? 'NodePort' : isBalanced ? 'LoadBalancer' : 'ClusterIP',
-      nodePort: spec.number(`${name}NodePort`, 0, 65_535) || null,
-      annotations: { ...common, ...spec.textMap(`${name}ServiceAnnotations`) },
-    }
-  }
+function readService(spec: FieldReader, role: 'master' | 'replica', suffix: '' | 'Pooler' = ''): ServiceSpec {
+  const capital = `${role === 'master' ? 'Master' : 'Replica'}${suffix}`
+  const isNodePort = spec.flag(`enable${capital}NodePort`) === true
+  const isBalanced = spec.flag(`enable${capital}LoadBalancer`)
   return {
-    primary: service('master'),
-    replica: service('replica'),
+    type: isNodePort ? 'NodePort' : isBalanced === undefined ? null : isBalanced ? 'LoadBalancer' : 'ClusterIP',
+    nodePort: spec.number(`${role}${suffix}NodePort`, 0, 65_535) || null,
+    annotations: {
+      ...spec.textMap('serviceAnnotations'),
+      ...(suffix === '' ? spec.textMap(`${role}ServiceAnnotations`) : {}),
+    },
+  }
+}
+
+function readServices(spec: FieldReader): ServicesSpec {
+  return {
+    primary: readService(spec, 'master'),
+    replica: readService(spec, 'replica'),
     sources: spec.texts('allowedSourceRanges') ?? [],
   }
 }
@@ -211,7 +215,7 @@ function readPod(spec: FieldReader): PodSpec {
     spread: spec.list('topologySpreadConstraints') ?? [],
     scheduler: spec.text('schedulerName') ?? null,
     priorityClass: spec.text('podPriorityClassName') ?? null,
-    runAsUser: spec.number('spiloRunAsUser') ?? null,
+    runAsUser: spec.number('spiloRunAsUser', 1) ?? null,
     runAsGroup: spec.number('spiloRunAsGroup') ?? null,
     fsGroup: spec.number('spiloFSGroup') ?? null,
     livenessProbe: spec.any('livenessProbe') ?? null,
@@ -224,31 +228,38 @@ function readTls(spec: FieldReader): TlsSpec | null {
   if (!spec.has('tls')) return null
   const tls = spec.part('tls')
   const secret = required(tls, 'secretName', tls.text('secretName'))
-  return {
-    secret: secret ?? '',
-    certificateFile: tls.text('certificateFile') ?? 'tls.crt',
-    privateKeyFile: tls.text('privateKeyFile') ?? 'tls.key',
-    caFile: tls.text('caFile') ?? null,
-    caSecret: tls.text('caSecretName') ?? null,
+  // Manifests write empty texts for what they leave out.
+  const files = {
+    certificateFile: tls.text('certificateFile') || 'tls.crt',
+    privateKeyFile: tls.text('privateKeyFile') || 'tls.key',
+    caFile: tls.text('caFile') || null,
+    caSecret: tls.text('caSecretName') || null,
   }
+  return secret ? { secret, ...files } : null
 }
 
 const POOLER_MODES = /^(session|transaction)$/
+const POOLER_NAME = /^(?!public$|pg_)[a-z][a-z0-9_]{0,61}[a-z0-9]$/
+const POOLER_NAME_FORM = 'a name for the pooler alone, of lower-case letters, digits and "_"'
 const POOLER_INSTANCES = 2
 const POOLER_CONNECTIONS = 60
 
 /** Not said whether there is a pooler: there is one where the section is. */
 function readPooler(spec: FieldReader): PoolerSpec | null {
   const isWanted = spec.flag('enableConnectionPooler') ?? spec.has('connectionPooler')
+  const isForReplicas = spec.flag('enableReplicaConnectionPooler') ?? false
+  const [primary, replica] = [readService(spec, 'master', 'Pooler'), readService(spec, 'replica', 'Pooler')]
   const pooler = spec.part('connectionPooler')
   const read: PoolerSpec = {
     instances: pooler.number('numberOfInstances', 1, 100) ?? POOLER_INSTANCES,
     mode: pooler.text('mode', POOLER_MODES, 'session or transaction') === 'session' ? 'session' : 'transaction',
-    image: pooler.text('dockerImage') ?? null,
+    services: { primary: isWanted ? primary : null, replica: isForReplicas ? replica : null },
+    user: pooler.text('user', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
+    schema: pooler.text('schema', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
     maxConnections: pooler.number('maxDBConnections', 1) ?? POOLER_CONNECTIONS,
     resources: readResources(pooler.part('resources')),
   }
-  return isWanted ? read : null
+  return isWanted || isForReplicas ? read : null
 }
 
 function readStandby(spec: FieldReader): StandbySpec | null {

@@ -93,7 +93,9 @@ export class FieldReader {
   }
 
   complain(key: string, message: string): void {
-    this.problems.push({ key: key === '' ? this.#path : `${this.#path}.${key}`, message })
+    const path = key === '' ? this.#path : `${this.#path}.${key}`
+    const isKnown = this.problems.some((one) => one.key === path && one.message === message)
+    if (!isKnown) this.problems.push({ key: path, message })
   }
 
   /** Names that stand there and that nobody has asked for. */

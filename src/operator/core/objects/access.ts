@@ -1,28 +1,47 @@
 import type { JsonObject } from '../../../cluster/json.ts'
+import type { Manifest } from '../manifest/manifest.ts'
+import { accountOf, labelsOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
-/** The account of the pods in one namespace and what it may do there: keep the lock and say what the own pod is. */
-export function access(namespace: string, settings: Settings): readonly JsonObject[] {
-  const name = settings.pod_service_account_name
-  const metadata = { name, namespace }
-  const kept = settings.kubernetes_use_configmaps ? 'configmaps' : 'endpoints'
+/**
+ * The account of the pods and what it may do: change the objects of this cluster, and no others. Kubernetes cannot limit `list`,
+ * `watch` and `create` to names.
+ * @param pods how many there are or will be
+ */
+export function access(manifest: Manifest, settings: Settings, pods: number): readonly JsonObject[] {
+  const { namespace, name } = manifest
+  const account = { name: accountOf(name, settings), namespace }
+  const isShared = account.name === settings.pod_service_account_name
+  const labels = labelsOf(manifest, settings)
+  const metadata = { name: `${name}-agents`, namespace, labels }
+  const [store, leader] = settings.kubernetes_use_configmaps ? ['configmaps', `${name}-leader`] : ['endpoints', name]
+  const rule = (resource: string, verbs: readonly string[], resourceNames?: readonly string[]): JsonObject => ({
+    apiGroups: [''],
+    resources: [resource],
+    verbs,
+    ...(resourceNames ? { resourceNames } : {}),
+  })
+  // A rule with no names would be one for all.
+  const members = Array.from({ length: Math.max(1, pods) }, (_, ordinal) => `${name}-${ordinal}`)
   return [
-    { apiVersion: 'v1', kind: 'ServiceAccount', metadata },
+    { apiVersion: 'v1', kind: 'ServiceAccount', metadata: isShared ? account : { ...account, labels } },
     {
       apiVersion: 'rbac.authorization.k8s.io/v1',
       kind: 'Role',
       metadata,
       rules: [
-        { apiGroups: [''], resources: [kept], verbs: ['create', 'get', 'list', 'patch', 'update', 'watch'] },
-        { apiGroups: [''], resources: ['pods'], verbs: ['get', 'list', 'patch', 'update', 'watch'] },
+        rule(store, ['create', 'get', 'list', 'watch']),
+        rule(store, ['patch'], [leader, `${name}-config`, `${name}-failover`, `${name}-sync`]),
+        rule('pods', ['get', 'list', 'watch']),
+        rule('pods', ['patch'], members),
       ],
     },
     {
       apiVersion: 'rbac.authorization.k8s.io/v1',
       kind: 'RoleBinding',
       metadata,
-      roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name },
-      subjects: [{ kind: 'ServiceAccount', name, namespace }],
+      roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: metadata.name },
+      subjects: [{ kind: 'ServiceAccount', ...account }],
     },
   ]
 }

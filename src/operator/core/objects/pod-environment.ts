@@ -1,8 +1,9 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
-import { secretOf } from '../names.ts'
+import { AGENT_USER, agentsSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
+import { tlsFiles } from './tls.ts'
 
 /**
  * Parameters that a member has in its own file. To change one of them the pods are replaced; every other parameter is in the
@@ -69,6 +70,9 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
   const password = (user: string): JsonObject => ({
     valueFrom: { secretKeyRef: { name: secretOf(manifest, user, settings), key: 'password' } },
   })
+  const ofAgents = (key: string): JsonObject => ({
+    valueFrom: { secretKeyRef: { name: agentsSecret(manifest.name), key } },
+  })
   const { super_username: superuser, replication_username: replication } = settings
   const entries: readonly (readonly [string, Json])[] = [
     ['SCOPE', manifest.name],
@@ -79,6 +83,9 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
     ['PGPASSWORD_SUPERUSER', password(superuser)],
     ['PGUSER_STANDBY', replication],
     ['PGPASSWORD_STANDBY', password(replication)],
+    ['PATRONI_RESTAPI_USERNAME', AGENT_USER],
+    ['PATRONI_RESTAPI_PASSWORD', ofAgents('password')],
+    ['RESTAPI_ROUTER_PASSWORD', ofAgents('router-password')],
     ['PGVERSION', spec.version],
     ['DCS_ENABLE_KUBERNETES_API', 'true'],
     ...(settings.kubernetes_use_configmaps ? [['KUBERNETES_USE_CONFIGMAPS', 'true'] as const] : []),
@@ -88,7 +95,7 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
     ['KUBERNETES_BOOTSTRAP_LABELS', '{"critical-operation":"true"}'],
     ['SPILO_CONFIGURATION', firstConfiguration],
     ...cloneEntries(manifest, settings),
-    ...tlsEntries(manifest),
+    ...tlsFiles(manifest).variables,
   ]
   const fixed = entries.map(([name, value]) => (isObject(value) ? { name, ...value } : { name, value }))
   const taken = new Set(entries.map(([name]) => name.toUpperCase()))
@@ -108,20 +115,5 @@ function cloneEntries(manifest: Manifest, settings: Settings): readonly (readonl
     ['CLONE_SCOPE', source],
     ['CLONE_USER', user],
     ['CLONE_PASSWORD', { valueFrom: { secretKeyRef: { name, key: 'password' } } }],
-  ]
-}
-
-/** Where the Secrets with certificates are seen in the pod. */
-export const TLS_MOUNT = '/tls'
-export const TLS_CA_MOUNT = '/tlsca'
-
-function tlsEntries({ spec }: Manifest): readonly (readonly [string, Json])[] {
-  const { tls } = spec.pod
-  if (!tls) return []
-  const ca = `${tls.caSecret === null ? TLS_MOUNT : TLS_CA_MOUNT}/${tls.caFile ?? ''}`
-  return [
-    ['SSL_CERTIFICATE_FILE', `${TLS_MOUNT}/${tls.certificateFile}`],
-    ['SSL_PRIVATE_KEY_FILE', `${TLS_MOUNT}/${tls.privateKeyFile}`],
-    ...(tls.caFile === null ? [] : [['SSL_CA_FILE', ca] as const]),
   ]
 }

@@ -1,41 +1,58 @@
 import type { JsonObject } from '../../../cluster/json.ts'
 import type { Manifest, ServiceSpec } from '../manifest/manifest.ts'
-import { labelsOf, replicaService, roleLabels } from '../names.ts'
+import { labelsOf, podsService, replicaService, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
 const NOBODY = '127.0.0.1/32'
 
-/** For clients that write, for those that only read, and the one that keeps the Endpoints with the configuration alive. */
+/** For clients that write, for those that only read, for routers that look for members, and the one that keeps the Endpoints with the configuration alive. */
 export function services(manifest: Manifest, settings: Settings): readonly JsonObject[] {
   const { name, spec } = manifest
   const { primary, replica } = spec.services
   // With Endpoints the agents say themselves where the leader is; a selector would overwrite that.
-  const selector = settings.kubernetes_use_configmaps ? { selector: roleLabels(manifest, settings, 'primary') } : {}
-  const toReplicas = { selector: roleLabels(manifest, settings, 'replica') }
-  const balanced = (service: ServiceSpec, everywhere: boolean): ServiceSpec =>
-    service.type === 'ClusterIP' && everywhere ? { ...service, type: 'LoadBalancer' } : service
+  const selector = settings.kubernetes_use_configmaps ? roleLabels(manifest, settings, 'primary') : null
+  const everyPod = {
+    clusterIP: 'None',
+    publishNotReadyAddresses: true,
+    selector: labelsOf(manifest, settings),
+    ports: [{ name: 'restapi', port: 8008, protocol: 'TCP' }],
+  }
   return [
-    service(manifest, settings, name, balanced(primary, settings.enable_master_load_balancer), selector),
-    service(
-      manifest,
-      settings,
-      replicaService(name),
-      balanced(replica, settings.enable_replica_load_balancer),
-      toReplicas,
-    ),
+    clientService(manifest, settings, {
+      name,
+      service: primary,
+      isBalanced: settings.enable_master_load_balancer,
+      selector,
+    }),
+    clientService(manifest, settings, {
+      name: replicaService(name),
+      service: replica,
+      isBalanced: settings.enable_replica_load_balancer,
+      selector: roleLabels(manifest, settings, 'replica'),
+    }),
+    object(manifest, settings, podsService(name), {}, everyPod),
     ...(settings.kubernetes_use_configmaps
       ? []
       : [object(manifest, settings, `${name}-config`, {}, { clusterIP: 'None' })]),
   ]
 }
 
-function service(
+interface ClientService {
+  readonly name: string
+  readonly service: ServiceSpec
+  /** It is a load balancer unless the manifest says otherwise. */
+  readonly isBalanced: boolean
+  readonly selector: JsonObject | null
+}
+
+export function clientService(
   manifest: Manifest,
   settings: Settings,
-  name: string,
-  { type, nodePort, annotations }: ServiceSpec,
-  more: JsonObject,
+  { name, service, isBalanced, selector }: ClientService,
 ): JsonObject {
+  const { nodePort } = service
+  const type = service.type ?? (isBalanced ? 'LoadBalancer' : 'ClusterIP')
+  const annotations = { ...settings.custom_service_annotations, ...service.annotations }
   const { sources } = manifest.spec.services
   return object(manifest, settings, name, annotations, {
     type,
@@ -50,7 +67,7 @@ function service(
     ],
     // A load balancer is open to everybody unless it is told otherwise.
     ...(type === 'LoadBalancer' ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NOBODY] } : {}),
-    ...more,
+    ...(selector ? { selector } : {}),
   })
 }
 

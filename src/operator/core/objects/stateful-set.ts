@@ -1,13 +1,11 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
-import { textAt } from '../fields.ts'
+import { listAt, textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
-import { labelsOf } from '../names.ts'
+import { accountOf, labelsOf, secretOf } from '../names.ts'
 import { durationMs, type Settings } from '../settings.ts'
-import { podEnvironment, TLS_CA_MOUNT, TLS_MOUNT } from './pod-environment.ts'
-
-/** User and groups of PostgreSQL in the image. */
-const USER = 101
-const GROUP = 103
+import { podEnvironment } from './pod-environment.ts'
+import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
+import { tlsFiles } from './tls.ts'
 
 export interface StatefulSetFacts {
   /** How many pods there are to be right now: while a cluster shrinks, the old number until the leader has moved. */
@@ -55,7 +53,7 @@ function claimTemplate({ spec: { volume } }: Manifest): JsonObject {
 function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration: string): JsonObject {
   const { pod, team } = manifest.spec
   const labels = { ...labelsOf(manifest, settings), ...(team ? { team } : {}) }
-  const { containers: sidecars, volumes, mounts } = additions(manifest)
+  const { containers: sidecars, volumes, mounts } = additions(manifest, settings)
   const postgres: JsonObject = {
     name: 'postgres',
     image: manifest.spec.image ?? settings.docker_image,
@@ -70,28 +68,24 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
     volumeMounts: mounts,
     readinessProbe: {
       httpGet: { path: '/readiness', port: 8008, scheme: 'HTTP' },
-      periodSeconds: 5,
+      periodSeconds: 2,
+      failureThreshold: 6,
       timeoutSeconds: 3,
     },
-    securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+    securityContext: containerSecurity(pod.runAsUser),
     ...(pod.livenessProbe === null ? {} : { livenessProbe: pod.livenessProbe }),
   }
   return {
     metadata: {
       labels,
-      ...(Object.keys(pod.annotations).length > 0 ? { annotations: pod.annotations } : {}),
+      annotations: { ...settings.custom_pod_annotations, ...pod.annotations },
     },
     spec: {
-      serviceAccountName: settings.pod_service_account_name,
+      serviceAccountName: accountOf(manifest.name, settings),
       // A clean end of the primary writes a checkpoint first.
       terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
-      securityContext: {
-        runAsNonRoot: (pod.runAsUser ?? USER) !== 0,
-        runAsUser: pod.runAsUser ?? USER,
-        runAsGroup: pod.runAsGroup ?? GROUP,
-        fsGroup: pod.fsGroup ?? GROUP,
-      },
-      ...affinity(manifest, settings),
+      securityContext: podSecurity(pod),
+      ...affinity(manifest, settings, labelsOf(manifest, settings)),
       containers: [postgres, ...sidecars],
       ...(pod.initContainers.length > 0 ? { initContainers: pod.initContainers } : {}),
       volumes,
@@ -133,7 +127,8 @@ function withDefaults(resources: JsonObject, settings: Settings): JsonObject {
   }
 }
 
-function affinity(manifest: Manifest, settings: Settings): JsonObject {
+/** @param matchLabels of the pods that should be on different nodes */
+export function affinity(manifest: Manifest, settings: Settings, matchLabels: JsonObject): JsonObject {
   const { nodeAffinity } = manifest.spec.pod
   // Wished for, not demanded: better two members on one node than one member less.
   const apart = {
@@ -142,7 +137,7 @@ function affinity(manifest: Manifest, settings: Settings): JsonObject {
         weight: 100,
         podAffinityTerm: {
           topologyKey: settings.pod_antiaffinity_topology_key,
-          labelSelector: { matchLabels: labelsOf(manifest, settings) },
+          labelSelector: { matchLabels },
         },
       },
     ],
@@ -162,17 +157,14 @@ interface Additions {
 }
 
 /** Sidecars and volumes. A volume is seen by PostgreSQL unless it names its containers; a sidecar sees what PostgreSQL sees. */
-function additions({ name: cluster, spec }: Manifest): Additions {
-  const { pod, volume } = spec
+function additions(manifest: Manifest, settings: Settings): Additions {
+  const { pod, volume } = manifest.spec
   const data = {
     name: 'pgdata',
     mountPath: DATA_MOUNT,
     ...(volume.subPath === null ? {} : { subPath: volume.subPath }),
   }
-  const secrets = [
-    ...(pod.tls ? [{ name: 'tls', secret: pod.tls.secret, path: TLS_MOUNT }] : []),
-    ...(pod.tls?.caSecret ? [{ name: 'tls-ca', secret: pod.tls.caSecret, path: TLS_CA_MOUNT }] : []),
-  ]
+  const tls = tlsFiles(manifest)
   const targets = (added: JsonObject): readonly string[] => {
     const named = Array.isArray(added['targetContainers']) ? (added['targetContainers'] as readonly string[]) : []
     return named.length === 0 ? ['postgres'] : named
@@ -188,14 +180,18 @@ function additions({ name: cluster, spec }: Manifest): Additions {
   const mounts = [
     data,
     ...(pod.sharedMemory ? [{ name: 'dshm', mountPath: '/dev/shm' }] : []),
-    ...secrets.map(({ name, path }) => ({ name, mountPath: path, readOnly: true })),
+    ...SCRATCH.mounts.filter(
+      ({ mountPath }) => !mountsFor('postgres').some((own) => textAt(own, 'mountPath') === mountPath),
+    ),
+    ...tls.mounts,
     ...mountsFor('postgres'),
   ]
   return {
     mounts,
     volumes: [
       ...(pod.sharedMemory ? [{ name: 'dshm', emptyDir: { medium: 'Memory' } }] : []),
-      ...secrets.map(({ name, secret }) => ({ name, secret: { secretName: secret, defaultMode: 0o640 } })),
+      ...SCRATCH.volumes,
+      ...tls.volumes,
       ...pod.volumes.map(({ name, volumeSource }) => ({
         name: name as Json,
         ...(isObject(volumeSource) ? volumeSource : {}),
@@ -204,19 +200,27 @@ function additions({ name: cluster, spec }: Manifest): Additions {
     containers: pod.sidecars.map((sidecar) => ({
       ...sidecar,
       env: [
-        ...sidecarEnvironment(cluster),
-        ...(Array.isArray(sidecar['env']) ? (sidecar['env'] as readonly Json[]) : []),
+        ...sidecarEnvironment(manifest, settings).filter(
+          ({ name }) => !listAt(sidecar, 'env').some((own) => textAt(own, 'name') === name),
+        ),
+        ...listAt(sidecar, 'env'),
       ],
       volumeMounts: [data, ...mountsFor(textAt(sidecar, 'name'))],
     })),
   }
 }
 
-function sidecarEnvironment(cluster: string): readonly Json[] {
+function sidecarEnvironment(manifest: Manifest, settings: Settings): readonly JsonObject[] {
+  const user = settings.super_username
   const from = (name: string, fieldPath: string): JsonObject => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   return [
     from('POD_NAME', 'metadata.name'),
     from('POD_NAMESPACE', 'metadata.namespace'),
-    { name: 'CLUSTER_NAME', value: cluster },
+    { name: 'CLUSTER_NAME', value: manifest.name },
+    { name: 'POSTGRES_USER', value: user },
+    {
+      name: 'POSTGRES_PASSWORD',
+      valueFrom: { secretKeyRef: { name: secretOf(manifest, user, settings), key: 'password' } },
+    },
   ]
 }

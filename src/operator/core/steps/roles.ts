@@ -29,7 +29,7 @@ const RIGHTS: readonly RoleFlag[] = [
  */
 export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts): readonly RoleStep[] {
   const steps: RoleStep[] = []
-  for (const [user, given] of spec.users) {
+  for (const [user, given] of usersOf(spec)) {
     const flags = rightsOf(given)
     const role = facts.roles.get(user)
     const missing = flags.filter((flag) => !role?.flags.has(flag))
@@ -47,6 +47,11 @@ export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts):
     }
   }
   return steps
+}
+
+/** Those that the manifest names, and the one of the pooler. */
+export function usersOf({ users, pooler }: Manifest['spec']): Manifest['spec']['users'] {
+  return pooler ? new Map([...users, [pooler.user, []]]) : users
 }
 
 /** Who is not said to be unable to log in, can. */

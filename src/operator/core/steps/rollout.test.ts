@@ -10,6 +10,7 @@ const pod = (ordinal: number, changes: Partial<Pod> = {}): Pod => ({
   isReady: true,
   isEnding: false,
   mustMove: false,
+  trouble: null,
   ...changes,
 })
 
@@ -28,6 +29,9 @@ const facts = (changes: Partial<RolloutFacts> = {}): RolloutFacts => ({
   pods: [pod(0), pod(1), pod(2)],
   members: [member(0), member(1), member(2)],
   isSynchronous: false,
+  restarts: [],
+  isSpreading: false,
+  isPaused: false,
   ...changes,
 })
 
@@ -41,6 +45,8 @@ function step(changes: Partial<RolloutFacts>): string {
       return 'nothing'
     case 'wait':
       return `wait: ${next.reason}`
+    case 'restart':
+      return `restart ${next.member}`
     case 'replace':
       return `replace ${next.pod.name}`
     case 'switchover':
@@ -93,8 +99,8 @@ test('the only member is replaced without a successor', () => {
 })
 
 test('the leader leaves a node that is being drained, and does not go to another such node', () => {
-  const pods = [pod(0, { mustMove: true }), pod(1), pod(2, { mustMove: true })]
-  assert.equal(step({ pods }), 'replace db-2')
+  const pods = [pod(0, { mustMove: true }), pod(1, { mustMove: true }), pod(2)]
+  assert.equal(step({ pods }), 'db-0 to db-2')
   assert.equal(step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)] }), 'db-0 to db-1')
 })
 
@@ -114,4 +120,37 @@ test('a cluster can be stopped and started as a whole', () => {
 test('nothing is taken away while no agent answers', () => {
   assert.equal(step({ pods: [pod(0, old), pod(1, old), pod(2, old)], members: null }), 'wait: no agent answers')
   assert.equal(step({ pods: [pod(0), pod(1, { isEnding: true }), pod(2)] }), 'wait: pod db-1 is ending')
+})
+
+const waiting = (...ordinals: readonly number[]): RolloutFacts['restarts'] =>
+  ordinals.map((ordinal) => ({ name: `db-${ordinal}`, isLeader: ordinal === 0, reasons: [] }))
+
+test('a parameter with which PostgreSQL does not start stops the restarts after the first member', () => {
+  assert.equal(step({ restarts: waiting(0, 1, 2) }), 'restart db-1')
+  const members = [member(0), member(1, { isHealthy: false }), member(2)]
+  assert.equal(step({ restarts: waiting(0, 2), members }), 'wait: member db-1 does not stream yet')
+})
+
+test('the leader does not restart first only because it has read the configuration first', () => {
+  assert.match(step({ restarts: waiting(0), isSpreading: true }), /^wait/)
+})
+
+test('no pod of a paused cluster is replaced', () => {
+  assert.equal(step({ pods: [pod(0), pod(1, old), pod(2)], isPaused: true }), 'wait: the cluster is paused')
+})
+
+test('a replica stays on a node that is only cordoned: its volume may be there', () => {
+  assert.equal(step({ pods: [pod(0), pod(1, { mustMove: true }), pod(2)] }), 'nothing')
+})
+
+test('the leader leaves a drained node although another pod finds no room', () => {
+  const others = [pod(1), pod(2, { isReady: false, trouble: 'Unschedulable' })]
+  const members = [member(0), member(1)]
+  assert.equal(nextStep(facts({ pods: [pod(0, { mustMove: true }), ...others], members })).kind, 'switchover')
+  assert.equal(step({ pods: [pod(0), ...others], members }), 'wait: pod db-2 does not run: Unschedulable')
+})
+
+test('a cluster shrinks in stages where the leader and its synchronous standby both go', () => {
+  const members = [member(0, { isLeader: false }), member(1, { isLeader: true }), member(2, { isSynchronous: true })]
+  assert.deepEqual(nextStep(facts({ wanted: 1, isSynchronous: true, members })), { kind: 'scale', to: 2 })
 })

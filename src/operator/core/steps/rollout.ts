@@ -1,3 +1,5 @@
+import { nextRestart, type WaitingMember } from './restart-order.ts'
+
 /** A pod of the cluster as Kubernetes has it. */
 export interface Pod {
   readonly name: string
@@ -9,6 +11,8 @@ export interface Pod {
   readonly isEnding: boolean
   /** Its node is being drained, or gone. */
   readonly mustMove: boolean
+  /** Why Kubernetes does not run it. */
+  readonly trouble: string | null
 }
 
 /** A member as the agents see it (`GET /cluster`). */
@@ -32,6 +36,11 @@ export interface RolloutFacts {
   readonly members: readonly Member[] | null
   /** Only a synchronous standby may take over without loss. */
   readonly isSynchronous: boolean
+  readonly restarts: readonly WaitingMember[]
+  /** The dynamic configuration has just changed: `restarts` may lack members. */
+  readonly isSpreading: boolean
+  /** In pause an agent does not start PostgreSQL in a new pod. */
+  readonly isPaused: boolean
 }
 
 /** The next thing to do to the pods. One at a time: after it everything is looked at again. */
@@ -41,6 +50,7 @@ export type RolloutStep =
   | { readonly kind: 'wait'; readonly reason: string }
   | { readonly kind: 'replace'; readonly pod: Pod; readonly reason: string }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string; readonly reason: string }
+  | { readonly kind: 'restart'; readonly member: string; readonly parameters: readonly string[] }
   /** The number of pods may become the wanted one. */
   | { readonly kind: 'scale'; readonly to: number }
 
@@ -53,41 +63,66 @@ const CAUGHT_UP_BYTES = 16 * 1024 * 1024
  */
 export function nextStep(facts: RolloutFacts): RolloutStep {
   const { pods, members, wanted, replicas: kept } = facts
-  const ending = pods.find(({ isEnding }) => isEnding)
-  if (ending) return { kind: 'wait', reason: `pod ${ending.name} is ending` }
-  if (wanted === 0 || wanted > kept) return kept === wanted ? { kind: 'nothing' } : { kind: 'scale', to: wanted }
-  if (pods.length < kept) return { kind: 'wait', reason: `${pods.length} of ${kept} pods are there` }
+  if (wanted === 0 && kept > 0) return { kind: 'scale', to: 0 }
   const leader = members?.find(({ isLeader }) => isLeader)
   const leaderPod = pods.find(({ name }) => name === leader?.name)
-  const surplus = pods.filter(({ ordinal }) => ordinal >= wanted)
-  if (surplus.length > 0) return shrink(facts, leaderPod)
-  const leaving = pods.filter(({ isCurrent, mustMove }) => !isCurrent || mustMove)
-  if (leaving.length === 0) return settled(facts)
-  const replicas = leaving.filter((pod) => pod !== leaderPod)
+  // A drain waits for this alone, and it takes no copy away. Replicas are left to the eviction: a node that is only cordoned keeps them.
+  const away = leaderPod?.mustMove && !leaderPod.isEnding ? handOver(facts, leaderPod, pods, DRAINED) : null
+  if (away?.kind === 'switchover' && !facts.isPaused) return away
+  const ending = pods.find(({ isEnding, ordinal }) => isEnding || ordinal >= kept)
+  if (ending) return { kind: 'wait', reason: `pod ${ending.name} is ending` }
+  if (wanted > kept) return { kind: 'scale', to: wanted }
+  if (wanted === 0) return { kind: 'nothing' }
+  const step = wanted < kept ? shrink(facts, leaderPod) : renew(facts, leaderPod)
+  if (facts.isPaused && step.kind !== 'nothing') return { kind: 'wait', reason: 'the cluster is paused' }
+  return step
+}
+
+const DRAINED = 'its node is being drained'
+const OUTDATED = 'its template has changed'
+
+function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
+  const { pods, members, replicas: kept } = facts
+  const outdated = pods.filter((pod) => !pod.isCurrent && pod !== leaderPod)
   // Nothing can be lost with a pod that does not work, and it may be the old template that keeps it from working.
-  const broken = replicas.find(({ name, isReady }) => !isReady && !isHealthy(facts, name))
-  if (broken && (leaderPod || members === null)) return { kind: 'replace', pod: broken, reason: whyOf(broken) }
+  const broken = outdated.find(
+    ({ name, isReady }) =>
+      !isReady && (!isHealthy(facts, name) || pods.every((pod) => pod.name === name || isHealthy(facts, pod.name))),
+  )
+  const isDown = !members?.some((member) => member.isHealthy)
+  if (broken && (leaderPod || isDown)) return { kind: 'replace', pod: broken, reason: OUTDATED }
+  if (pods.length < kept) return { kind: 'wait', reason: `${pods.length} of ${kept} pods are there` }
   const obstacle = missing(facts, pods)
   if (obstacle !== null) return { kind: 'wait', reason: obstacle }
   if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader' }
-  const [next] = [...replicas].sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
-  if (next) return { kind: 'replace', pod: next, reason: whyOf(next) }
-  if (pods.length === 1)
-    return { kind: 'replace', pod: leaderPod, reason: `${whyOf(leaderPod)}, and there is no other member` }
-  return handOver(facts, leaderPod, pods, whyOf(leaderPod))
+  const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
+  if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
+  if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)
+  const reason = leaderPod.mustMove ? DRAINED : OUTDATED
+  if (pods.length === 1) return { kind: 'replace', pod: leaderPod, reason: `${reason}, and there is no other member` }
+  return handOver(facts, leaderPod, pods, reason)
 }
 
-function whyOf({ mustMove }: Pod): string {
-  return mustMove ? 'its node is being drained' : 'its template has changed'
+/** Only in a cluster that is whole: a value with which PostgreSQL does not start costs one member, and no more. */
+function restart({ restarts, isSpreading }: RolloutFacts): RolloutStep {
+  if (isSpreading) return { kind: 'wait', reason: 'the members are reading the configuration' }
+  const next = nextRestart(restarts)
+  if (!next) return { kind: 'nothing' }
+  return { kind: 'restart', member: next.name, parameters: next.reasons.map(({ parameter }) => parameter) }
 }
 
 /** Pods with the highest numbers go. Kubernetes does not ask whether one of them is the leader. */
 function shrink(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
-  const { wanted, pods } = facts
+  const { wanted, pods, replicas: kept } = facts
   if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader: nobody knows which pods can go' }
   if (leaderPod.ordinal < wanted) return { kind: 'scale', to: wanted }
-  const staying = pods.filter(({ ordinal }) => ordinal < wanted)
-  return handOver(facts, leaderPod, staying, `pod ${leaderPod.name} is one of those that go`)
+  const below = (limit: number): readonly Pod[] => pods.filter(({ ordinal }) => ordinal < limit)
+  const reason = `pod ${leaderPod.name} is one of those that go`
+  const direct = handOver(facts, leaderPod, below(wanted), reason)
+  if (direct.kind === 'switchover' || !facts.isSynchronous || missing(facts, below(wanted)) !== null) return direct
+  // The synchronous standby goes too. The cluster shrinks in stages, until the agents choose one that stays.
+  if (leaderPod.ordinal + 1 < kept) return { kind: 'scale', to: leaderPod.ordinal + 1 }
+  return handOver(facts, leaderPod, below(leaderPod.ordinal), reason)
 }
 
 function handOver(facts: RolloutFacts, from: Pod, candidates: readonly Pod[], reason: string): RolloutStep {
@@ -97,7 +132,7 @@ function handOver(facts: RolloutFacts, from: Pod, candidates: readonly Pod[], re
       member.isHealthy &&
       member.lagBytes !== null &&
       (!facts.isSynchronous || member.isSynchronous) &&
-      candidates.some(({ name, mustMove }) => name === member.name && !mustMove),
+      candidates.some(({ name, mustMove, isEnding }) => name === member.name && !mustMove && !isEnding),
   )
   const [best] = able.sort(
     (a, b) => Number(b.isSynchronous) - Number(a.isSynchronous) || (a.lagBytes ?? 0) - (b.lagBytes ?? 0),
@@ -106,16 +141,16 @@ function handOver(facts: RolloutFacts, from: Pod, candidates: readonly Pod[], re
   return { kind: 'switchover', from: from.name, to: best.name, reason }
 }
 
-function settled(facts: RolloutFacts): RolloutStep {
-  const obstacle = missing(facts, facts.pods)
-  return obstacle === null ? { kind: 'nothing' } : { kind: 'wait', reason: obstacle }
-}
-
 /** Why the cluster is not whole; `null`: it is. */
 function missing(facts: RolloutFacts, pods: readonly Pod[]): string | null {
+  const stuck = pods.find(({ trouble }) => trouble !== null)
+  if (stuck) return `pod ${stuck.name} does not run: ${stuck.trouble}`
   if (facts.members === null) return 'no agent answers'
   const absent = pods.find(({ name }) => !isHealthy(facts, name))
   if (absent) return `member ${absent.name} does not stream yet`
+  // What an agent has said of itself stays in the store when it dies.
+  const unready = pods.find(({ isReady }) => !isReady)
+  if (unready) return `pod ${unready.name} is not ready`
   const behind = pods.find(({ name }) => lagOf(facts, name) > CAUGHT_UP_BYTES)
   return behind ? `member ${behind.name} is still behind the leader` : null
 }

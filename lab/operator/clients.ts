@@ -1,0 +1,101 @@
+import { execFile } from 'node:child_process'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { sleep, until } from '../wait.ts'
+import { type ManagedCluster, SETTLE_MS } from './managed-cluster.ts'
+import type { OperatorLab } from './operator-lab.ts'
+
+export interface Load {
+  readonly transactions: number
+  /** What pgbench said of each run that did not end well. */
+  readonly errors: readonly string[]
+}
+
+/** Connections live so long, as those of an application's pool have a limit. */
+const RUN_S = 6
+
+/** Clients of a Service. They check its certificate and its name against the cluster's own authority. */
+export class Clients {
+  readonly #place: OperatorLab
+  readonly #cluster: ManagedCluster
+  readonly #login: { readonly service: string; readonly user: string; readonly database: string }
+  #turn = 0
+
+  constructor(place: OperatorLab, cluster: ManagedCluster, login: { service: string; user: string; database: string }) {
+    this.#place = place
+    this.#cluster = cluster
+    this.#login = login
+  }
+
+  /** @throws what psql says */
+  async ask(text: string): Promise<string> {
+    const { service } = this.#login
+    await until(`${service} has a pod`, SETTLE_MS, async () => (await this.#cluster.addresses(service)).length > 0)
+    return (await this.#run('psql', ['-XAtq', '-c', text])).trim()
+  }
+
+  /** Makes the tables of pgbench. */
+  async prepare(): Promise<void> {
+    await this.#run('pgbench', ['--initialize', '--quiet', '--init-steps=dtGp'])
+  }
+
+  /** Two rows of pgbench runs, one shifted against the other: clients are connected at every moment of the work. */
+  async during(work: () => Promise<unknown>): Promise<Load> {
+    const done = new AbortController()
+    const errors: string[] = []
+    let transactions = 0
+    const row = async (): Promise<void> => {
+      while (!done.signal.aborted) {
+        try {
+          const said = await this.#run('pgbench', [
+            '--no-vacuum',
+            '--builtin=simple-update',
+            '--client=2',
+            '--rate=20',
+            `--time=${RUN_S}`,
+          ])
+          transactions += Number(/actually processed: (\d+)/.exec(said)?.[1])
+        } catch (error) {
+          errors.push(`${new Date().toISOString()} ${String(error)}`)
+          await sleep(500)
+        }
+      }
+    }
+    const rows = [row()]
+    await sleep((RUN_S * 1000) / 2)
+    rows.push(row())
+    try {
+      await work()
+    } finally {
+      done.abort()
+      await Promise.all(rows)
+    }
+    return { transactions, errors }
+  }
+
+  async #run(program: string, args: readonly string[]): Promise<string> {
+    const cluster = this.#cluster
+    const { service, user, database } = this.#login
+    this.#turn += 1
+    const authority = join(this.#place.lab.folder, `${service}-${user}-${this.#turn}.crt`)
+    await writeFile(authority, await cluster.secret(`${cluster.name}.tls`, 'ca.crt'))
+    const login = {
+      PGUSER: await cluster.credential(user, 'username'),
+      PGPASSWORD: await cluster.credential(user, 'password'),
+    }
+    const addresses = await cluster.addresses(service)
+    const address = addresses[this.#turn % addresses.length]
+    if (address === undefined) throw new Error(`the Service ${service} has no pod`)
+    const env = {
+      ...login,
+      PGHOST: `${service}.default.svc`,
+      PGHOSTADDR: address,
+      PGDATABASE: database,
+      PGSSLMODE: 'verify-full',
+      PGSSLROOTCERT: authority,
+    }
+    const path = join(this.#place.programs.postgresBin, program)
+    return (await promisify(execFile)(path, args, { env, timeout: SETTLE_MS })).stdout
+  }
+}

@@ -1,0 +1,56 @@
+import { execFile } from 'node:child_process'
+import { chmodSync, cpSync, mkdtempSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { type Kubernetes, kubernetesProgram } from '../kubernetes.ts'
+import { memberImage } from '../pods/image.ts'
+import { KubernetesLab } from '../pods/kubernetes-lab.ts'
+import { type Programs, stagePrograms } from '../programs.ts'
+import { removeTree } from '../remove-tree.ts'
+
+const run = promisify(execFile)
+const KUBECTL_MS = 300_000
+
+export interface OperatorLab {
+  readonly lab: KubernetesLab
+  readonly programs: Programs
+  /** Of this machine's PostgreSQL, the only one that pods have. */
+  readonly major: string
+  readonly close: () => Promise<void>
+}
+
+/** Three nodes whose pods get our image, and the operator as `examples/operator` installs it. */
+export async function startOperatorLab(): Promise<OperatorLab> {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
+  chmodSync(folder, 0o755)
+  const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 })
+  cpSync('packaging/image', join(folder, 'program/packaging/image'), { recursive: true })
+  const nodes = ['node1', 'node2', 'node3']
+  const lab = await KubernetesLab.start({ nodes, images: () => memberImage(programs), etcd: programs.etcd })
+  const close = (): Promise<void> => lab.close().then(() => removeTree(folder))
+  try {
+    await defineKinds(lab.api)
+    await kubectl(lab.api, ['apply', '--validate=false', '-f', 'examples/operator/operator.yaml'])
+  } catch (error) {
+    await close()
+    throw error
+  }
+  return { lab, programs, major: programs.postgresBin.split('/').at(-2) ?? '', close }
+}
+
+/** Makes the kinds of the operator known to the API server. */
+export async function defineKinds(api: Kubernetes): Promise<void> {
+  const { stdout } = await run(process.execPath, ['dist/operator.cjs', 'definition'])
+  await kubectl(api, ['apply', '--validate=false', '-f', '-'], stdout)
+  await kubectl(api, ['wait', '--for=condition=Established', '--timeout=120s', 'crd', '--all'])
+}
+
+/** @returns what it prints @throws with what it says, when it fails */
+export async function kubectl(api: Kubernetes, args: readonly string[], input = ''): Promise<string> {
+  const config = await api.kubeconfig()
+  const all = [`--kubeconfig=${config}`, `--cache-dir=${config}.cache`, ...args]
+  const running = run(kubernetesProgram('kubectl') ?? 'kubectl', all, { timeout: KUBECTL_MS })
+  running.child.stdin?.on('error', () => {}).end(input)
+  return (await running).stdout
+}

@@ -1,0 +1,87 @@
+import type { WrittenFile } from '../certificates.ts'
+import { type Environment, Variables } from '../variables.ts'
+
+export const FOLDER = '/run/pooler'
+export const PORT = 5432
+export const FILES = {
+  pgbouncer: `${FOLDER}/pgbouncer.ini`,
+  users: `${FOLDER}/userlist.txt`,
+  router: `${FOLDER}/router.yml`,
+  /** The router writes it. */
+  databases: `${FOLDER}/databases.ini`,
+} as const
+
+export type PoolerConfiguration =
+  | { readonly kind: 'files'; readonly files: readonly WrittenFile[]; readonly certificate: string }
+  | { readonly kind: 'refused'; readonly problems: readonly string[] }
+
+/** From this minor version on PgBouncer carries prepared statements from one server connection to the next. */
+const PREPARES_SINCE = 21
+
+/**
+ * The files of PgBouncer and its router, from the variables that the operator gives the pod of a pooler.
+ * @param minor the 18 of PgBouncer 1.18
+ */
+export function poolerConfiguration(
+  env: Environment,
+  { hostName, minor }: { hostName: string; minor: number },
+): PoolerConfiguration {
+  const variables = new Variables(env)
+  const text = (name: string): string => {
+    const value = variables.text(name) ?? ''
+    if (!/^.+$/.test(value)) variables.problems.push(`${name}: expected one line of text`)
+    return value
+  }
+  const [user, certificate] = [text('POOLER_USER'), text('SSL_CERTIFICATE_FILE')]
+  const connections = variables.integer('POOLER_MAX_DB_CONNECTIONS', [1, 1_000_000]) ?? 30
+  const settings = {
+    listen_addr: '*',
+    listen_port: PORT,
+    unix_socket_dir: FOLDER,
+    pidfile: `${FOLDER}/pgbouncer.pid`,
+    auth_type: 'scram-sha-256',
+    auth_file: FILES.users,
+    auth_user: user,
+    auth_query: `SELECT * FROM ${quoted(text('POOLER_SCHEMA'))}.user_lookup($1::pg_catalog.text)`,
+    stats_users: user,
+    client_tls_sslmode: 'require',
+    client_tls_cert_file: certificate,
+    client_tls_key_file: text('SSL_PRIVATE_KEY_FILE'),
+    server_tls_sslmode: 'require',
+    pool_mode: text('POOLER_MODE'),
+    max_client_conn: 10_000,
+    max_db_connections: connections,
+    default_pool_size: Math.ceil(connections / 2),
+    ...(minor >= PREPARES_SINCE ? { max_prepared_statements: 200 } : {}),
+    ignore_startup_parameters: 'extra_float_digits,options',
+    log_connections: 0,
+    log_disconnections: 0,
+    // `matriarch router check` gives the reasons for these.
+    server_login_retry: 0.1,
+    server_connect_timeout: 2,
+    query_wait_timeout: 120,
+    tcp_keepalive: 1,
+  }
+  const route = {
+    discover: text('POOLER_MEMBERS'),
+    credentials: { username: 'router', password: text('RESTAPI_ROUTER_PASSWORD') },
+    pgbouncer: {
+      sockets: [`${FOLDER}/.s.PGSQL.${PORT}`],
+      include: FILES.databases,
+      ...(text('POOLER_ROLE') === 'replica' ? { readers: { '*': null } } : {}),
+    },
+  }
+  const lines = Object.entries(settings).map(([key, value]) => `${key} = ${value}\n`)
+  const files = [
+    // The databases come last: each takes the `auth_user` that is set by then.
+    { path: FILES.pgbouncer, text: `[pgbouncer]\n${lines.join('')}%include ${FILES.databases}\n` },
+    { path: FILES.users, text: `${quoted(user)} ${quoted(text('POOLER_PASSWORD'))}\n` },
+    { path: FILES.router, text: JSON.stringify({ name: hostName, clusters: { [text('SCOPE')]: route } }) },
+  ]
+  const { problems } = variables
+  return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'files', files, certificate }
+}
+
+function quoted(text: string): string {
+  return `"${text.replaceAll('"', '""')}"`
+}

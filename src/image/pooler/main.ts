@@ -1,0 +1,93 @@
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, rm } from 'node:fs/promises'
+import { hostname } from 'node:os'
+import { putFile } from '../../files/put-file.ts'
+import { systemClock as clock } from '../../system/clock.ts'
+import { exitAfterOutput } from '../../system/exit.ts'
+import { FILES, FOLDER, PORT, poolerConfiguration } from './configuration.ts'
+
+/** Exit code: variables cannot be used. */
+const REFUSED = 78
+const LOOK_MS = 200
+const RESTART_MS = 1000
+const CERTIFICATE_MS = 60_000
+/** Nodes go on sending new clients for a moment after a pod has left its Service. */
+const LATE_CLIENTS_MS = 5000
+const NEVER = new AbortController().signal
+
+const say = (line: string): boolean => process.stderr.write(`matriarch pooler: ${line}\n`)
+
+/** The first process in the pod of a pooler: runs the router and PgBouncer, which end with it. @returns the exit code */
+async function pool(): Promise<number> {
+  const end = new AbortController()
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
+  const minor = Number(/ 1\.(\d+)/.exec(execFileSync('pgbouncer', ['--version'], { encoding: 'utf8' }))?.[1])
+  const made = poolerConfiguration(process.env, { hostName: hostname(), minor })
+  if (made.kind === 'refused') {
+    for (const problem of made.problems) say(problem)
+    return REFUSED
+  }
+  // An earlier container of this pod may have left the address of an old primary.
+  await rm(FOLDER, { recursive: true, force: true })
+  await mkdir(FOLDER, { mode: 0o700 })
+  for (const { path, text } of made.files) await putFile(path, text, 0o600)
+  return Promise.race([keepRouter(), serve(made.certificate, end.signal)])
+}
+
+/** Clients keep their connections when the router dies. */
+async function keepRouter(): Promise<never> {
+  for (;;) {
+    await once(start('matriarch', ['router', FILES.router]), 'exit')
+    say('the router has ended and is started again')
+    await clock.sleep(RESTART_MS, NEVER)
+  }
+}
+
+async function serve(certificate: string, end: AbortSignal): Promise<number> {
+  say('PgBouncer starts when the router has found the primary')
+  while (!existsSync(FILES.databases) && !end.aborted) await clock.sleep(LOOK_MS, end)
+  if (end.aborted) return 0
+  const pgbouncer = start('pgbouncer', [FILES.pgbouncer])
+  const served = followCertificate(certificate, pgbouncer, end).then(waitForClients)
+  return Promise.race([once(pgbouncer, 'exit').then(() => 1), served.then(() => 0)])
+}
+
+async function followCertificate(path: string, pgbouncer: ChildProcess, end: AbortSignal): Promise<void> {
+  let known = await readFile(path, 'utf8')
+  while (!end.aborted) {
+    await clock.sleep(CERTIFICATE_MS, end)
+    const now = await readFile(path, 'utf8').catch(() => known)
+    if (now !== known) pgbouncer.kill('SIGHUP')
+    known = now
+  }
+}
+
+/** A connection cannot move to another pod. The grace period of the pod is the deadline. */
+async function waitForClients(): Promise<void> {
+  say('this pod ends when its last client has left')
+  await clock.sleep(LATE_CLIENTS_MS, NEVER)
+  while (await hasClients()) await clock.sleep(RESTART_MS, NEVER)
+}
+
+/** A line of the kernel's table: our port as the local one, in the state "established". */
+const CLIENT = new RegExp(`^ *\\d+: \\w+:${PORT.toString(16)} \\S+ 01 `, 'im')
+
+async function hasClients(): Promise<boolean> {
+  const tables = ['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'utf8').catch(() => ''))
+  return (await Promise.all(tables)).some((table) => CLIENT.test(table))
+}
+
+function start(program: string, args: readonly string[]): ChildProcess {
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.includes('PASSWORD')))
+  return spawn(program, args, { stdio: 'inherit', env })
+}
+
+pool().then(
+  (code) => exitAfterOutput(code, RESTART_MS),
+  (error: unknown) => {
+    say(error instanceof Error ? error.message : String(error))
+    exitAfterOutput(1, RESTART_MS)
+  },
+)

@@ -1,0 +1,121 @@
+import { createHash, createPublicKey, generateKeyPairSync, randomBytes, sign, X509Certificate } from 'node:crypto'
+
+/** PEM texts. */
+export interface KeyPair {
+  readonly certificate: string
+  readonly key: string
+}
+
+export interface Validity {
+  readonly fromMs: number
+  readonly untilMs: number
+}
+
+/** Object identifiers of RFC 5280 and RFC 5758, encoded. */
+const OID = {
+  ecdsaWithSha256: '2a8648ce3d040302',
+  commonName: '550403',
+  subjectKeyIdentifier: '551d0e',
+  keyUsage: '551d0f',
+  subjectAltName: '551d11',
+  basicConstraints: '551d13',
+  authorityKeyIdentifier: '551d23',
+  extendedKeyUsage: '551d25',
+  serverAuth: '2b06010505070301',
+} as const
+
+/** Tags of DER. The last four have their meaning from the place in a certificate. */
+const TAG = {
+  boolean: 0x01,
+  integer: 0x02,
+  bits: 0x03,
+  octets: 0x04,
+  oid: 0x06,
+  text: 0x0c,
+  utcTime: 0x17,
+  generalizedTime: 0x18,
+  sequence: 0x30,
+  set: 0x31,
+  keyIdentifier: 0x80,
+  dnsName: 0x82,
+  version: 0xa0,
+  extensions: 0xa3,
+} as const
+
+const TRUE = der('boolean', Buffer.of(0xff))
+/** The first byte counts the unused bits. */
+const USAGE = { signsCertificates: Buffer.of(2, 0x04), signsData: Buffer.of(7, 0x80) }
+
+/** A certificate authority that signs itself. */
+export function newAuthority(name: string, validity: Validity): KeyPair {
+  return issue(name, null, validity, [
+    extension('basicConstraints', der('sequence', TRUE), TRUE),
+    extension('keyUsage', der('bits', USAGE.signsCertificates), TRUE),
+  ])
+}
+
+/** @param authority made by `newAuthority` @param hosts names by which clients reach the server */
+export function newServerCertificate(authority: KeyPair, hosts: readonly string[], validity: Validity): KeyPair {
+  return issue(hosts[0] ?? '', authority, validity, [
+    extension('keyUsage', der('bits', USAGE.signsData), TRUE),
+    extension('extendedKeyUsage', der('sequence', oid('serverAuth'))),
+    extension('subjectAltName', der('sequence', ...hosts.map((host) => der('dnsName', Buffer.from(host))))),
+    extension('authorityKeyIdentifier', der('sequence', der('keyIdentifier', keyIdentifier(authority.key)))),
+  ])
+}
+
+function issue(name: string, authority: KeyPair | null, validity: Validity, extensions: readonly Buffer[]): KeyPair {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
+  const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+  const issuer = authority ? new X509Certificate(authority.certificate).subject.replace('CN=', '') : name
+  const algorithm = der('sequence', oid('ecdsaWithSha256'))
+  const identifier = extension('subjectKeyIdentifier', der('octets', keyIdentifier(key)))
+  const signed = der(
+    'sequence',
+    der('version', der('integer', Buffer.of(2))),
+    // The serial number has to be positive.
+    der('integer', Buffer.of(1), randomBytes(16)),
+    algorithm,
+    distinguishedName(issuer),
+    der('sequence', time(validity.fromMs), time(validity.untilMs)),
+    distinguishedName(name),
+    publicKey(key),
+    der('extensions', der('sequence', identifier, ...extensions)),
+  )
+  const signature = der('bits', Buffer.of(0), sign('sha256', signed, authority?.key ?? key))
+  return { certificate: new X509Certificate(der('sequence', signed, algorithm, signature)).toString(), key }
+}
+
+function publicKey(key: string): Buffer {
+  return createPublicKey(key).export({ type: 'spki', format: 'der' })
+}
+
+function keyIdentifier(key: string): Buffer {
+  return createHash('sha256').update(publicKey(key)).digest().subarray(0, 20)
+}
+
+function distinguishedName(name: string): Buffer {
+  return der('sequence', der('set', der('sequence', oid('commonName'), der('text', Buffer.from(name)))))
+}
+
+/** Years before 2050 have two digits (RFC 5280, "Validity"). */
+function time(ms: number): Buffer {
+  const text = new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '')
+  return text < '2050' ? der('utcTime', Buffer.from(text.slice(2))) : der('generalizedTime', Buffer.from(text))
+}
+
+function extension(name: keyof typeof OID, value: Buffer, critical: Buffer = Buffer.of()): Buffer {
+  return der('sequence', oid(name), critical, der('octets', value))
+}
+
+function oid(name: keyof typeof OID): Buffer {
+  return der('oid', Buffer.from(OID[name], 'hex'))
+}
+
+/** For values of less than 64 KiB. */
+function der(tag: keyof typeof TAG, ...parts: readonly Buffer[]): Buffer {
+  const value = Buffer.concat(parts)
+  const { length } = value
+  const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff]
+  return Buffer.concat([Buffer.of(TAG[tag], ...size), value])
+}

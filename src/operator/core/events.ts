@@ -1,0 +1,55 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { textAt } from './fields.ts'
+import { type ClusterWord, stepText } from './status.ts'
+import type { RolloutStep } from './steps/rollout.ts'
+
+/** A line of `kubectl describe` and `kubectl events`. */
+export interface ClusterEvent {
+  readonly type: 'Normal' | 'Warning'
+  readonly reason: string
+  readonly message: string
+}
+
+const STEP_REASONS = { replace: 'Update', restart: 'Restart', switchover: 'Switchover', scale: 'Scale' } as const
+const TROUBLED: readonly ClusterWord[] = ['CreateFailed', 'UpdateFailed', 'Invalid']
+const MESSAGE_MAX = 1000
+
+/** @returns `null` for steps that touch no member */
+export function stepEvent(step: RolloutStep): ClusterEvent | null {
+  if (step.kind === 'nothing' || step.kind === 'wait') return null
+  return { type: 'Normal', reason: STEP_REASONS[step.kind], message: stepText(step) }
+}
+
+/** What is worth an event in a change of the status. */
+export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterEvent | null): readonly ClusterEvent[] {
+  const isNew = (key: string): boolean => textAt(before, key) !== textAt(now, key)
+  const word = textAt(now, 'PostgresClusterStatus') as ClusterWord
+  const [message, primary] = [textAt(now, 'reason'), textAt(now, 'currentPrimary')]
+  const events: readonly (ClusterEvent | false)[] = [
+    before['PostgresClusterStatus'] === undefined &&
+      word === 'Creating' && { type: 'Normal', reason: 'Create', message: 'the cluster is being created' },
+    isNew('currentPrimary') &&
+      primary !== '' && { type: 'Normal', reason: 'Primary', message: `${primary} is the leader` },
+    isNew('reason') && TROUBLED.includes(word) && { type: 'Warning', reason: word, message },
+    isNew('PostgresClusterStatus') && word === 'Running' && { type: 'Normal', reason: word, message },
+    step !== null && step.message !== before['reason'] && step,
+  ]
+  return events.filter((event) => event !== false)
+}
+
+/** @param about `apiVersion`, `kind`, `namespace`, `name` and `uid` of the object */
+export function eventObject(about: JsonObject, { type, reason, message }: ClusterEvent, nowIso: string): JsonObject {
+  return {
+    apiVersion: 'v1',
+    kind: 'Event',
+    metadata: { generateName: `${textAt(about, 'name')}-`, namespace: textAt(about, 'namespace') },
+    involvedObject: about,
+    type,
+    reason,
+    message: message.slice(0, MESSAGE_MAX),
+    source: { component: 'postgres-operator' },
+    firstTimestamp: nowIso,
+    lastTimestamp: nowIso,
+    count: 1,
+  }
+}

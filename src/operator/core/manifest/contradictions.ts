@@ -1,0 +1,37 @@
+import { textAt } from '../fields.ts'
+import { poolerName } from '../names.ts'
+import type { ClusterSpec } from './manifest.ts'
+import { amountOf } from './quantity.ts'
+import type { FieldProblem } from './reader.ts'
+
+const SERVICE_NAME_MAX = 63
+
+/** Fields that are right each by itself, and cannot be had together. */
+export function contradictions(name: string, spec: ClusterSpec): readonly FieldProblem[] {
+  return [...tooFewMembers(spec), ...requestsAboveLimits(spec), ...longPoolerName(name, spec)]
+}
+
+/** A single member in synchronous mode is allowed unless the mode is strict: it takes writes alone. */
+function tooFewMembers({ instances, patroni: { dynamic } }: ClusterSpec): readonly FieldProblem[] {
+  const standbys = Number(dynamic['synchronous_node_count'] ?? 1)
+  const isDemanded =
+    dynamic['synchronous_mode'] !== false && (standbys > 1 || dynamic['synchronous_mode_strict'] === true)
+  if (!isDemanded || instances === 0 || instances > standbys) return []
+  const message = `is ${instances}: expected at least ${standbys + 1}, the primary and the synchronous standbys of spec.patroni`
+  return [{ key: 'spec.numberOfInstances', message }]
+}
+
+function requestsAboveLimits({ resources }: ClusterSpec): readonly FieldProblem[] {
+  return ['cpu', 'memory'].flatMap((name) => {
+    const [request, limit] = [textAt(resources, 'requests', name), textAt(resources, 'limits', name)]
+    if (limit === '' || amountOf(request) <= amountOf(limit)) return []
+    return [{ key: `spec.resources.requests.${name}`, message: `is ${request}: expected at most the limit, ${limit}` }]
+  })
+}
+
+function longPoolerName(name: string, { pooler }: ClusterSpec): readonly FieldProblem[] {
+  const service = poolerName(name, pooler?.services.replica ? 'replica' : 'primary')
+  if (!pooler || service.length <= SERVICE_NAME_MAX) return []
+  const message = `is too long for a pooler: the name ${service} has more than ${SERVICE_NAME_MAX} characters`
+  return [{ key: 'metadata.name', message }]
+}

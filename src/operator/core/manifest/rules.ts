@@ -1,0 +1,65 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
+
+/** `message` stands in where the API server cannot evaluate `words`. */
+const rule = (holds: string, message: string, more: { fieldPath?: string; words?: string } = {}): JsonObject => ({
+  rule: holds,
+  message,
+  ...(more.fieldPath === undefined ? {} : { fieldPath: more.fieldPath }),
+  ...(more.words === undefined ? {} : { messageExpression: more.words }),
+})
+
+/** `holds` for the value before, or for the one that the cluster really has: so a change that never came about can be taken back. */
+const eitherOf = (path: string, status: string, holds: (now: string, before: string) => string): string =>
+  `${holds(`self.${path}`, `oldSelf.${path}`)} || ` +
+  `(has(oldSelf.status) && has(oldSelf.status.${status}) && ${holds(`self.${path}`, `oldSelf.status.${status}`)})`
+
+/** What the API server refuses on `kubectl apply`, in its language CEL: rules for the whole object. */
+export const OBJECT_RULES: readonly JsonObject[] = [
+  rule(
+    `self.metadata.name.size() <= ${NAME_MAX} && self.metadata.name.matches('${CLUSTER_NAME.source}')`,
+    `metadata.name: expected a letter, then lower-case letters, digits and "-", at most ${NAME_MAX} characters`,
+  ),
+  rule(
+    eitherOf(
+      'spec.volume.size',
+      'volumeSize',
+      (now, before) =>
+        `(!isQuantity(${before}) || (isQuantity(${now}) && !quantity(${now}).isLessThan(quantity(${before}))))`,
+    ),
+    'a volume cannot shrink',
+    {
+      fieldPath: '.spec.volume.size',
+      words: "'a volume cannot shrink from ' + oldSelf.spec.volume.size + ' to ' + self.spec.volume.size",
+    },
+  ),
+  rule(
+    // A cluster that has never run has no data that an older version could not read.
+    `${eitherOf('spec.postgresql.version', 'majorVersion', (now, before) => `int(${now}) >= int(${before})`)} || ` +
+      "(has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])",
+    'PostgreSQL cannot go back to an older major version',
+    {
+      fieldPath: '.spec.postgresql.version',
+      words:
+        "'PostgreSQL cannot go back from ' + oldSelf.spec.postgresql.version + ' to ' + self.spec.postgresql.version",
+    },
+  ),
+]
+
+const NO_MEMBERS_OR_HA = 'self.numberOfInstances == 0 || !has(self.patroni)'
+
+/** Rules for `spec`. They do not keep the operator from writing the status of an older object that breaks them. */
+export const SPEC_RULES: readonly JsonObject[] = [
+  rule(
+    `${NO_MEMBERS_OR_HA} || !has(self.patroni.synchronous_node_count) || self.patroni.synchronous_node_count <= 1 || ` +
+      'self.numberOfInstances > self.patroni.synchronous_node_count',
+    'expected more members than spec.patroni.synchronous_node_count: the primary and its synchronous standbys',
+    { fieldPath: '.numberOfInstances' },
+  ),
+  rule(
+    `${NO_MEMBERS_OR_HA} || !has(self.patroni.synchronous_mode_strict) || !self.patroni.synchronous_mode_strict || ` +
+      'self.numberOfInstances > 1',
+    'expected at least 2 members: with spec.patroni.synchronous_mode_strict a primary without a standby takes no writes',
+    { fieldPath: '.numberOfInstances' },
+  ),
+]

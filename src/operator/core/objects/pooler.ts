@@ -1,0 +1,107 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { mapAt } from '../fields.ts'
+import type { Manifest, PoolerSpec } from '../manifest/manifest.ts'
+import { agentsSecret, labelsOf, podsService, poolerName, type Role, secretOf } from '../names.ts'
+import { durationMs, type Settings } from '../settings.ts'
+import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
+import { clientService } from './services.ts'
+import { affinity } from './stateful-set.ts'
+import { tlsFiles } from './tls.ts'
+
+type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
+
+/** What a pooler consists of. */
+export function poolerReferences(
+  manifest: Manifest,
+  role: Role,
+): Readonly<Record<'deployment' | 'service' | 'budget', Named>> {
+  const names = { namespace: manifest.namespace, name: poolerName(manifest.name, role) }
+  return {
+    deployment: { apiVersion: 'apps/v1', kind: 'Deployment', ...names },
+    service: { apiVersion: 'v1', kind: 'Service', ...names },
+    budget: { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', ...names },
+  }
+}
+
+/**
+ * Pods with PgBouncer and a router, and the Service for their clients; nothing where the manifest does not want this pooler.
+ * @param before the Deployment as it is: its selector can never change
+ */
+export function poolerObjects(
+  manifest: Manifest,
+  settings: Settings,
+  role: Role,
+  before?: JsonObject,
+): readonly JsonObject[] {
+  const { pooler, instances, pod } = manifest.spec
+  const service = pooler?.services[role]
+  if (!pooler || !service) return []
+  const name = poolerName(manifest.name, role)
+  const metadata = { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
+  // Not the labels of the cluster: agents take every pod with these for a member.
+  const own = { application: 'db-connection-pooler', 'connection-pooler': name }
+  const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : own
+  const template = {
+    metadata: { labels: { ...matchLabels, ...own }, annotations: pod.annotations },
+    spec: {
+      automountServiceAccountToken: false,
+      enableServiceLinks: false,
+      terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
+      securityContext: podSecurity({}),
+      ...affinity(manifest, settings, own),
+      tolerations: pod.tolerations,
+      containers: [container(manifest, settings, pooler, role)],
+      volumes: [...SCRATCH.volumes, ...tlsFiles(manifest).volumes],
+    },
+  }
+  const strategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
+  const isBalanced =
+    settings[role === 'primary' ? 'enable_master_pooler_load_balancer' : 'enable_replica_pooler_load_balancer']
+  return [
+    {
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata,
+      spec: { replicas: instances === 0 ? 0 : pooler.instances, selector: { matchLabels }, strategy, template },
+    },
+    clientService(manifest, settings, { name, service, isBalanced, selector: own }),
+    {
+      apiVersion: 'policy/v1',
+      kind: 'PodDisruptionBudget',
+      metadata,
+      spec: { maxUnavailable: settings.enable_pod_disruption_budget ? 1 : '100%', selector: { matchLabels: own } },
+    },
+  ]
+}
+
+function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, role: Role): JsonObject {
+  const tls = tlsFiles(manifest)
+  const secret = (name: string, key: string): JsonObject => ({ secretKeyRef: { name, key } })
+  const values = Object.entries({
+    SCOPE: manifest.name,
+    POOLER_MEMBERS: `http://${podsService(manifest.name)}:8008`,
+    POOLER_ROLE: role,
+    POOLER_MODE: pooler.mode,
+    POOLER_USER: pooler.user,
+    POOLER_SCHEMA: pooler.schema,
+    POOLER_MAX_DB_CONNECTIONS: String(Math.max(1, Math.floor(pooler.maxConnections / pooler.instances))),
+  })
+  return {
+    name: 'connection-pooler',
+    // Not the image of the members where there is a choice: a new one for them would end the connections of all clients.
+    image: settings.docker_image || manifest.spec.image,
+    imagePullPolicy: 'IfNotPresent',
+    command: ['/usr/lib/matriarch/node/node', '/usr/lib/matriarch-image/pooler.cjs'],
+    ports: [{ containerPort: 5432, protocol: 'TCP' }],
+    env: [
+      ...[...values, ...tls.variables].map(([name, value]) => ({ name, value })),
+      { name: 'POOLER_PASSWORD', valueFrom: secret(secretOf(manifest, pooler.user, settings), 'password') },
+      { name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(manifest.name), 'router-password') },
+    ],
+    resources: pooler.resources,
+    volumeMounts: [...SCRATCH.mounts, ...tls.mounts],
+    // PgBouncer starts when the router knows where its clients go.
+    readinessProbe: { tcpSocket: { port: 5432 }, periodSeconds: 2 },
+    securityContext: containerSecurity(null),
+  }
+}

@@ -1,0 +1,35 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import type { Manifest } from '../manifest/manifest.ts'
+import { certificateSecret } from '../names.ts'
+
+export interface TlsFiles {
+  readonly volumes: readonly JsonObject[]
+  readonly mounts: readonly JsonObject[]
+  /** They tell the image where the files are. */
+  readonly variables: readonly (readonly [name: string, path: string])[]
+}
+
+/** How a container gets its certificate: from the Secret that the manifest names, or from that of the cluster's own authority. */
+export function tlsFiles({ name, spec }: Manifest): TlsFiles {
+  const { secret, certificateFile, privateKeyFile, caFile, caSecret } = spec.pod.tls ?? {
+    secret: certificateSecret(name),
+    certificateFile: 'tls.crt',
+    privateKeyFile: 'tls.key',
+    caFile: null,
+    caSecret: null,
+  }
+  const secrets = [
+    { name: 'tls', secretName: secret, mountPath: '/tls' },
+    ...(caSecret === null ? [] : [{ name: 'tls-ca', secretName: caSecret, mountPath: '/tlsca' }]),
+  ]
+  const at = (folder: string, file: string): string => (file.startsWith('/') ? file : `${folder}/${file}`)
+  return {
+    volumes: secrets.map(({ name, secretName }) => ({ name, secret: { secretName, defaultMode: 0o640 } })),
+    mounts: secrets.map(({ name, mountPath }) => ({ name, mountPath, readOnly: true })),
+    variables: [
+      ['SSL_CERTIFICATE_FILE', at('/tls', certificateFile)],
+      ['SSL_PRIVATE_KEY_FILE', at('/tls', privateKeyFile)],
+      ...(caFile === null ? [] : [['SSL_CA_FILE', at(caSecret === null ? '/tls' : '/tlsca', caFile)] as const]),
+    ],
+  }
+}

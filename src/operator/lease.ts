@@ -1,0 +1,91 @@
+import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import { budgetOf, type Clock } from '../ports/clock.ts'
+import type { Log } from '../ports/log.ts'
+import { type KubernetesApi, type Reference, troubleOf } from './api.ts'
+import { textAt } from './core/fields.ts'
+
+interface Deps {
+  readonly api: Pick<KubernetesApi, 'get' | 'create' | 'merge'>
+  readonly clock: Clock
+  readonly log: Log
+  /** The name of this operator's pod. */
+  readonly identity: string
+}
+
+/** Another operator takes the Lease when it has not changed for this long. */
+const LEASE_MS = 30_000
+/** The holder stops working this long after it sent its last renewal. */
+const WORK_MS = 20_000
+const ROUND_MS = 3000
+
+/** Of the operators that look after the same clusters one works, and the others wait: two would each take a member away. */
+export class Lease {
+  readonly #deps: Deps
+  readonly #reference: Reference
+  #seen: { readonly version: string; readonly since: Instant } | null = null
+
+  constructor(deps: Deps, names: Pick<Reference, 'namespace' | 'name'>) {
+    this.#deps = deps
+    this.#reference = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', ...names }
+  }
+
+  /** Runs `work` whenever this operator holds the Lease, until the signal aborts. The signal of `work` aborts when the Lease is in doubt. */
+  async whileHeld(work: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#deps
+    let told = ''
+    while (!signal.aborted) {
+      const until = later(clock.now(), WORK_MS)
+      const obstacle = await this.#claim(until, signal)
+      if (obstacle === null) {
+        log.info(`This operator works: it holds the Lease ${this.#reference.name}`)
+        const held = new AbortController()
+        await Promise.all([work(held.signal), this.#renew(until, signal).finally(() => held.abort())])
+      } else {
+        if (obstacle !== told) log.warning(`This operator waits: ${obstacle}`)
+        await clock.sleep(ROUND_MS, signal)
+      }
+      told = obstacle ?? ''
+    }
+    await this.#release()
+  }
+
+  async #renew(first: Instant, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps
+    let until = first
+    while (!signal.aborted && elapsedMs(clock.now(), until) > ROUND_MS) {
+      await clock.sleep(ROUND_MS, signal)
+      const sent = clock.now()
+      if ((await this.#claim(until, signal)) === null) until = later(sent, WORK_MS)
+    }
+  }
+
+  /** Takes or renews it. @returns why not */
+  async #claim(deadline: Instant, signal: AbortSignal): Promise<string | null> {
+    const { api, clock, identity } = this.#deps
+    const { apiVersion, kind, ...metadata } = this.#reference
+    const budget = { deadline, signal }
+    const read = await api.get(this.#reference, budget)
+    const found = read.kind === 'absent' ? await api.create({ apiVersion, kind, metadata }, budget) : read
+    if (found.kind !== 'done') return troubleOf(this.#reference, found)
+    const version = textAt(found.object, 'metadata', 'resourceVersion')
+    const holder = textAt(found.object, 'spec', 'holderIdentity')
+    if (this.#seen?.version !== version) this.#seen = { version, since: clock.now() }
+    const isFree = holder === '' || holder === identity || elapsedMs(this.#seen.since, clock.now()) > LEASE_MS
+    if (!isFree) return `${holder} holds the Lease ${metadata.name}`
+    // The API wants microseconds.
+    const renewTime = new Date(clock.wallMs()).toISOString().replace('Z', '000Z')
+    const spec = { holderIdentity: identity, leaseDurationSeconds: LEASE_MS / 1000, renewTime }
+    const written = await api.merge(this.#reference, { metadata: { resourceVersion: version }, spec }, budget)
+    return written.kind === 'done' ? null : troubleOf(this.#reference, written)
+  }
+
+  /** So that the next operator need not wait. */
+  async #release(): Promise<void> {
+    const { api, clock, identity } = this.#deps
+    const budget = budgetOf(clock, ROUND_MS, new AbortController().signal)
+    const found = await api.get(this.#reference, budget)
+    if (found.kind !== 'done' || textAt(found.object, 'spec', 'holderIdentity') !== identity) return
+    const metadata = { resourceVersion: textAt(found.object, 'metadata', 'resourceVersion') }
+    await api.merge(this.#reference, { metadata, spec: { holderIdentity: null } }, budget)
+  }
+}

@@ -1,0 +1,58 @@
+import { parseJson } from '../../cluster/json.ts'
+import { troubleOf } from '../api.ts'
+import { listAt, mapAt, textAt } from '../core/fields.ts'
+import { podsService } from '../core/names.ts'
+import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
+import { configurationPatch, type ManagedPaths, managedPaths } from '../core/steps/configuration-patch.ts'
+import type { Observation } from '../observation.ts'
+import { type Look, messageOf } from './look.ts'
+
+/** Annotations of a Service that lives as long as the cluster: the values that come from the manifest, and when they last changed. */
+const MANAGED = 'matriarch/managed-configuration'
+const CHANGED = 'matriarch/configuration-changed-ms'
+
+const LOOP_WAIT_S = 10
+/** For an agent to reload PostgreSQL and to publish what came of it. */
+const PUBLISH_MS = 3000
+
+export interface Configured {
+  /** Not every agent has had a cycle since the last change: it is not known yet who has to restart. */
+  readonly isSpreading: boolean
+}
+
+/** Makes the dynamic configuration follow the manifest. @returns what went wrong, as text */
+export async function configure(
+  { api, clock, log, manifest, settings, budget }: Omit<Look, 'recent'>,
+  { agent, configuration }: Pick<Observation, 'agent' | 'configuration'>,
+): Promise<Configured | string> {
+  if (!agent || !configuration) return { isSpreading: agent !== null }
+  const { namespace, name } = manifest
+  const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
+  const found = await api.get(reference, budget)
+  if (found.kind !== 'done') return troubleOf(reference, found)
+  const notes = mapAt(found.object, 'metadata', 'annotations')
+  const managed = listAt(parseJson(textAt(notes, MANAGED))).filter((path) => typeof path === 'string')
+  const note = async (paths: ManagedPaths, changedMs: number): Promise<string | null> => {
+    const annotations = { [MANAGED]: JSON.stringify(paths), [CHANGED]: String(changedMs) }
+    const outcome = await api.merge(reference, { metadata: { annotations } }, budget)
+    return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+  }
+  const wanted = dynamicConfiguration(manifest, settings)
+  const paths = managedPaths(wanted)
+  const patch = configurationPatch(configuration, wanted, managed)
+  if (patch !== null) {
+    // The note comes first: an operator that is killed in between must still know that these values are its own.
+    const trouble = await note([...new Set([...managed, ...paths])], clock.wallMs())
+    if (trouble !== null) return trouble
+    log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(patch).join(', ')}`)
+    return agent.configure(patch, { signal: budget.signal }).then(
+      () => ({ isSpreading: true }),
+      (error: unknown) => `configuration: ${messageOf(error)}`,
+    )
+  }
+  const changedMs = Number(textAt(notes, CHANGED))
+  const trouble = JSON.stringify(paths) === JSON.stringify(managed) ? null : await note(paths, changedMs)
+  const loopWait = configuration['loop_wait']
+  const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
+  return trouble ?? { isSpreading: Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS }
+}

@@ -1,0 +1,21 @@
+import type { Budget, Clock } from '../../ports/clock.ts'
+import type { Log } from '../../ports/log.ts'
+import type { KubernetesApi } from '../api.ts'
+import type { Manifest } from '../core/manifest/manifest.ts'
+import type { Settings } from '../core/settings.ts'
+import type { RecentWork } from './recent-work.ts'
+
+/** What the parts of one look at one cluster work with. */
+export interface Look {
+  readonly api: KubernetesApi
+  readonly clock: Clock
+  readonly log: Log
+  readonly settings: Settings
+  readonly recent: RecentWork
+  readonly manifest: Manifest
+  readonly budget: Budget
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}

@@ -1,0 +1,58 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { type Reference, referenceOf, troubleOf } from '../api.ts'
+import { textAt } from '../core/fields.ts'
+import type { Look } from './look.ts'
+
+type Scope = Pick<Look, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
+
+/**
+ * Makes the objects be as they are wanted, in their order: a binding needs its role. An object of that name which is not the
+ * cluster's stays as it is. @returns what went wrong
+ */
+export async function applyObjects(scope: Scope, objects: readonly JsonObject[]): Promise<readonly string[]> {
+  const { api, recent, budget } = scope
+  const failures: string[] = []
+  for (const object of objects) {
+    const reference = referenceOf(object)
+    const failure = await recent.unlessDone(keyOf(scope, reference), object, async () => {
+      if (isOwn(scope, object)) {
+        const found = await api.get(reference, budget)
+        if (found.kind === 'done' && !isOwn(scope, found.object)) return foreign(scope, reference)
+        if ('reason' in found) return troubleOf(reference, found)
+      }
+      const outcome = await api.apply(object, budget)
+      return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+    })
+    if (failure !== null) failures.push(failure)
+  }
+  return failures
+}
+
+/** Deletes those of the objects that are there and belong to the cluster. @returns what went wrong */
+export async function deleteObjects(scope: Scope, references: readonly Reference[]): Promise<readonly string[]> {
+  const { api, recent, budget } = scope
+  const failures = references.map((reference) =>
+    recent.unlessDone(keyOf(scope, reference), null, async () => {
+      const found = await api.get(reference, budget)
+      const outcome = found.kind === 'done' && isOwn(scope, found.object) ? await api.delete(reference, budget) : found
+      return 'reason' in outcome ? troubleOf(reference, outcome) : null
+    }),
+  )
+  return (await Promise.all(failures)).filter((failure) => failure !== null)
+}
+
+export function isOwn({ manifest, settings }: Pick<Look, 'manifest' | 'settings'>, object: JsonObject): boolean {
+  return textAt(object, 'metadata', 'labels', settings.cluster_name_label) === manifest.name
+}
+
+/** Says that an object is in the way. */
+export function foreign(
+  { manifest, settings }: Pick<Look, 'manifest' | 'settings'>,
+  { kind, name }: Reference,
+): string {
+  return `${kind} ${name} exists and is not part of this cluster: it lacks the label ${settings.cluster_name_label}=${manifest.name}`
+}
+
+function keyOf({ manifest }: Scope, { kind, name }: Reference): string {
+  return `${manifest.uid} ${kind} ${name}`
+}

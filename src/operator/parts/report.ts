@@ -1,0 +1,44 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { JsonObject } from '../../cluster/json.ts'
+import { type Reference, referenceOf } from '../api.ts'
+import { type ClusterEvent, eventObject, statusEvents } from '../core/events.ts'
+import { mapAt, textAt } from '../core/fields.ts'
+import type { Look } from './look.ts'
+
+type Scope = Pick<Look, 'api' | 'clock' | 'log' | 'budget'>
+
+/** Tells the users of one cluster what goes on: in the status of its object, in events, and in the log. */
+export class Report {
+  readonly #scope: Scope
+  readonly #about: Reference & { readonly uid: string }
+  #status: JsonObject
+
+  constructor(scope: Scope, object: JsonObject) {
+    this.#scope = scope
+    this.#about = { ...referenceOf(object), uid: textAt(object, 'metadata', 'uid') }
+    this.#status = mapAt(object, 'status')
+  }
+
+  /**
+   * Writes the status if it has changed. Fields that it does not name stay.
+   * @param step what the operator is about to do; told once, however often it is tried
+   */
+  async tell(
+    make: (previous: JsonObject, nowIso: string) => JsonObject,
+    step: ClusterEvent | null = null,
+  ): Promise<void> {
+    const { api, clock, log, budget } = this.#scope
+    const { namespace, name } = this.#about
+    const nowIso = new Date(clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
+    const previous = this.#status
+    const status = make(previous, nowIso)
+    if (Object.entries(status).every(([key, value]) => isDeepStrictEqual(previous[key] ?? null, value))) return
+    const outcome = await api.merge(this.#about, { status }, budget, 'status')
+    if ('reason' in outcome) log.warning(`${namespace}/${name}: the status cannot be written: ${outcome.reason}`)
+    this.#status = { ...previous, ...status }
+    for (const event of statusEvents(previous, this.#status, step)) {
+      log[event.type === 'Warning' ? 'warning' : 'info'](`${namespace}/${name}: ${event.message}`)
+      await api.create(eventObject({ ...this.#about }, event, nowIso), budget)
+    }
+  }
+}

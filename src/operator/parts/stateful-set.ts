@@ -1,0 +1,89 @@
+import { type JsonObject, parseJson } from '../../cluster/json.ts'
+import { type Reference, troubleOf } from '../api.ts'
+import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { podCount } from '../core/names.ts'
+import { applianceConfiguration } from '../core/objects/pod-environment.ts'
+import { statefulSet } from '../core/objects/stateful-set.ts'
+import type { Look } from './look.ts'
+import { foreign, isOwn } from './objects.ts'
+
+type Scope = Pick<Look, 'api' | 'log' | 'recent' | 'manifest' | 'settings' | 'budget'>
+
+export interface StatefulSetState {
+  readonly replicas: number
+  /** Of the template: pods with another one are outdated. `null`: Kubernetes has not looked at it yet. */
+  readonly revision: string | null
+}
+
+const UNPROCESSABLE = 422
+
+/**
+ * Gives the StatefulSet the template of the manifest, and leaves its number of pods as it is.
+ * @param pods of the cluster: where the StatefulSet is gone, they tell what it was like
+ * @returns what went wrong, as text
+ */
+export async function keepStatefulSet(scope: Scope, pods: readonly JsonObject[]): Promise<StatefulSetState | string> {
+  const { api, log, manifest, settings, budget } = scope
+  const reference = statefulSetOf(manifest)
+  const existing = await api.get(reference, budget)
+  if ('reason' in existing) return troubleOf(reference, existing)
+  const before = existing.kind === 'done' ? existing.object : null
+  if (before && !isOwn(scope, before)) return foreign(scope, reference)
+  const replicas = before ? replicasOf(before) : Math.max(manifest.spec.instances, podCount(pods, manifest.name))
+  if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return { replicas, revision: null }
+  const template = before ? mapAt(before, 'spec', 'template') : pods[0]
+  const wanted = statefulSet(manifest, settings, {
+    replicas,
+    firstConfiguration: firstConfiguration(template, applianceConfiguration(manifest, settings)),
+  })
+  const trial = trialPod(mapAt(wanted, 'spec', 'template'), manifest.namespace)
+  const refusal = await scope.recent.unlessDone(`${manifest.uid} trial`, trial, () => whyNoPod(scope, trial))
+  if (refusal !== null) return refusal
+  const applied = await api.apply(wanted, budget)
+  if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
+    // Either a field can only be set at the beginning, or the template is wrong. Then the old object has to stay.
+    const rehearsal = await api.rehearse(wanted, budget)
+    if (rehearsal.kind !== 'done') return troubleOf(reference, rehearsal)
+    log.info(`StatefulSet ${manifest.name} is made anew, its pods stay: ${applied.reason}`)
+    const deleted = await api.delete(reference, budget, { orphan: true })
+    return 'reason' in deleted ? troubleOf(reference, deleted) : { replicas, revision: null }
+  }
+  if (applied.kind !== 'done') return troubleOf(reference, applied)
+  const { object } = applied
+  const isSeen = valueAt(object, 'status', 'observedGeneration') === valueAt(object, 'metadata', 'generation')
+  return { replicas, revision: isSeen ? textAt(object, 'status', 'updateRevision') : null }
+}
+
+/** Kubernetes checks much of a template only when it makes a pod of it. By then the old pod is gone. */
+async function whyNoPod({ api, budget }: Scope, pod: JsonObject): Promise<string | null> {
+  const outcome = await api.rehearse(pod, budget)
+  // A replacement takes the share of the pod before it. The API has no code for this refusal.
+  if (!('reason' in outcome) || outcome.reason.includes('exceeded quota')) return null
+  return `Kubernetes would not make the pods: ${outcome.reason}`
+}
+
+function trialPod(template: JsonObject, namespace: string): JsonObject {
+  const volumes = [...listAt(template, 'spec', 'volumes'), { name: 'pgdata', emptyDir: {} }]
+  const metadata = { ...mapAt(template, 'metadata'), namespace }
+  return { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...mapAt(template, 'spec'), volumes } }
+}
+
+export function statefulSetOf({ namespace, name }: Pick<Reference, 'namespace' | 'name'>): Reference {
+  return { apiVersion: 'apps/v1', kind: 'StatefulSet', namespace, name }
+}
+
+/**
+ * The part for the first start stays as the pods got it: a change of it would replace them all, and change nothing in a cluster that
+ * exists.
+ */
+function firstConfiguration(pod: JsonObject | undefined, wanted: JsonObject): string {
+  const variables = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'env'))
+  const entry = variables.find((one) => textAt(one, 'name') === 'SPILO_CONFIGURATION')
+  const bootstrap = valueAt(parseJson(textAt(entry, 'value')), 'bootstrap')
+  return JSON.stringify(bootstrap === undefined ? wanted : { ...wanted, bootstrap })
+}
+
+function replicasOf(object: JsonObject): number {
+  const replicas = valueAt(object, 'spec', 'replicas')
+  return typeof replicas === 'number' ? replicas : 0
+}

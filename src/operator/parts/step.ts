@@ -1,0 +1,48 @@
+import { troubleOf } from '../api.ts'
+import type { RolloutStep } from '../core/steps/rollout.ts'
+import type { Observation } from '../observation.ts'
+import { type Look, messageOf } from './look.ts'
+import { statefulSetOf } from './stateful-set.ts'
+
+/** Carries out one step for the members. @returns what went wrong */
+export async function perform(
+  { api, manifest, budget }: Pick<Look, 'api' | 'manifest' | 'budget'>,
+  step: RolloutStep,
+  { agents }: Pick<Observation, 'agents'>,
+): Promise<string | null> {
+  const { signal } = budget
+  switch (step.kind) {
+    case 'nothing':
+    case 'wait':
+      return null
+    case 'scale': {
+      const set = statefulSetOf(manifest)
+      const outcome = await api.merge(set, { spec: { replicas: step.to } }, budget)
+      return outcome.kind === 'done' ? null : troubleOf(set, outcome)
+    }
+    case 'replace': {
+      const pod = { apiVersion: 'v1', kind: 'Pod', namespace: manifest.namespace, name: step.pod.name }
+      const outcome = await api.delete(pod, budget, { uid: step.pod.uid })
+      return 'reason' in outcome ? troubleOf(pod, outcome) : null
+    }
+    case 'restart':
+      return attempt(`restart of ${step.member}`, async () => {
+        const agent = agents.get(step.member)
+        // The store may be a moment behind what the member itself knows.
+        const status = await agent?.status({ signal })
+        if (status?.pending_restart && status.state === 'running')
+          await agent?.restart({ restart_pending: true }, { signal })
+      })
+    case 'switchover':
+      return attempt('switchover', async () => {
+        await agents.get(step.from)?.switchover({ leader: step.from, candidate: step.to }, { signal })
+      })
+  }
+}
+
+function attempt(what: string, work: () => Promise<void>): Promise<string | null> {
+  return work().then(
+    () => null,
+    (error: unknown) => `${what}: ${messageOf(error)}`,
+  )
+}
