@@ -12,7 +12,7 @@ import { shutdown } from '../ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
 import type { Ha, Identity } from '../ha/world.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { UpgradeKeeper } from '../upgrade/keeper.ts'
+import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
 import { createControl, knownMembers } from './control.ts'
@@ -28,7 +28,7 @@ import { networkTools } from './routing/network-tools.ts'
 import { isGoodForReaders } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
-import { upgradeKeeper } from './upgrade.ts'
+import { upgradeKeeper } from './upgrade/side.ts'
 
 /** Requests under way get so long when the agent ends. */
 const API_GRACE_MS = 1000

@@ -1,6 +1,6 @@
 import { later } from '../../cluster/time.ts'
 import { otherSide, type Side } from '../../upgrade/core/record.ts'
-import { moveClients } from '../../upgrade/move.ts'
+import { moveClients } from '../../upgrade/moving/move.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import type { Session } from '../session.ts'

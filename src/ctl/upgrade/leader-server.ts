@@ -1,6 +1,6 @@
 import { memberAddress } from '../../cluster/member-rows.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
-import type { Login } from '../../upgrade/schema-trial.ts'
+import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'

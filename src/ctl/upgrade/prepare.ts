@@ -15,8 +15,8 @@ import {
   setPassword,
   subscribe,
   unsubscribed,
-} from '../../upgrade/following.ts'
-import { notedPosition } from '../../upgrade/side.ts'
+} from '../../upgrade/following/following.ts'
+import { notedPosition } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'

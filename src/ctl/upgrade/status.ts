@@ -1,10 +1,10 @@
 import { isObject } from '../../cluster/json.ts'
 import { bytesText } from '../../cluster/quantities.ts'
-import { compareSides } from '../../upgrade/compare.ts'
 import type { Differences } from '../../upgrade/core/differences.ts'
 import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
-import { type Follower, followers } from '../../upgrade/following.ts'
-import { hasNewLeader } from '../../upgrade/side.ts'
+import { compareSides } from '../../upgrade/following/compare.ts'
+import { type Follower, followers } from '../../upgrade/following/following.ts'
+import { hasNewLeader } from '../../upgrade/following/side.ts'
 import type { Session } from '../session.ts'
 import type { ClusterSide } from './sides.ts'
 

@@ -1,9 +1,9 @@
 import { appendFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type CopyPlace, startCopy } from '../backup/copy.ts'
-import { runTool } from '../backup/tool.ts'
-import type { Clock } from '../ports/clock.ts'
-import type { Login } from './schema-trial.ts'
+import { type CopyPlace, startCopy } from '../../backup/copy.ts'
+import { runTool } from '../../backup/tool.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Login } from '../check/schema-trial.ts'
 
 const DAY_MS = 86_400_000
 const SIGNAL_FILES = ['standby.signal', 'recovery.signal']

@@ -1,14 +1,14 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type CopyPlace, makeFolder, startCopy, stopCopy, withSocketFolder } from '../backup/copy.ts'
-import { runTool } from '../backup/tool.ts'
-import { elapsedMs } from '../cluster/time.ts'
-import type { Clock } from '../ports/clock.ts'
+import { type CopyPlace, makeFolder, startCopy, stopCopy, withSocketFolder } from '../../backup/copy.ts'
+import { runTool } from '../../backup/tool.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Login } from '../check/schema-trial.ts'
+import type { Installation } from '../check/target.ts'
 import { recoverTo, takeBaseCopy } from './base-copy.ts'
 import { convert } from './convert.ts'
 import { withPrivateServer } from './private-server.ts'
-import type { Login } from './schema-trial.ts'
-import type { Installation } from './target.ts'
 
 export interface NewDataRequest {
   /** The server that is copied, as a user with the right to replicate. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import type { CopyPlace } from '../backup/copy.ts'
-import { runTool, type ToolOutcome } from '../backup/tool.ts'
+import type { CopyPlace } from '../../backup/copy.ts'
+import { runTool, type ToolOutcome } from '../../backup/tool.ts'
 
 const START_MS = 600_000
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
+import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
+import type { Server } from '../server.ts'
 import { inspectSource } from './inspect.ts'
 import { trySchema } from './schema-trial.ts'
-import type { Server } from './server.ts'
 import { availableExtensions, findInstallation, type Installation } from './target.ts'
 
 const { signal } = new AbortController()

@@ -1,7 +1,7 @@
-import type { ClusterView, DynamicConfig } from '../cluster/view.ts'
-import type { Budget } from '../ports/clock.ts'
-import type { Dcs, StoreOutcome } from '../ports/dcs.ts'
-import { parseUpgradeRecord, printUpgradeRecord, type UpgradeRecord } from './core/record.ts'
+import type { ClusterView, DynamicConfig } from '../../cluster/view.ts'
+import type { Budget } from '../../ports/clock.ts'
+import type { Dcs, StoreOutcome } from '../../ports/dcs.ts'
+import { parseUpgradeRecord, printUpgradeRecord, type UpgradeRecord } from '../core/record.ts'
 
 /** The tree of one cluster, read anew each time. */
 export type Tree = Pick<Dcs, 'load' | 'writeConfig'>

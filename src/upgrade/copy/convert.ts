@@ -1,10 +1,10 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { askCopy, type CopyPlace, stopCopy } from '../backup/copy.ts'
-import { runTool, type ToolOutcome } from '../backup/tool.ts'
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
-import { inOneLine, textForm } from '../cluster/values.ts'
-import type { Installation } from './target.ts'
+import { askCopy, type CopyPlace, stopCopy } from '../../backup/copy.ts'
+import { runTool, type ToolOutcome } from '../../backup/tool.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { inOneLine, textForm } from '../../cluster/values.ts'
+import type { Installation } from '../check/target.ts'
 
 export interface Conversion {
   /** The copy under the old version: it runs, and takes connections. Its files are used up. */

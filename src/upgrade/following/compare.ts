@@ -1,6 +1,6 @@
-import { type Differences, differencesOf } from './core/differences.ts'
-import { MAINTENANCE_DATABASE } from './inspect.ts'
-import type { Server } from './server.ts'
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import { type Differences, differencesOf } from '../core/differences.ts'
+import type { Server } from '../server.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
 const OWN = `nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '${UPGRADE_ROLE}')`

@@ -1,9 +1,9 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { withSocketFolder } from '../backup/copy.ts'
-import { runTool, type ToolOutcome } from '../backup/tool.ts'
-import { inOneLine } from '../cluster/values.ts'
-import type { SchemaTrial, TrialError } from './core/facts.ts'
+import { withSocketFolder } from '../../backup/copy.ts'
+import { runTool, type ToolOutcome } from '../../backup/tool.ts'
+import { inOneLine } from '../../cluster/values.ts'
+import type { SchemaTrial, TrialError } from '../core/facts.ts'
 import type { Installation } from './target.ts'
 
 /** How programs of PostgreSQL reach the running cluster. */

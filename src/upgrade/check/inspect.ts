@@ -1,7 +1,7 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../cluster/json.ts'
-import { textForm } from '../cluster/values.ts'
-import type { DatabaseFacts, Named, SourceFacts } from './core/facts.ts'
-import { type Server, ServerRefused } from './server.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { textForm } from '../../cluster/values.ts'
+import type { DatabaseFacts, Named, SourceFacts } from '../core/facts.ts'
+import { type Server, ServerRefused } from '../server.ts'
 
 /** The database in which questions about the whole cluster are asked. */
 export const MAINTENANCE_DATABASE = 'postgres'

@@ -1,6 +1,6 @@
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import type { Server } from '../server.ts'
 import { GUARD, NO_GUARD } from './guard.ts'
-import { MAINTENANCE_DATABASE } from './inspect.ts'
-import type { Server } from './server.ts'
 import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE } from './side.ts'
 
 /** Publication and subscription have the same name everywhere. */

@@ -1,4 +1,4 @@
-import type { Server } from './server.ts'
+import type { Server } from '../server.ts'
 
 /** What was copied last: a sequence by its name in SQL, with its value. */
 export type CopiedSequences = ReadonlyMap<string, string>

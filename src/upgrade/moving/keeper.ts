@@ -1,10 +1,10 @@
-import type { Json } from '../cluster/json.ts'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
-import type { ClusterView } from '../cluster/view.ts'
-import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
-import type { RequestAnswer } from '../ports/control.ts'
-import type { Log } from '../ports/log.ts'
-import type { Routers } from '../ports/routers.ts'
+import type { Json } from '../../cluster/json.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { ClusterView } from '../../cluster/view.ts'
+import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
+import type { RequestAnswer } from '../../ports/control.ts'
+import type { Log } from '../../ports/log.ts'
+import type { Routers } from '../../ports/routers.ts'
 import {
   isOpen,
   moveCalledOff,
@@ -12,11 +12,11 @@ import {
   parseUpgradeRecord,
   type Side,
   type UpgradeRecord,
-} from './core/record.ts'
-import { setFollowing } from './following.ts'
+} from '../core/record.ts'
+import { setFollowing } from '../following/following.ts'
+import { setSide, sideState, skipOwnWal } from '../following/side.ts'
+import type { Server } from '../server.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
-import type { Server } from './server.ts'
-import { setSide, sideState, skipOwnWal } from './side.ts'
 
 export interface KeeperFacts {
   readonly scope: string

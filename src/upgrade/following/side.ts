@@ -1,6 +1,6 @@
-import { isObject, parseJson } from '../cluster/json.ts'
-import { MAINTENANCE_DATABASE } from './inspect.ts'
-import type { Server } from './server.ts'
+import { isObject, parseJson } from '../../cluster/json.ts'
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import type { Server } from '../server.ts'
 
 /** Role of the subscriptions on both sides. What its comment says about the side is in every standby too, and no subscription carries it. */
 export const UPGRADE_ROLE = 'matriarch_upgrade'

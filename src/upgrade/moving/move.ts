@@ -1,12 +1,12 @@
-import { elapsedMs, type Instant, later } from '../cluster/time.ts'
-import { type Budget, budgetOf, type Clock } from '../ports/clock.ts'
-import { moveBegun, moveCalledOff, moveDone, otherSide, type Side, type UpgradeRecord } from './core/record.ts'
-import { setFollowing } from './following.ts'
-import { MAINTENANCE_DATABASE } from './inspect.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { type Budget, budgetOf, type Clock } from '../../ports/clock.ts'
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import { moveBegun, moveCalledOff, moveDone, otherSide, type Side, type UpgradeRecord } from '../core/record.ts'
+import { setFollowing } from '../following/following.ts'
+import { type CopiedSequences, copySequences } from '../following/sequences.ts'
+import { lastPosition, skipOwnWal } from '../following/side.ts'
+import { type Server, ServerRefused } from '../server.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
-import { type CopiedSequences, copySequences } from './sequences.ts'
-import { type Server, ServerRefused } from './server.ts'
-import { lastPosition, skipOwnWal } from './side.ts'
 
 /** One side as the tool sees it. */
 export interface MovingSide {
