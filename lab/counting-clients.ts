@@ -26,6 +26,8 @@ export interface CountingOptions {
   readonly perSecond?: number
   /** Each group of clients needs its own. */
   readonly table?: string
+  /** A statement that waits for so long counts as an error. */
+  readonly limitMs?: number
 }
 
 /** Clients of an application: each commits one row after the other, and counts what it sees of the servers behind its address. */
@@ -36,6 +38,7 @@ export class CountingClients {
   readonly #address: ServerAddress
   readonly #everyMs: number
   readonly #table: string
+  readonly #limitMs: number
   readonly #clients: readonly Client[]
   /** That a client took to commit a row, failed attempts included; since the last call of `newRound`. */
   readonly #longest = new Map<ClientKind, number>()
@@ -50,6 +53,7 @@ export class CountingClients {
     this.#address = address
     this.#everyMs = (1000 * kinds.length) / perSecond
     this.#table = table
+    this.#limitMs = options.limitMs ?? LIMIT_MS
     this.#clients = kinds.map((kind) => ({ kind, since: null, committedSince: 0 }))
   }
 
@@ -106,13 +110,14 @@ export class CountingClients {
     await this.#work
   }
 
-  /** Acknowledged rows that are not there. Stop the clients first. */
+  /** Acknowledged rows that are not there. */
   async lost(): Promise<readonly number[]> {
+    const acknowledged = [...this.committed]
     const session = await Session.open(this.#address, LIMIT_MS)
     const rows = await session.query(`SELECT id::int AS id FROM ${this.#table}`, [], LIMIT_MS)
     session.destroy()
     const there = new Set(rows.map(({ id }) => Number(id)))
-    return this.committed.filter((id) => !there.has(id))
+    return acknowledged.filter((id) => !there.has(id))
   }
 
   async #go(client: Client): Promise<void> {
@@ -126,8 +131,8 @@ export class CountingClients {
       this.#next += 1
       const id = this.#next
       try {
-        session ??= await Session.open(this.#address, LIMIT_MS)
-        await commit(session, kind, { text: `INSERT INTO ${this.#table} VALUES ($1)`, id })
+        session ??= await Session.open(this.#address, this.#limitMs)
+        await commit(session, kind, { text: `INSERT INTO ${this.#table} VALUES ($1)`, id }, this.#limitMs)
         this.committed.push(id)
         client.committedSince = begun
       } catch (error) {
@@ -155,13 +160,13 @@ interface Insert {
   readonly id: number
 }
 
-async function commit(session: Session, kind: ClientKind, { text, id }: Insert): Promise<void> {
+async function commit(session: Session, kind: ClientKind, { text, id }: Insert, limitMs: number): Promise<void> {
   if (kind !== 'tx') {
-    await session.query(text, [id], LIMIT_MS)
+    await session.query(text, [id], limitMs)
     return
   }
-  await session.query('BEGIN', [], LIMIT_MS)
-  await session.query(text, [id], LIMIT_MS)
+  await session.query('BEGIN', [], limitMs)
+  await session.query(text, [id], limitMs)
   await sleep(2)
-  await session.query('COMMIT', [], LIMIT_MS)
+  await session.query('COMMIT', [], limitMs)
 }

@@ -14,6 +14,7 @@ const LIMIT_MS = 20_000
 export interface PoolerOptions {
   /** Where members that are Patronis say that they stop. */
   readonly listen?: string
+  readonly holdLimitSeconds?: number
 }
 
 /** A PgBouncer before a cluster, and the router that leads its clients. */
@@ -83,7 +84,7 @@ export class Pooler {
   }
 
   /** @param secret as the server keeps it: PgBouncer needs 4 ms of processor time at each login for a password in plain text */
-  #write(router: PoolerOptions, secret: string): void {
+  #write({ holdLimitSeconds, ...router }: PoolerOptions, secret: string): void {
     const { folder } = this
     const include = join(folder, 'databases.ini')
     const sockets = [join(folder, `.s.PGSQL.${this.#port}`)]
@@ -107,7 +108,9 @@ ignore_startup_parameters = extra_float_digits,options
       writeFileSync(include, '[databases]\n')
       writeFileSync(join(folder, 'users.txt'), `"${SUPERUSER.user}" "${secret}"\n`)
       writeFileSync(join(folder, 'pgbouncer.ini'), settings)
-      const clusters = { [this.#cluster.scope]: { members, pgbouncer: { sockets, include } } }
+      const clusters = {
+        [this.#cluster.scope]: { members, hold_limit: holdLimitSeconds, pgbouncer: { sockets, include } },
+      }
       writeFileSync(this.configFile, stringify({ name: `router-${this.#port}`, ...router, clusters }))
     })
   }

@@ -26,7 +26,7 @@ export function stagePrograms(checkout: string, folder: string, user: ServerUser
     agent: join(folder, 'bin', 'matriarch'),
     ctl: join(folder, 'bin', 'matriarchctl'),
     node: user && !isOpenToAll(process.execPath) ? copyOfNode(folder) : process.execPath,
-    postgresBin: process.env['PGBIN'] ?? '/usr/lib/postgresql/15/bin',
+    postgresBin: postgresBin(),
     etcd: process.env['ETCD'] ?? '/usr/bin/etcd',
   }
 }
@@ -45,4 +45,9 @@ export function isOpenToAll(path: string): boolean {
   accessSync(path, constants.X_OK)
   for (let at = path; at !== '/'; at = dirname(at)) if ((statSync(at).mode & 0o001) === 0) return false
   return true
+}
+
+/** The programs of the PostgreSQL with which the lab runs. */
+export function postgresBin(): string {
+  return process.env['PGBIN'] ?? '/usr/lib/postgresql/15/bin'
 }

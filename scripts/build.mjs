@@ -27,6 +27,7 @@ const PROGRAMS = [
   { entry: 'lab/pods/main.ts', file: '.build/tools/kubernetes.cjs' },
   { entry: 'bench/main.ts', file: '.build/tools/bench.cjs' },
   { entry: 'bench/switchovers/main.ts', file: '.build/tools/switchovers.cjs' },
+  { entry: 'bench/upgrades/main.ts', file: '.build/tools/upgrades.cjs' },
   { entry: 'bench/requests/main.ts', file: '.build/tools/store-requests.cjs' },
   { entry: 'chaos/main.ts', file: '.build/tools/chaos.cjs' },
   { entry: 'siege/main.ts', file: '.build/tools/siege.cjs' },

@@ -171,7 +171,7 @@ function runPatroni() {
   return runTests(files, { limit: 60 * MINUTE, atOnce: 2, env })
 }
 
-/** With two major versions. Where the newer one cannot be had, one line says why. */
+/** With two major versions; asked for by name, with all faults and traps. Where the newer one cannot be had, one line says why. */
 function runUpgrade() {
   const { binDir, major, missing } = findNewerPostgres()
   if (!binDir) {
@@ -179,7 +179,8 @@ function runUpgrade() {
     return { passed: 0, failed: 0, skipped: 1 }
   }
   const env = { MATRIARCH_TEST_DCS: 'etcd3', MATRIARCH_NEWER_PG: binDir, MATRIARCH_NEWER_MAJOR: major }
-  return runTests(tests('test/upgrade'), { limit: 15 * MINUTE, atOnce: 1, env })
+  const files = tests('test/upgrade').filter((file) => options.only.includes('upgrade') || !file.includes('/long/'))
+  return runTests(files, { limit: 30 * MINUTE, atOnce: 1, env })
 }
 
 /** What has to be found first, by store. */

@@ -22,7 +22,7 @@ export function findNewerPostgres() {
   }
 }
 
-function isOpenToAll(path) {
+export function isOpenToAll(path) {
   for (let at = path; at !== '/'; at = dirname(at)) if ((statSync(at).mode & 0o001) === 0) return false
   return true
 }

@@ -1,4 +1,4 @@
-import { Cluster, type MemberRow } from '../cluster.ts'
+import { Cluster, type ClusterOptions, type MemberRow } from '../cluster.ts'
 import { SUPERUSER } from '../member.ts'
 import type { StoreKind } from '../store.ts'
 import { until } from '../wait.ts'
@@ -17,7 +17,7 @@ const STORES: Readonly<Record<StoreKind, string>> = {
 }
 
 /** Prepares three members. On etcd that is started here; on Raft they are the store themselves. */
-export async function prepareHerd(store: StoreKind): Promise<Cluster> {
+export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOptions> = {}): Promise<Cluster> {
   return Cluster.create({
     checkout: process.cwd(),
     scope: 'demo',
@@ -25,6 +25,7 @@ export async function prepareHerd(store: StoreKind): Promise<Cluster> {
     timing: TIMING,
     store,
     purpose: 'demo',
+    ...changes,
   })
 }
 

@@ -2,20 +2,25 @@ import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
 import type { Cluster } from '../cluster.ts'
 import type { StoreKind } from '../store.ts'
+import { type NewerPostgres, newerPostgres } from '../upgrade/installation.ts'
+import { NewVersion } from '../upgrade/new-version.ts'
 import { prepareHerd } from './herd.ts'
 import { live } from './live.ts'
 import { bad, say } from './screen.ts'
 import { tour } from './tour.ts'
 import { unnoticed } from './unnoticed.ts'
+import { upgradeAndBack } from './upgrade.ts'
 
 const USAGE = `usage: ./demo              three servers and their agents, until Ctrl-C
        ./demo --failover   a guided tour: the primary's host is lost, comes back, and a switchover
        ./demo --switchover an application works through a PgBouncer while the primary moves, and sees no error
+       ./demo --upgrade    an application moves to a new major version of PostgreSQL and back, and sees no error
        --dcs raft|etcd3    where the agents keep the lock: among themselves (default), or in an etcd
        --keep              leave data and logs behind at the end
 `
 /** Those whose programs `./demo` can install. */
 const DEMO_STORES: readonly StoreKind[] = ['etcd3', 'raft']
+const BEFORE_UPGRADE = { members: ['pg1', 'pg2'], dcs: { postgresql: { parameters: { wal_level: 'logical' } } } }
 const STOP_LIMIT_MS = 15_000
 
 async function main(): Promise<number> {
@@ -23,7 +28,8 @@ async function main(): Promise<number> {
     options: {
       failover: { type: 'boolean', default: false },
       switchover: { type: 'boolean', default: false },
-      dcs: { type: 'string', default: 'raft' },
+      upgrade: { type: 'boolean', default: false },
+      dcs: { type: 'string' },
       keep: { type: 'boolean', default: false },
       help: { type: 'boolean', short: 'h', default: false },
     },
@@ -32,17 +38,25 @@ async function main(): Promise<number> {
     process.stdout.write(USAGE)
     return 0
   }
-  const store = storeNamed(options.dcs)
+  const store = storeNamed(options.dcs ?? (options.upgrade ? 'etcd3' : 'raft'))
+  const target = options.upgrade ? upgradeTarget(store) : null
   const ended = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => ended.abort())
   // The terminal may be gone (its window closed, the connection lost): writing to it fails from then on, and what was
   // started has to be ended all the same.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => ended.abort())
 
-  const cluster = await prepareHerd(store)
+  const cluster = await prepareHerd(store, target ? BEFORE_UPGRADE : {})
+  const newer = target && new NewVersion(cluster, target.binDir, target.major)
   let keep = options.keep
   try {
-    const show = options.switchover ? unnoticed : options.failover ? tour : null
+    const show = newer
+      ? () => upgradeAndBack(cluster, newer)
+      : options.switchover
+        ? unnoticed
+        : options.failover
+          ? tour
+          : null
     const done = show ? show(cluster) : live(cluster, ended.signal).then(() => true)
     const fine = await Promise.race([done, interrupted(ended.signal)])
     if (!fine) keep = true
@@ -52,8 +66,15 @@ async function main(): Promise<number> {
     bad(error instanceof Error ? error.message : String(error))
     return 1
   } finally {
+    await newer?.destroy()
     await end(cluster, { keep })
   }
+}
+
+function upgradeTarget(store: StoreKind): NewerPostgres {
+  if (store !== 'etcd3') throw new Error('--upgrade needs --dcs etcd3: two clusters share the store')
+  say('Looking for a newer PostgreSQL; if none is installed, one is unpacked below .build/ ...')
+  return newerPostgres()
 }
 
 function storeNamed(name: string): StoreKind {

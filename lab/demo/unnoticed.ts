@@ -35,6 +35,11 @@ export async function unnoticed(cluster: Cluster): Promise<boolean> {
   }
   const lost = await clients.lost()
   await pooler.stop()
+  return tellAccount(clients, lost)
+}
+
+/** @returns whether the application saw no error and lost no row */
+export function tellAccount(clients: CountingClients, lost: readonly number[]): boolean {
   chapter('What the application saw')
   const tell = clients.errors.length + lost.length === 0 ? good : bad
   tell(`${clients.committed.length} transactions, ${clients.errors.length} errors, ${lost.length} rows lost`)
@@ -53,9 +58,13 @@ async function step(cluster: Cluster, clients: CountingClients, words: readonly 
   good(`errors so far: ${clients.errors.length}; the longest transaction took ${Math.round(clients.longestMs())} ms`)
 }
 
-async function counting(clients: CountingClients, ms: number): Promise<void> {
+export async function counting(
+  clients: CountingClients,
+  ms: number,
+  signal = new AbortController().signal,
+): Promise<void> {
   const end = performance.now() + ms
-  while (performance.now() < end) {
+  while (performance.now() < end && !signal.aborted) {
     progress(`  ${clients.committed.length} transactions, ${clients.errors.length} errors`)
     await sleep(100)
   }

@@ -28,7 +28,8 @@ import { networkTools } from './routing/network-tools.ts'
 import { isGoodForReaders } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
-import { upgradeKeeper } from './upgrade/side.ts'
+import { InPlaceUpgrade } from './upgrade/in-place.ts'
+import { ownServer, upgradeKeeper } from './upgrade/side.ts'
 
 /** Requests under way get so long when the agent ends. */
 const API_GRACE_MS = 1000
@@ -49,6 +50,7 @@ export class Agent {
   readonly #lost = new LostMembers()
   readonly #backups: BackupKeeper
   readonly #upgrade: UpgradeKeeper
+  readonly #inPlace: InPlaceUpgrade
   readonly #end = new AbortController()
   #api: RestServer | null = null
   #reloadAsked = false
@@ -99,6 +101,13 @@ export class Agent {
     journal.cycles.record({ kind: 'did', what: 'start agent', detail: { version: VERSION } })
     this.#ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
     this.#backups = backupKeeper({ ha: this.#ha, config: () => settings.config, server, log: log.log('backup') })
+    this.#inPlace = new InPlaceUpgrade({
+      ha: this.#ha,
+      settings,
+      server: ownServer({ ha: this.#ha, server }),
+      log: log.log('upgrade'),
+      signal: this.#end.signal,
+    })
     this.#upgrade = upgradeKeeper({
       ha: this.#ha,
       config: () => settings.config,
@@ -151,6 +160,7 @@ export class Agent {
       log.log('agent').critical(`Can't start; there is already a node named '${name}' running${at}`)
       return refused()
     }
+    await this.#inPlace.start(view)
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
       await this.#attempt(this.#useDynamic(view.config.document))
     await server.adopt(signal)
@@ -241,6 +251,7 @@ export class Agent {
   }
 
   async #beforeCycle(): Promise<void> {
+    await this.#inPlace.notice()
     if (this.#guardEnded) await this.#tellStrike()
     if (!this.#reloadAsked) return
     this.#reloadAsked = false
@@ -280,6 +291,7 @@ export class Agent {
     else if (roleClass(this.#parts.server.ports.postgres.role) !== this.#roleClass)
       await this.#applyConfiguration({ local: false, sighup: false })
     await this.#saveDynamic()
+    await this.#inPlace.notice()
   }
 
   async #useDynamic(document: JsonObject): Promise<void> {
@@ -331,7 +343,7 @@ export class Agent {
     const upgrade = this.#upgrade.routed
     return {
       scope: upgrade?.scope ?? scope,
-      epoch: upgrade?.step ?? 0,
+      epoch: Math.max(upgrade?.step ?? 0, this.#inPlace.epoch),
       isClosed: this.#isClosed(),
       member: name,
       systemIdentifier: memory.bootstrap.systemIdentifier,
@@ -350,7 +362,7 @@ export class Agent {
       apiUrl: `${restapi.certfile === null ? 'http' : 'https'}://${restapi.connectAddress}/patroni`,
       proxyUrl: postgresql.proxyAddress === null ? null : connUrl(postgresql.proxyAddress, postgresql.database),
       version: VERSION,
-      tags: publishedTags(config.tags),
+      tags: { ...publishedTags(config.tags), ...this.#inPlace.tags },
     }
   }
 }

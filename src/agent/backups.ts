@@ -7,6 +7,7 @@ import { isLeader } from '../ha/lease.ts'
 import type { Ha } from '../ha/world.ts'
 import type { Log } from '../ports/log.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
+import { inPlaceRecordOf, otherSystem } from '../upgrade/core/in-place/record.ts'
 
 interface Parts {
   readonly ha: Ha
@@ -34,6 +35,10 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
         tests: testsRestores(ha),
         source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? 'postgres', password },
         systemIdentifier: memory.bootstrap.systemIdentifier,
+        formerSystemIdentifier: otherSystem(
+          inPlaceRecordOf(memory.store.dynamicConfig),
+          memory.bootstrap.systemIdentifier,
+        ),
         major: serverVersion >= 100000 ? String(Math.floor(serverVersion / 10000)) : '9',
         archiving: memory.report.archive?.now ?? null,
       }

@@ -21,6 +21,9 @@ export interface ConfigOrigin {
  */
 export class SettingsSource {
   config: Config
+  /** `postgresql.bin_dir` as the operator wrote it. */
+  configuredBinDir: string
+  #binDir: string | null = null
   #local: LocalConfiguration
   #dynamic: JsonObject
   readonly #origin: ConfigOrigin
@@ -36,6 +39,7 @@ export class SettingsSource {
     { log, problems }: { readonly log: Log; readonly problems: MemberProblems },
   ) {
     this.config = config
+    this.configuredBinDir = config.postgresql.binDir
     this.#local = local
     this.#dynamic = config.dynamic
     this.#origin = origin
@@ -49,6 +53,12 @@ export class SettingsSource {
   changeDynamic(dynamic: JsonObject): boolean {
     this.#dynamic = dynamic
     return this.#rebuild(this.#local)
+  }
+
+  /** After an upgrade in place the data need other programs than the configured ones. `null`: they do not. */
+  usePrograms(binDir: string | null): void {
+    this.#binDir = binDir
+    this.config = { ...this.config, postgresql: { ...this.config.postgresql, binDir: binDir ?? this.configuredBinDir } }
   }
 
   /** Reads the local configuration again (SIGHUP). @returns whether it could be used and differs */
@@ -82,6 +92,8 @@ export class SettingsSource {
     tellProblems(this.#log, outcome.warnings)
     this.#local = local
     this.config = outcome.config
+    this.configuredBinDir = outcome.config.postgresql.binDir
+    this.usePrograms(this.#binDir)
     this.#report()
     return true
   }

@@ -33,8 +33,8 @@ class Site {
     stanza: 'orders',
     list: async () =>
       this.reason === null ? { kind: 'read', repository: this.repository } : { kind: 'unknown', reason: this.reason },
-    createStanza: async () => {
-      this.begun.push('stanza')
+    createStanza: async (_source, _signal, how) => {
+      this.begun.push(how === 'upgrade' ? 'stanza-upgrade' : 'stanza')
       this.repository = { ...this.repository, database: DATABASE }
       return { kind: 'done', output: '' }
     },
@@ -213,4 +213,13 @@ test('backups that the host of the repository makes are left to it, tested, and 
   await settled()
   assert.match(leader.problems.list[0]?.text ?? '', /a full backup has failed: only the host .*: begin it there/)
   leader.keeper.end()
+})
+
+test('after an upgrade in place the stanza follows the cluster; that of another cluster is left alone', async () => {
+  const site = new Site()
+  site.repository = { ...site.repository, database: { systemIdentifier: '6', version: '13' } }
+  await site.cycle(site.member({ formerSystemIdentifier: '5' }))
+  assert.deepEqual(site.begun, [])
+  await site.cycle(site.member({ formerSystemIdentifier: '6' }))
+  assert.deepEqual(site.begun, ['stanza-upgrade', 'full'])
 })

@@ -24,6 +24,8 @@ export interface BackupFacts {
   readonly tests: boolean
   readonly source: BackupSource
   readonly systemIdentifier: string | null
+  /** What this cluster had before an upgrade in place, or before the way back. */
+  readonly formerSystemIdentifier?: string | null
   /** `15`, `9.6`. */
   readonly major: string
   readonly archiving: Archiving | null
@@ -281,9 +283,14 @@ export class BackupKeeper implements BackupDesk {
       return outcome.repository
     }
     let found = await read()
-    if (found && !found.database && found.problem === null && facts.leads) {
-      log.info(`The repository has no stanza ${tool.stanza} yet: it is made`)
-      const made = await tool.createStanza(facts.source, signal)
+    const isUpgraded = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
+    if (found && (!found.database || isUpgraded) && found.problem === null && facts.leads) {
+      log.info(
+        isUpgraded
+          ? `The cluster has another major version: the stanza ${tool.stanza} follows it`
+          : `The repository has no stanza ${tool.stanza} yet: it is made`,
+      )
+      const made = await tool.createStanza(facts.source, signal, isUpgraded ? 'upgrade' : 'create')
       if (made.kind === 'failed') {
         this.#failed('look', `the stanza ${tool.stanza} cannot be made: ${made.reason}`)
         return null

@@ -34,7 +34,7 @@ export type BackupOutcome = ToolOutcome | { readonly kind: 'elsewhere' }
 export interface BackupTool {
   readonly stanza: string
   list(signal: AbortSignal): Promise<RepositoryOutcome>
-  createStanza(source: BackupSource, signal: AbortSignal): Promise<ToolOutcome>
+  createStanza(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
   backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<BackupOutcome>
   /** Into an empty or missing directory; the server that is started on it ends recovery by itself and archives nothing. */
   restore(request: RestoreRequest, signal: AbortSignal): Promise<ToolOutcome>
@@ -58,8 +58,8 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
       const repository = parseRepository(outcome.output)
       return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
     },
-    createStanza: (source, signal) =>
-      run([...quiet, ...serverOptions(source), 'stanza-create'], {
+    createStanza: (source, signal, how = 'create') =>
+      run([...quiet, ...serverOptions(source), `stanza-${how}`], {
         limitMs: 2 * LIST_LIMIT_MS,
         signal,
         env: password(source),

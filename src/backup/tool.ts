@@ -15,6 +15,8 @@ export interface ToolOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Behind everything else that wants the processor. */
   readonly inBackground?: boolean
+  /** The line with which the reason of a failure begins, where that is not the first ERROR or FATAL. */
+  readonly reasonAt?: RegExp
 }
 
 const OUTPUT_MAX = 32 * 1024 * 1024
@@ -73,7 +75,7 @@ export function runTool(argv: readonly string[], options: ToolOptions): Promise<
       if (code === 0) return end({ kind: 'done', output })
       end({
         kind: 'failed',
-        reason: stopped ?? reasonIn(errors || output, `${program} ended with ${code ?? 'a signal'}`),
+        reason: stopped ?? reasonIn(errors || output, `${program} ended with ${code ?? 'a signal'}`, options.reasonAt),
       })
     })
   })
@@ -96,9 +98,9 @@ function trySetPriority(pid: number): void {
 }
 
 /** The line that says it: `ERROR: [056]: unable to find primary cluster`, or the last one. */
-function reasonIn(text: string, otherwise: string): string {
+function reasonIn(text: string, otherwise: string, begin = /\b(?:ERROR|FATAL)\b/): string {
   const lines = text.split('\n').filter((line) => line.trim() !== '')
-  const at = lines.findIndex((line) => /\b(?:ERROR|FATAL)\b/.test(line))
+  const at = lines.findIndex((line) => begin.test(line))
   const found = at < 0 ? lines.slice(-1) : lines.slice(at, at + 3)
   return found.length === 0 ? otherwise : inOneLine(found.map((line) => line.trim()).join(' '), REASON_MAX)
 }

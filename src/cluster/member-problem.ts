@@ -31,6 +31,10 @@ export const PROBLEM_CODES = [
   'citus_nodes',
   /** Nothing would end this primary if its agent were killed. */
   'no_lease_guard',
+  /** It keeps the old data after an upgrade in place, and its server is stopped. */
+  'way_back',
+  /** A step of an upgrade in place fails again and again. */
+  'upgrade_stuck',
   /** From a newer agent. */
   'other',
 ] as const

@@ -74,6 +74,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
       'backup',
       'citus',
       'upgrade',
+      'upgrade/core',
       'peers',
       'fence',
       'raft',

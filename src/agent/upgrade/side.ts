@@ -77,7 +77,7 @@ function openTrees({ ha, config, log, userAgent }: Parts): (scope: string, budge
 }
 
 /** The server beside this agent: one connection to each database that is asked. */
-function ownServer({ ha, server }: Parts): Server {
+export function ownServer({ ha, server }: Pick<Parts, 'ha' | 'server'>): Server {
   const connector = sqlConnector(ha.clock)
   const connections = new Map<string, SqlConnection>()
   const connectionTo = (database: string): SqlConnection => {

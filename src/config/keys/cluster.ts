@@ -126,6 +126,19 @@ export const CLUSTER_KEYS: readonly Key[] = [
     of: ['In the new cluster: the one that it follows.', { type: 'string' }],
     finished: ['There is no way back any more.', { schema: { type: ['boolean', 'integer'] } }],
   }),
+  ...section('bootstrap.dcs.upgrade_in_place', 'reload', {
+    phase: [
+      '`matriarchctl upgrade in-place` and the agents write this section: how far the upgrade is.',
+      { type: 'string' },
+    ],
+    step: ['It grows with every change of the section.', { type: 'integer' }],
+    old: ['Major version, programs and system identifier before the upgrade.', { type: 'mapping' }],
+    new: ['The same after it.', { type: 'mapping' }],
+    leader: ['The member that converts its data.', { type: 'string' }],
+    kept: ['The replica that keeps the old data as the way back.', { type: 'string' }],
+    ready: ['Replicas that do not take over while the leader converts.', { schema: { type: 'array' } }],
+    reason: ['Why the upgrade was called off.', { type: 'string' }],
+  }),
   ...section('bootstrap.dcs.standby_cluster', 'reload', {
     host: 'The cluster is a standby cluster and copies from this address, or several separated by commas.',
     port: 'Port there.',

@@ -7,6 +7,9 @@ import type { Session } from '../session.ts'
 import { changeSides } from '../upgrade/change-sides.ts'
 import { checkText, checkUpgrade, standsInTheWay } from '../upgrade/check.ts'
 import { abort, finish } from '../upgrade/end.ts'
+import { upgradeInPlace } from '../upgrade/in-place/begin.ts'
+import { abortInPlace, backInPlace, finishInPlace, latestInPlace } from '../upgrade/in-place/end.ts'
+import { inPlaceText } from '../upgrade/in-place/progress.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
 import { copyCluster, writeMemberFile } from '../upgrade/new-member.ts'
 import { prepare } from '../upgrade/prepare.ts'
@@ -27,6 +30,7 @@ const ACTIONS = [
   'back',
   'finish',
   'abort',
+  'in-place',
 ] as const
 
 export default defineCommand({
@@ -34,7 +38,8 @@ export default defineCommand({
     'Moves a cluster to a new major version of PostgreSQL, and back. check reads only, and ends with 3 where something has to be mended first; ' +
     'rehearse upgrades a full copy and throws it away. prepare has a cluster of the new version follow this one, member writes the configuration ' +
     'of its members, and their agents run copy. status says how far it is. switch lets clients wait for a moment and go on at the new version, ' +
-    'back takes them back with all that they have written. finish and abort end the upgrade on the one side or the other.',
+    'back takes them back with all that they have written. finish and abort end the upgrade on the one side or the other. ' +
+    'in-place needs no second cluster: clients wait while the leader converts its data, and one replica keeps the old data until finish; back then loses what was written since.',
   arguments: { action: word(ACTIONS), cluster: optional('CLUSTER_NAME') },
   options: {
     to: integer('--to', 'The new major version, such as 17'),
@@ -45,6 +50,9 @@ export default defineCommand({
     dataDir: text('--data-dir', 'Data directory of the new member (default: beside the old one)', 'PATH'),
     port: integer('--port', 'Port of PostgreSQL of the new member (default: the next one)'),
     restPort: integer('--rest-port', 'Port of its REST server (default: the next one)'),
+    inPlace: flag('--in-place', 'check and rehearse judge for an upgrade in place'),
+    keep: text('--keep', 'The replica that keeps the old data (in-place; default: the last by name)', 'NAME'),
+    force: flag('--force', 'Do not ask for confirmation at any point'),
     afterSwitchover: flag(
       '--after-switchover',
       'A new leader of either side came by a planned switchover: no rows are missing',
@@ -57,12 +65,22 @@ export default defineCommand({
   async run(session, { action, cluster: given }, options) {
     const cluster = clusterName(session, given)
     const { limit } = options
+    if (!(limit > 0 && limit <= 8)) throw new UsageError('--limit: expected seconds, more than 0 and at most 8')
+    const inPlace = ['status', 'back', 'finish', 'abort'].includes(action)
+      ? await latestInPlace(session, cluster)
+      : null
     switch (action) {
+      case 'in-place':
+        return upgradeInPlace(session, cluster, {
+          ...options,
+          to: major(options.to),
+          binDir: options.binDir && resolve(options.binDir),
+        })
       case 'check':
       case 'rehearse':
         return check(session, cluster, { ...options, to: major(options.to), isRehearsal: action === 'rehearse' })
       case 'prepare':
-        await prepare(session, cluster, { ...options, to: major(options.to) })
+        await prepare(session, cluster, { binDir: options.binDir, to: major(options.to) })
         return
       case 'member':
         return writeMemberFile(session, cluster, {
@@ -73,19 +91,19 @@ export default defineCommand({
       case 'copy':
         return copyCluster(session, { ...options, to: major(options.to) })
       case 'status':
-        return status(session, cluster)
+        return inPlace ? session.terminal.write(inPlaceText(inPlace)) : status(session, cluster)
       case 'switch':
       case 'back':
-        if (!(limit > 0 && limit <= 8)) throw new UsageError('--limit: expected seconds, more than 0 and at most 8')
+        if (inPlace) return backInPlace(session, inPlace, options.force)
         return changeSides(session, cluster, {
           to: action === 'switch' ? 'new' : 'old',
           limitMs: limit * 1000,
           isAfterSwitchover: options.afterSwitchover,
         })
       case 'finish':
-        return finish(session, cluster)
+        return inPlace ? finishInPlace(session, inPlace) : finish(session, cluster)
       case 'abort':
-        return abort(session, cluster)
+        return inPlace ? abortInPlace(session, inPlace) : abort(session, cluster)
     }
   },
 })
@@ -94,6 +112,7 @@ interface CheckOptions {
   readonly to: number
   readonly binDir: string | null
   readonly into: string | null
+  readonly inPlace: boolean
   readonly isRehearsal: boolean
 }
 

@@ -3,7 +3,7 @@ import { inspectSource } from '../../upgrade/check/inspect.ts'
 import { trySchema } from '../../upgrade/check/schema-trial.ts'
 import { availableExtensions, collationVersion, findInstallation } from '../../upgrade/check/target.ts'
 import type { SourceFacts, TargetFacts } from '../../upgrade/core/facts.ts'
-import { type Finding, findingsOf } from '../../upgrade/core/findings.ts'
+import { type Finding, findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
@@ -26,13 +26,13 @@ export interface Checked {
 export async function checkUpgrade(
   session: Session,
   server: LeaderServer,
-  { to, binDir }: { readonly to: number; readonly binDir: string | null },
+  { to, binDir, inPlace }: { readonly to: number; readonly binDir: string | null; readonly inPlace?: boolean },
 ): Promise<Checked> {
   const source = await inspectSource(server).catch((error: unknown) => {
     throw error instanceof ServerRefused ? new CtlError(`The primary cannot be asked: ${error.message}`) : error
   })
   const target = await targetFacts(session, server, source, { to, binDir })
-  return { source, target, findings: findingsOf(source, target) }
+  return { source, target, findings: (inPlace ? findingsInPlace : findingsOf)(source, target) }
 }
 
 async function targetFacts(

@@ -5,8 +5,9 @@ import { memberAddress } from '../../cluster/member-rows.ts'
 import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
+import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
 import { newScope, slotSection } from '../../upgrade/core/member-file.ts'
-import { printUpgradeRecord, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { parseUpgradePointer, printUpgradeRecord, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import {
   type Hosts,
   missingSlots,
@@ -85,12 +86,15 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   const { view } = group
   if (NO_SECOND_CLUSTER.includes(session.stores.section))
     throw new CtlError(
-      `With ${session.stores.section} a second cluster cannot follow this one: docs/upgrade.md says what can be done`,
+      `With ${session.stores.section} a second cluster cannot follow this one: use matriarchctl upgrade in-place`,
     )
   const others = view.members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
   if (others.length > 0)
     throw new CtlError(`These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`)
   if (!view.config) throw new CtlError(`${scope} has no dynamic configuration`)
+  const inPlace = inPlaceRecordOf(view.config.document)
+  if (inPlace && !isOver(inPlace))
+    throw new CtlError(`An upgrade in place is not finished: matriarchctl upgrade status ${scope}`)
   const server = leaderServer(session, scope, group)
   const checked: Checked = await checkUpgrade(session, server, options).finally(() => server.close())
   session.terminal.write(checkText(scope, checked))
@@ -99,7 +103,8 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   const slots = Object.fromEntries(databases.map((name, i) => [name, `matriarch_upgrade_${i + 1}`]))
   const record: UpgradeRecord = {
     peer: newScope(scope, options.to),
-    step: 1,
+    // Routers remember the steps of earlier upgrades.
+    step: Math.max(inPlace?.step ?? 0, parseUpgradePointer(view.config.document['upgrade'])?.finishedAt ?? 0) + 1,
     clients: 'old',
     isMoving: false,
     slots,

@@ -57,13 +57,13 @@ async function isEmptied(dataDir: string): Promise<boolean> {
  * Renames the data directory to `<name>.failed`, and so each WAL or tablespace directory behind a link, in place of an
  * older one. Nothing is deleted that is not there twice. The server must not run.
  */
-export async function moveDataDirectoryAside(dataDir: string, log: Log): Promise<void> {
-  const moved = `${dataDir}.failed`
+export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix = 'failed'): Promise<void> {
+  const moved = `${dataDir}.${suffix}`
   log.info(`renaming data directory to ${moved}`)
   try {
     await rm(moved, { recursive: true, force: true })
     for (const { link, target } of await linkedPlaces(dataDir)) {
-      const aside = `${target}.failed`
+      const aside = `${target}.${suffix}`
       await rm(aside, { recursive: true, force: true })
       await rename(target, aside)
       await unlink(link)

@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { askCopy, type CopyPlace, stopCopy } from '../../backup/copy.ts'
-import { runTool, type ToolOutcome } from '../../backup/tool.ts'
+import { runTool } from '../../backup/tool.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
 import type { Installation } from '../check/target.ts'
@@ -21,9 +21,11 @@ export type Converted =
 
 const DAY_MS = 86_400_000
 const MESSAGE_MAX = 400
+/** The first line of pg_upgrade that is neither a heading nor a step that went well. */
+const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
 /** What `initdb` has to be told, so that the new cluster is like the old one. */
-const LIKENESS = `SELECT json_build_object(
+export const LIKENESS = `SELECT json_build_object(
   'owner', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
   'checksums', current_setting('data_checksums'),
   'segment', (SELECT bytes_per_wal_segment / 1048576 FROM pg_catalog.pg_control_init()),
@@ -42,19 +44,45 @@ export async function convert(
   if (!isObject(likeness)) return failed('problem' in told ? told.problem : 'the copy does not say how it was made')
   const superuser = textForm(likeness['owner'] ?? '')
   if (!(await stopCopy(old, 'fast'))) return failed(`the copy in ${old.dataDir} does not stop`)
-  const run = (program: string, ...args: readonly string[]): Promise<ToolOutcome> =>
-    runTool([join(target.binDir, program), ...args], { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' } })
-  const made = await run('initdb', '-D', dataDir, '-U', superuser, '-A', 'trust', ...initdbOptions(likeness, target))
-  if (made.kind === 'failed') return failed(`initdb: ${made.reason}`)
-  const folders = ['-b', old.binDir, '-B', target.binDir, '-d', old.dataDir, '-D', dataDir]
-  // It writes into the folder in which it runs, and its sockets need a short path.
-  const argv = [join(target.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', '-s', old.socketDir]
-  const words = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', old.socketDir, ...argv]
-  const upgraded = await runTool(words, { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' } })
-  if (upgraded.kind === 'done') return { kind: 'converted', superuser }
-  return failed(
-    `pg_upgrade: ${(await firstError([join(dataDir, 'pg_upgrade_output.d'), old.socketDir])) ?? upgraded.reason}`,
-  )
+  const { socketDir } = old
+  const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
+  const problem = (await initdbLike(likeness, target, dataDir, signal)) ?? (await runPgUpgrade(run, signal))
+  return problem === null ? { kind: 'converted', superuser } : failed(problem)
+}
+
+/** @param likeness the answer to `LIKENESS`. @returns why there is no new cluster; `null`: there is one */
+export async function initdbLike(
+  likeness: JsonObject,
+  target: Installation,
+  dataDir: string,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const owner = ['-U', textForm(likeness['owner'] ?? ''), '-A', 'trust']
+  const argv = [join(target.binDir, 'initdb'), '-D', dataDir, ...owner, ...initdbOptions(likeness, target)]
+  const made = await runTool(argv, { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' } })
+  return made.kind === 'done' ? null : `initdb: ${made.reason}`
+}
+
+export interface PgUpgradeRun {
+  readonly old: Pick<CopyPlace, 'binDir' | 'dataDir'>
+  readonly new: Pick<CopyPlace, 'binDir' | 'dataDir'>
+  readonly superuser: string
+  /** Sockets need a short path. */
+  readonly socketDir: string
+  /** pg_upgrade writes into the folder in which it runs. */
+  readonly workDir: string
+  readonly options: readonly string[]
+}
+
+/** @returns why it failed; `null`: it is done */
+export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Promise<string | null> {
+  const { old, new: next, superuser, socketDir, workDir, options } = run
+  const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
+  const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
+  const words = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
+  const upgraded = await runTool(words, { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' }, reasonAt: FAILED_CHECK })
+  if (upgraded.kind === 'done') return null
+  return `pg_upgrade: ${(await firstError([join(next.dataDir, 'pg_upgrade_output.d'), socketDir])) ?? upgraded.reason}`
 }
 
 function initdbOptions(likeness: JsonObject, { major }: Installation): readonly string[] {

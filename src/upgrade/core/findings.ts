@@ -28,10 +28,31 @@ const SCHEDULERS = ['pg_cron', 'pg_timetable']
 export function findingsOf(source: SourceFacts, target: TargetFacts): readonly Finding[] {
   const found = [
     ...ofTarget(source, target),
+    ...ofCollation(source, target, 'The new cluster builds them anew before clients come; that takes time'),
     ...ofServer(source),
-    ...source.databases.flatMap((database) => [...ofDatabase(database), ...ofExtensions(database, target)]),
+    ...source.databases.flatMap((database) => [
+      ...ofDatabase(database),
+      ...ofExtensions(database, target),
+      ...ofJobs(database),
+    ]),
   ]
   return [...found.filter(({ weight }) => weight === 'stops'), ...found.filter(({ weight }) => weight !== 'stops')]
+}
+
+/** The same for an upgrade in place: no rows are replicated, so keys, large objects and triggers do not matter. */
+export function findingsInPlace(source: SourceFacts, target: TargetFacts): readonly Finding[] {
+  const subscribers = source.databases.filter(({ subscriptions }) => subscriptions.count > 0)
+  return [
+    ...ofTarget(source, target),
+    ...ofCollation(source, target, 'Build them anew: reindexdb --all --concurrently'),
+    ...ofAnyWay(source),
+    ...source.databases.flatMap((database) => ofExtensions(database, target)),
+    ...subscribers.map(({ name, subscriptions }) =>
+      differs(name, `pg_upgrade keeps the state of subscriptions only from PostgreSQL 17 on: ${named(subscriptions)}`, [
+        'Stop the writes at their publisher first. Afterwards: ALTER SUBSCRIPTION ... ENABLE, and REFRESH PUBLICATION',
+      ]),
+    ),
+  ]
 }
 
 function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] {
@@ -55,6 +76,12 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
       )
   if (trial?.kind === 'impossible')
     found.push(differs(null, `Whether it takes over the definitions was not tried: ${trial.reason}`, []))
+  return found
+}
+
+function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): readonly Finding[] {
+  if (target.kind === 'missing') return []
+  const found: Finding[] = []
   const indexes = source.databases.reduce((sum, { sortedIndexes }) => sum + sortedIndexes, 0)
   const isSortedAnew =
     source.collationVersion !== null &&
@@ -65,7 +92,7 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
       differs(
         null,
         `Text sorts differently on this host (C library ${source.collationVersion} there, ${target.collationVersion} here): ${count(indexes, 'index', 'indexes')} would be wrong`,
-        ['The new cluster builds them anew before clients come; that takes time'],
+        [todo],
       ),
     )
   return found
@@ -100,6 +127,24 @@ function ofServer(source: SourceFacts): readonly Finding[] {
         'Set it, and max_worker_processes to 4 more than that, then restart the members',
       ]),
     )
+  found.push(...ofAnyWay(source))
+  if (source.superusers.count > 0)
+    found.push(
+      differs(null, `Clients are connected as superusers: ${named(source.superusers)}`, [
+        'Nothing keeps a superuser out of the side that is closed. Give applications roles of their own',
+      ]),
+    )
+  if (source.oldestTransactionSeconds > OLD_TRANSACTION_S)
+    found.push(
+      differs(null, `A transaction has been open for ${source.oldestTransactionSeconds} s`, [
+        'Preparing waits for its end, and so would clients during the switch',
+      ]),
+    )
+  return found
+}
+
+function ofAnyWay(source: SourceFacts): readonly Finding[] {
+  const found: Finding[] = []
   if (source.tablespaces.count > 0)
     found.push(
       stops(null, `The copy cannot have tablespaces: ${named(source.tablespaces)}`, [
@@ -116,18 +161,6 @@ function ofServer(source: SourceFacts): readonly Finding[] {
     found.push(
       differs(null, `Somebody else reads changes by slots: ${named(source.consumers)}`, [
         'They do not move. Make them anew on the new version after the switch, before clients write',
-      ]),
-    )
-  if (source.superusers.count > 0)
-    found.push(
-      differs(null, `Clients are connected as superusers: ${named(source.superusers)}`, [
-        'Nothing keeps a superuser out of the side that is closed. Give applications roles of their own',
-      ]),
-    )
-  if (source.oldestTransactionSeconds > OLD_TRANSACTION_S)
-    found.push(
-      differs(null, `A transaction has been open for ${source.oldestTransactionSeconds} s`, [
-        'Preparing waits for its end, and so would clients during the switch',
       ]),
     )
   return found
@@ -194,6 +227,11 @@ function ofExtensions({ name, extensions }: DatabaseFacts, target: TargetFacts):
         ]),
       )
   }
+  return found
+}
+
+function ofJobs({ name, extensions }: DatabaseFacts): readonly Finding[] {
+  const found: Finding[] = []
   const managers = extensions.filter((extension) => PARTITION_MANAGERS.includes(extension))
   if (managers.length > 0)
     found.push(

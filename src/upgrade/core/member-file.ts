@@ -67,7 +67,7 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
 }
 
 function newDynamic(dynamic: JsonObject, old: string, slots: Readonly<Record<string, string>>): JsonObject {
-  const { backup: _backup, pause: _pause, slots: _slots, ...others } = dynamic
+  const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
   const postgresql = sectionOf(dynamic, 'postgresql')
   return {
     ...others,

@@ -1,13 +1,13 @@
 import { mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
-import type { Cluster } from './cluster.ts'
-import { type CtlResult, run } from './ctl.ts'
-import { THIS_HOST } from './host.ts'
-import { type ConfigDocument, Member } from './member.ts'
-import { freePorts } from './ports.ts'
-import { asUser, serverUser } from './server-user.ts'
-import { until } from './wait.ts'
+import type { Cluster } from '../cluster.ts'
+import { type CtlResult, run } from '../ctl.ts'
+import { THIS_HOST } from '../host.ts'
+import { type ConfigDocument, Member } from '../member.ts'
+import { freePorts } from '../ports.ts'
+import { asUser, serverUser } from '../server-user.ts'
+import { until } from '../wait.ts'
 
 const STEP_LIMIT_MS = 300_000
 
@@ -27,6 +27,11 @@ export class NewVersion {
 
   upgrade(action: string, ...options: readonly string[]): Promise<CtlResult> {
     return this.#onHostOf(this.#cluster.members[0], action, ...options)
+  }
+
+  /** The other way: no second cluster is made. */
+  inPlace(...options: readonly string[]): Promise<CtlResult> {
+    return this.upgrade('in-place', ...this.#versionOptions, '--force', ...options)
   }
 
   /** Has the new cluster made, with a member beside each of the old ones, and follow the old one. */

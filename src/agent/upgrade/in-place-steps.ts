@@ -1,0 +1,103 @@
+import { NO_STATUS } from '../../cluster/status.ts'
+import { later } from '../../cluster/time.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import { noteSystemIdentifier } from '../../ha/bootstrap.ts'
+import { isLeader } from '../../ha/lease.ts'
+import { acquireLock, releaseLock, renewLock } from '../../ha/lock.ts'
+import { publishMember } from '../../ha/member-key.ts'
+import { forgetDivergence } from '../../ha/recovery/divergence.ts'
+import { noteStartOrdered, permissionToLaunch } from '../../ha/recovery/start.ts'
+import { restartRetention } from '../../ha/retention.ts'
+import { whileClientsWait } from '../../ha/waiting-clients.ts'
+import { type Cycle, holdsLock, inStore } from '../../ha/world.ts'
+import { type Budget, withBudget } from '../../ports/clock.ts'
+import type { StoreOutcome } from '../../ports/dcs.ts'
+import { type InPlaceRecord, nextStep, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
+
+const CATCH_UP_MS = 5000
+const POLL_MS = 50
+
+/** Changes the record of `c.view`, unless the configuration has changed since. */
+export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<InPlaceRecord>): Promise<boolean> {
+  const { config } = c.view
+  if (!config) return false
+  const document = withInPlaceRecord(config.document, nextStep(record, changes))
+  return (await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind === 'done'
+}
+
+/** Clients of a primary wait from here on, until a server takes writes again. @throws {Error} */
+export async function stopServer(c: Cycle): Promise<void> {
+  const { postgres, lifecycle, fence, signal } = c
+  if (!postgres.isAlive()) return
+  const outcome = await whileClientsWait(c, 'upgrade', (hook) =>
+    lifecycle.stop({ mode: 'fast', checkpoint: true, limitMs: null, ...hook }, signal),
+  )
+  if (outcome !== 'stopped') throw new Error('PostgreSQL does not stop')
+  await fence.disable()
+}
+
+export async function stayDown(c: Cycle): Promise<void> {
+  await stopServer(c)
+  if (c.postgres.role === 'primary') c.postgres.becomes('demoted')
+  if (holdsLock(c)) await releaseLock(c, c.signal)
+}
+
+/** @throws {Error} unless that replica has all WAL of the stopped primary */
+export async function awaitWayBack(c: Cycle, name: string): Promise<void> {
+  const { clock, peers, signal } = c
+  const control = await c.dataDirectory.controlData(signal)
+  const end = control?.clusterState === 'shut down' ? control.checkpointLsn : null
+  if (end === null) throw new Error('PostgreSQL has not stopped cleanly')
+  const apiUrl = memberNamed(c.view, name)?.data.apiUrl
+  if (!apiUrl) throw new Error(`${name}, the way back, has left the cluster`)
+  const deadline = later(clock.now(), CATCH_UP_MS)
+  while (clock.now() < deadline && !signal.aborted) {
+    const [status] = await withBudget(clock, CATCH_UP_MS, signal, (budget) =>
+      peers.statuses([{ name, apiUrl }], budget),
+    )
+    if (status?.kind === 'reachable' && status.lsn > end) return
+    await clock.sleep(POLL_MS, signal)
+  }
+  throw new Error(`${name}, the way back, does not have all WAL`)
+}
+
+/** Other data lie in the data directory than the agent remembers. */
+export async function learnData(c: Cycle): Promise<void> {
+  c.dataDirectory.forgetSystemIdentifier()
+  c.slots.scheduleReload()
+  forgetDivergence(c.memory)
+  noteSystemIdentifier(c.memory, await c.dataDirectory.systemIdentifier(c.signal))
+}
+
+/**
+ * Takes the lock, and removes from the store what describes the other version: positions, timelines, synchronous standbys.
+ * @returns false: another member still has the lock
+ * @throws {Error} when the store does not take it
+ */
+export async function claimStore(c: Cycle, system: string): Promise<boolean> {
+  const { dcs, view, name, signal } = c
+  if ((await (holdsLock(c) ? renewLock(c) : acquireLock(c))) !== 'done') return false
+  const write = async (work: (budget: Budget) => Promise<StoreOutcome<unknown>>): Promise<void> => {
+    const outcome = await inStore(c, work)
+    if (outcome.kind !== 'done') throw new Error(`the store was not changed: ${outcome.reason}`)
+  }
+  await write((budget) => dcs.writeInitialize(system, { createOnly: false }, budget))
+  await write((budget) => dcs.writeStatus(NO_STATUS, budget))
+  restartRetention({ ...c, view: { ...view, status: NO_STATUS } })
+  await write((budget) => dcs.writeHistory([], budget))
+  if (view.sync.leader !== null) {
+    await write((budget) => dcs.writeSync({ leader: name, voters: [], quorum: 0 }, view.sync.version, budget))
+    await c.configuration.setSynchronousStandbyNames(null, signal)
+  }
+  // The others give their data up when this key says that the primary runs: it must not say so from before.
+  return (await publishMember(c, signal)) === 'done'
+}
+
+/** Saves the way by a standby and a promotion. Where this fails, the usual cycle takes that way. */
+export async function startPrimary(c: Cycle): Promise<void> {
+  if (!isLeader(c) || c.postgres.isAlive()) return
+  const permission = await permissionToLaunch(c)
+  if (!permission) return
+  noteStartOrdered(c.memory)
+  await c.lifecycle.startAsPrimary({ timeoutMs: null, ...permission }, c.signal)
+}

@@ -1,0 +1,280 @@
+import { longAction } from '../../cluster/long-action.ts'
+import type { Tags } from '../../cluster/tags.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
+import { isLeader } from '../../ha/lease.ts'
+import { freshCycle } from '../../ha/view-loading.ts'
+import { deadlineEvent } from '../../ha/waiting.ts'
+import type { Cycle, Ha } from '../../ha/world.ts'
+import type { Log } from '../../ports/log.ts'
+import { moveDataDirectoryAside } from '../../postgres/clone/remove-data-directory.ts'
+import { peekSystemIdentifier } from '../../postgres/control-data.ts'
+import { errorText } from '../../postgres/files.ts'
+import { UpgradeFolder } from '../../postgres/upgrade-folder.ts'
+import { type Duty, dutyOf } from '../../upgrade/core/in-place/duty.ts'
+import {
+  canBeCalledOff,
+  generationInForce,
+  type InPlaceRecord,
+  inPlaceRecordOf,
+} from '../../upgrade/core/in-place/record.ts'
+import { convertInPlace, type Prepared, prepareNewCluster } from '../../upgrade/in-place/pg-upgrade.ts'
+import type { Server } from '../../upgrade/server.ts'
+import type { SettingsSource } from '../settings-source.ts'
+import { advance, awaitWayBack, claimStore, learnData, startPrimary, stayDown, stopServer } from './in-place-steps.ts'
+import { Programs } from './programs.ts'
+
+interface Parts {
+  readonly ha: Ha
+  readonly settings: SettingsSource
+  readonly server: Server
+  readonly log: Log
+  /** Aborts when the agent ends. */
+  readonly signal: AbortSignal
+}
+
+const PROMISE_LIMIT_MS = 30_000
+const LOOK_AGAIN_MS = 1000
+/** The leader keeps no WAL for the way back, and no reader is sent to it. */
+const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: true }
+
+/**
+ * Does this member's duty in an upgrade in place. It works in the slot for long actions: meanwhile the cycle keeps the lock and the member
+ * key, and neither starts nor promotes the server.
+ */
+export class InPlaceUpgrade {
+  readonly #parts: Parts
+  readonly #programs: Programs
+  #view: ClusterView | null = null
+  #isPreparing = false
+  #prepared: (Prepared & { readonly system: string | null; readonly at: Instant }) | null = null
+  /** This run of the agent has stopped the primary for pg_upgrade. */
+  #hasStopped = false
+  #isWayBack = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#programs = new Programs(parts.settings, parts.log)
+  }
+
+  /** Routers follow a cluster to another system identifier only when this has grown. */
+  get epoch(): number {
+    return inPlaceRecordOf(this.#parts.ha.memory.store.dynamicConfig)?.step ?? 0
+  }
+
+  /** Published on top of the configured ones. */
+  get tags(): Tags {
+    return this.#isWayBack ? WAY_BACK_TAGS : {}
+  }
+
+  /** Before the agent first looks at its server. */
+  async start(view: ClusterView): Promise<void> {
+    this.#view = view
+    await this.#usePrograms(this.#recordOf(view))
+  }
+
+  /** To be called between cycles. */
+  async notice(): Promise<void> {
+    const { actions, memory } = this.#parts.ha
+    this.#view = memory.store.view ?? this.#view
+    if (!this.#view || this.#isPreparing || actions.running?.kind === 'upgrade') return
+    const record = this.#recordOf(this.#view)
+    const { kind } = await this.#duty(this.#view)
+    if (kind === 'serve') return
+    if (kind === 'prepare' && record) return void this.#prepare(record)
+    // A copy or a restart may end first as long as the old version counts.
+    if (record && record.phase !== 'called off' && !canBeCalledOff(record)) await actions.cancel()
+    actions.begin(longAction('upgrade'), (signal) => this.#work(signal))
+  }
+
+  /** A store that was wiped has no configuration: the agent's copy counts. */
+  #recordOf({ config }: ClusterView): InPlaceRecord | null {
+    return inPlaceRecordOf(config?.valid ? config.document : this.#parts.ha.memory.store.dynamicConfig)
+  }
+
+  get #dataDir(): string {
+    return this.#parts.settings.config.postgresql.dataDir
+  }
+
+  async #duty(view: ClusterView): Promise<Duty> {
+    const { name, memory, problems, wake } = this.#parts.ha
+    const record = this.#recordOf(view)
+    const leader = leaderMember(view)?.data
+    const duty = dutyOf({
+      name,
+      record,
+      lockOwner: lockOwner(view),
+      leaderRuns: leader?.state === 'running' && leader.role === 'primary',
+      isPaused: memory.settings.paused,
+      clusterSystem: view.initialize,
+      ownSystem: await this.#usePrograms(record),
+      isPrepared: this.#prepared !== null && this.#prepared.system === record?.new.system,
+      hasWorkFolder: new UpgradeFolder(this.#dataDir).isThere,
+    })
+    this.#isWayBack = duty.kind === 'keep the way back'
+    const text = `it keeps the data of PostgreSQL ${record?.old.major} as the way back, and cannot take over: matriarchctl upgrade finish`
+    if (problems.report('way_back', this.#isWayBack ? text : null)) wake()
+    if (duty.kind === 'serve') problems.report('upgrade_stuck', null)
+    return duty
+  }
+
+  /** @returns the system identifier of the data by which they were chosen */
+  async #usePrograms(record: InPlaceRecord | null): Promise<string | null> {
+    const own = record && (await peekSystemIdentifier(this.#dataDir))
+    const fitting =
+      record &&
+      (own === null ? generationInForce(record) : [record.old, record.new].find(({ system }) => system === own))
+    await this.#programs.use(fitting ?? null, this.#parts.signal)
+    return own
+  }
+
+  async #work(signal: AbortSignal): Promise<void> {
+    const { ha, log } = this.#parts
+    let last: Duty['kind'] | null = null
+    while (!signal.aborted) {
+      const c = await freshCycle(ha, signal)
+      const duty: Duty = c ? await this.#duty(c.view) : { kind: 'wait' }
+      if (duty.kind === 'serve' || duty.kind === 'prepare') return
+      const isNew = duty.kind !== last
+      last = duty.kind
+      if (isNew) log.info(`Upgrade in place: ${duty.kind}`)
+      const problem = c && (await this.#do(c, duty).then(() => null, errorText))
+      if (ha.problems.report('upgrade_stuck', problem && `the upgrade in place does not go on: ${problem}`))
+        log.error(`Upgrade in place: ${problem}`)
+      const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
+      if (isSame) await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['config', 'leader', 'members'])
+    }
+  }
+
+  async #do(c: Cycle, duty: Duty): Promise<unknown> {
+    const record = this.#recordOf(c.view)
+    if (duty.kind === 'settle files') return this.#settleFiles(c, record)
+    if (!record) return
+    switch (duty.kind) {
+      case 'serve':
+      case 'prepare':
+      case 'wait':
+        return
+      case 'call off':
+        return advance(c, record, { phase: 'called off', reason: duty.reason })
+      case 'promise':
+        return this.#attempt(record, c.signal, async () => {
+          await this.#programs.find(record.new, c.signal)
+          return ({ ready }) => ({ ready: [...new Set([...ready, c.name])] })
+        })
+      case 'convert':
+        return this.#convert(c, record)
+      case 'lead':
+        return this.#lead(c, record)
+      case 'stay down':
+      case 'keep the way back':
+        return stayDown(c)
+      case 'delete data':
+        await stayDown(c)
+        await c.dataDirectory.remove()
+        return learnData(c)
+      case 'put data aside':
+        await stayDown(c)
+        await moveDataDirectoryAside(this.#dataDir, c.log, `before-back-${record.step}`)
+        return learnData(c)
+    }
+  }
+
+  /** Does the work of a phase and writes its result into the record, as long as that phase lasts. Work that fails calls the upgrade off. */
+  async #attempt(
+    begun: InPlaceRecord,
+    signal: AbortSignal,
+    work: () => Promise<(now: InPlaceRecord) => Partial<InPlaceRecord>>,
+  ): Promise<void> {
+    const { ha, log } = this.#parts
+    const change = await work().catch((error: unknown) => {
+      log.error(`The upgrade in place is called off: ${errorText(error)}`)
+      return () => ({ phase: 'called off', reason: `${ha.name}: ${errorText(error)}` }) as const
+    })
+    while (!signal.aborted) {
+      const c = await freshCycle(ha, signal)
+      if (c) {
+        const now = this.#recordOf(c.view)
+        if (now?.phase !== begun.phase || JSON.stringify(now.new) !== JSON.stringify(begun.new)) return
+        if (await advance(c, now, change(now))) return void (await freshCycle(ha, signal))
+      }
+      await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['config'])
+    }
+  }
+
+  /** Beside the cycle, which goes on looking after the primary. */
+  async #prepare(record: InPlaceRecord): Promise<void> {
+    const { ha, server, signal } = this.#parts
+    this.#isPreparing = true
+    await this.#attempt(record, signal, async () => {
+      if ((await peekSystemIdentifier(this.#dataDir)) !== record.old.system)
+        throw new Error('it has other data than the record names')
+      const old = await this.#programs.find(record.old, signal)
+      const target = await this.#programs.find(record.new, signal)
+      const place = new UpgradeFolder(this.#dataDir)
+      await place.settle(null, ha.clock, signal)
+      await place.make()
+      const prepared = await prepareNewCluster(server, { place, old, target }, signal)
+      const system = await peekSystemIdentifier(place.newData)
+      this.#prepared = { ...prepared, system, at: ha.clock.now() }
+      return () => ({ phase: 'converting', old: { ...record.old, binDir: old.binDir }, new: { ...record.new, system } })
+    })
+    this.#isPreparing = false
+    ha.wake()
+  }
+
+  async #convert(c: Cycle, record: InPlaceRecord): Promise<void> {
+    const prepared = this.#prepared
+    const silent = c.view.members.map(({ name }) => name).filter((name) => ![c.name, ...record.ready].includes(name))
+    if (!prepared || (silent.length > 0 && elapsedMs(prepared.at, c.clock.now()) < PROMISE_LIMIT_MS)) return
+    this.#prepared = null
+    await this.#attempt(record, c.signal, async () => {
+      if (silent.length > 0) throw new Error(`these members are busy or do not answer: ${silent.join(', ')}`)
+      if (c.postgres.role !== 'primary' || !c.postgres.isAlive()) throw new Error('its primary does not run')
+      await stopServer(c)
+      this.#hasStopped = true
+      c.postgres.becomes('uninitialized')
+      if (record.kept !== null) await awaitWayBack(c, record.kept)
+      await new UpgradeFolder(this.#dataDir).takeData()
+      const problem = await this.#whileConverting(c.signal, (signal) => convertInPlace(prepared, signal))
+      if (problem !== null) throw new Error(problem)
+      return () =>
+        isLeader(c) ? { phase: 'starting' } : { phase: 'called off', reason: `${c.name} has lost the lock` }
+    })
+  }
+
+  /** Ends the work when the upgrade is called off: clients wait for it. */
+  async #whileConverting<T>(parent: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { clock, memory } = this.#parts.ha
+    const ending = new AbortController()
+    const signal = AbortSignal.any([parent, ending.signal])
+    const watch = async (): Promise<void> => {
+      while (!signal.aborted && inPlaceRecordOf(memory.store.dynamicConfig)?.phase === 'converting')
+        await clock.sleep(LOOK_AGAIN_MS, signal)
+      ending.abort()
+    }
+    const [result] = await Promise.all([work(signal).finally(() => ending.abort()), watch()])
+    return result
+  }
+
+  async #settleFiles(c: Cycle, record: InPlaceRecord | null): Promise<void> {
+    const isDecided = record !== null && record.phase !== 'called off' && !canBeCalledOff(record)
+    await new UpgradeFolder(this.#dataDir).settle(isDecided ? record.new.system : null, c.clock, c.signal)
+    if (c.postgres.isAlive()) return
+    await this.#usePrograms(record)
+    await learnData(c)
+    c.postgres.becomes('demoted')
+    const goesOn = this.#hasStopped && !isDecided
+    this.#hasStopped = false
+    if (goesOn) await startPrimary(c)
+  }
+
+  async #lead(c: Cycle, record: InPlaceRecord): Promise<void> {
+    const { system } = generationInForce(record)
+    if (system === null || !(await claimStore(c, system))) return
+    await learnData(c)
+    // The usual cycle starts the replica with the old data, and promotes it.
+    if (record.phase === 'returning') await advance(c, record, { phase: 'returned' })
+    else if (await advance(c, record, { phase: 'upgraded' })) await startPrimary(c)
+  }
+}

@@ -1,0 +1,101 @@
+import { leaderMember } from '../../../cluster/view.ts'
+import { MAINTENANCE_DATABASE } from '../../../upgrade/check/inspect.ts'
+import { planInPlace } from '../../../upgrade/core/in-place/plan.ts'
+import { inPlaceRecordOf, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
+import { parseUpgradePointer } from '../../../upgrade/core/record.ts'
+import { ServerRefused } from '../../../upgrade/server.ts'
+import { CtlError } from '../../errors.ts'
+import { readSnapshot } from '../../reading.ts'
+import type { Session } from '../../session.ts'
+import { confirm } from '../../term/prompts.ts'
+import { checkText, checkUpgrade, standsInTheWay } from '../check.ts'
+import { leaderServer } from '../leader-server.ts'
+import { awaitPrimary, type InPlace, inPlaceText, readInPlace, writeInPlace } from './progress.ts'
+
+export interface InPlaceOptions {
+  readonly to: number
+  readonly binDir: string | null
+  readonly keep: string | null
+  readonly force: boolean
+}
+
+/** Has the agents upgrade the cluster on its own disks. Run again, it goes on where the upgrade is. */
+export async function upgradeInPlace(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
+  if (session.config.citus) throw new CtlError('A Citus formation cannot be upgraded in place')
+  const known = await readInPlace(session, scope)
+  if (!known || isOver(known.record)) await begin(session, scope, options)
+  else if (known.record.new.major !== options.to)
+    throw new CtlError(`Another upgrade is not finished. ${inPlaceText(known).trim()}`)
+  // The replica with the old data has failed on the way back.
+  else if (known.record.phase === 'returning')
+    await writeInPlace(session, { ...known, record: nextStep(known.record, { phase: 'starting' }) })
+  const done = await awaitPrimary(session, scope)
+  if (done.record.phase === 'called off' || done.record.phase === 'returned')
+    throw new CtlError(inPlaceText(done).trim())
+  session.terminal.write('Clients go on. Gathering statistics for the planner\n')
+  await analyze(session, done)
+  const backups = done.group.settings.backup
+    ? 'The leader makes a full backup: matriarchctl backups'
+    : 'Make a full backup: the old ones do not fit the new version'
+  session.terminal.write(`Success: ${inPlaceText(done)}Set postgresql.bin_dir in the file of each member. ${backups}\n`)
+}
+
+async function begin(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
+  const { terminal } = session
+  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const { view } = group
+  const plan = planInPlace(view, group.settings, options.keep)
+  if (plan.kind === 'refused') throw new CtlError(plan.reason)
+  const server = leaderServer(session, scope, group)
+  const checked = await checkUpgrade(session, server, { ...options, inPlace: true }).finally(() => server.close())
+  terminal.write(checkText(scope, checked))
+  if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
+  const { leader, kept, copied } = plan
+  const hasRouters = (leaderMember(view)?.data.routers.length ?? 0) > 0
+  const lines = [
+    `${leader} stops and converts its data. ${hasRouters ? 'Clients of the routers wait' : 'There is no router: clients see errors'} meanwhile.`,
+    kept === null
+      ? 'There is no replica: the only way back is a backup.'
+      : `${kept} stops and keeps the old data as the way back.`,
+    copied.length > 0
+      ? `Copied anew: ${copied.join(', ')}. Until then no member can take over from ${leader}.`
+      : `No member can take over from ${leader} before the upgrade is finished.`,
+  ]
+  terminal.write(`\n${lines.join('\n')}\n`)
+  if (!options.force && !(await confirm(terminal, `Upgrade ${scope} to PostgreSQL ${options.to} now?`)))
+    throw new CtlError('Nothing was changed')
+  const dynamic = view.config?.document
+  const earlier = inPlaceRecordOf(dynamic)
+  const major = Math.floor(checked.source.version / 10_000)
+  const binDir = [earlier?.old, earlier?.new].find((one) => one?.major === major)?.binDir ?? null
+  const record = {
+    // Routers remember the steps of earlier upgrades.
+    step: Math.max(earlier?.step ?? 0, parseUpgradePointer(dynamic?.['upgrade'])?.finishedAt ?? 0) + 1,
+    phase: 'preparing',
+    old: { major, binDir, system: view.initialize },
+    new: { major: options.to, binDir: options.binDir, system: null },
+    leader,
+    kept,
+    ready: [],
+    reason: null,
+  } as const
+  await writeInPlace(session, { scope, group, record })
+}
+
+/** Rough statistics first: they take seconds, and prevent the worst plans. From 18 on pg_upgrade brings better ones along. */
+async function analyze(session: Session, { scope, group, record }: InPlace): Promise<void> {
+  const server = leaderServer(session, scope, group)
+  try {
+    const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
+    const databases = await server.rows(MAINTENANCE_DATABASE, sql)
+    for (const target of record.new.major < 18 ? ['1', 'DEFAULT'] : ['DEFAULT'])
+      for (const [database] of databases)
+        for (const statement of [`SET default_statistics_target = ${target}`, 'ANALYZE'])
+          await server.rows(String(database), statement)
+  } catch (error) {
+    if (!(error instanceof ServerRefused)) throw error
+    throw new CtlError(`${scope} is upgraded, but has no statistics: ${error.message}. Run this command again`)
+  } finally {
+    server.close()
+  }
+}

@@ -1,0 +1,63 @@
+import { lockOwner, memberNamed } from '../../../cluster/view.ts'
+import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
+import { parseUpgradeRecord } from '../../../upgrade/core/record.ts'
+import { CtlError } from '../../errors.ts'
+import type { Session } from '../../session.ts'
+import { askText } from '../../term/prompts.ts'
+import { awaitPrimary, type InPlace, inPlaceText, primaryRuns, readInPlace, writeInPlace } from './progress.ts'
+
+/** @returns the upgrade in place that `status`, `back`, `finish` and `abort` mean; `null`: they mean one with two clusters */
+export async function latestInPlace(session: Session, scope: string): Promise<InPlace | null> {
+  const found = await readInPlace(session, scope)
+  const isFollowed = parseUpgradeRecord(found?.group.view.config?.document['upgrade']) !== null
+  return found && isOver(found.record) && isFollowed ? null : found
+}
+
+/** The replica with the old data takes over. It has nothing of what was written on the new version. */
+export async function backInPlace(session: Session, upgrade: InPlace, force: boolean): Promise<void> {
+  const { terminal } = session
+  const { scope, record, group } = upgrade
+  const { phase, kept } = record
+  if (phase === 'starting' || phase === 'upgraded') {
+    if (kept === null) throw new CtlError('No replica has kept the old data: restore a backup')
+    if (group.settings.paused) throw new CtlError('The cluster is paused: matriarchctl resume')
+    if (!memberNamed(group.view, kept)?.data.problems.some(({ code }) => code === 'way_back'))
+      throw new CtlError(`${kept} does not say that it has the old data. Does its agent run?`)
+    const leader = lockOwner(group.view) ?? record.leader
+    terminal.write(
+      `${scope} LOSES all that was written since the upgrade. ${leader} keeps it beside its data directory, in *.before-back-*\n`,
+    )
+    if (!force && (await askText(terminal, 'Type the name of the cluster to go on', 'no')) !== scope)
+      throw new CtlError('Nothing was changed')
+    await change(session, upgrade, { phase: 'returning', leader })
+  } else if (phase !== 'returning' && phase !== 'returned') throw refusal('There is no way back now', upgrade)
+  const done = await awaitPrimary(session, scope)
+  if (done.record.phase !== 'returned') throw refusal('The way back was given up', done)
+  terminal.write(`Success: ${inPlaceText(done)}`)
+}
+
+/** Gives the way back up: that replica is copied anew. */
+export async function finishInPlace(session: Session, upgrade: InPlace): Promise<void> {
+  const { record, scope, group } = upgrade
+  if (record.phase === 'finished') return session.terminal.write(inPlaceText(upgrade))
+  if (record.phase !== 'upgraded' || !primaryRuns(group.view)) throw refusal('It cannot be finished now', upgrade)
+  await change(session, upgrade, { phase: 'finished' })
+  const copy = record.kept === null ? '' : `. ${record.kept} is copied anew: matriarchctl list ${scope}`
+  session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n`)
+}
+
+export async function abortInPlace(session: Session, upgrade: InPlace): Promise<void> {
+  const { record, scope } = upgrade
+  if (record.phase === 'called off') return session.terminal.write(inPlaceText(upgrade))
+  if (!canBeCalledOff(record)) throw refusal('It is too late for abort; see upgrade back', upgrade)
+  await change(session, upgrade, { phase: 'called off', reason: 'matriarchctl upgrade abort' })
+  session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.old.major}\n`)
+}
+
+function change(session: Session, upgrade: InPlace, changes: Partial<InPlaceRecord>): Promise<void> {
+  return writeInPlace(session, { ...upgrade, record: nextStep(upgrade.record, changes) })
+}
+
+function refusal(text: string, upgrade: InPlace): CtlError {
+  return new CtlError(`${text}. ${inPlaceText(upgrade).trim()}`)
+}

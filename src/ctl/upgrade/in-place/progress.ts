@@ -1,0 +1,111 @@
+import { later } from '../../../cluster/time.ts'
+import { type ClusterView, leaderMember } from '../../../cluster/view.ts'
+import { withBudget } from '../../../ports/clock.ts'
+import { type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from '../../../upgrade/core/in-place/record.ts'
+import { CtlError } from '../../errors.ts'
+import { withProgress } from '../../progress.ts'
+import { readSnapshot, STORE_LIMIT_MS } from '../../reading.ts'
+import type { Session } from '../../session.ts'
+import type { Group } from '../../snapshot.ts'
+import { openTree } from '../sides.ts'
+
+/** A cluster with its upgrade in place. */
+export interface InPlace {
+  readonly scope: string
+  readonly group: Group
+  readonly record: InPlaceRecord
+}
+
+const POLL_MS = 250
+const LIMIT_MS = 3_600_000
+
+/** @returns `null`: the cluster has never begun one */
+export async function readInPlace(session: Session, scope: string): Promise<InPlace | null> {
+  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const record = inPlaceRecordOf(group.view.config?.document)
+  return record && { scope, group, record }
+}
+
+/** @throws {CtlError} if the configuration is not that of `group` any more */
+export async function writeInPlace(session: Session, { scope, group, record }: InPlace): Promise<void> {
+  const { config } = group.view
+  if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
+  const tree = await openTree(session, scope)
+  const written = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) =>
+    tree.writeConfig(withInPlaceRecord(config.document, record), config.version, budget),
+  )
+  if (written.kind === 'refused') throw new CtlError(`The configuration of ${scope} has changed meanwhile: try again`)
+  if (written.kind === 'unknown')
+    throw new CtlError(`The store did not answer: ${written.reason}. See matriarchctl upgrade status ${scope}`)
+}
+
+/** Tells each phase, until the agents have done their work and a primary runs. They do not need this tool for it. */
+export async function awaitPrimary(session: Session, scope: string): Promise<InPlace> {
+  const { clock, signal, terminal } = session
+  const deadline = later(clock.now(), LIMIT_MS)
+  const change = async (told: string): Promise<InPlace> => {
+    while (clock.now() < deadline && !signal.aborted) {
+      const found = await readInPlace(session, scope)
+      if (!found) throw new CtlError(`The record of the upgrade is gone from the configuration of ${scope}`)
+      if (isSettled(found) || inPlaceText(found) !== told) return found
+      await clock.sleep(POLL_MS, signal)
+    }
+    throw new CtlError(`The agents are still at work: matriarchctl upgrade status ${scope}`)
+  }
+  let told = ''
+  for (;;) {
+    const before = told
+    const found = await withProgress(session, 'Waiting for the agents', LIMIT_MS, () => change(before))
+    if (isSettled(found)) return found
+    told = inPlaceText(found)
+    terminal.write(told)
+  }
+}
+
+function isSettled({ record: { phase }, group }: InPlace): boolean {
+  return phase === 'called off' || (['upgraded', 'finished', 'returned'].includes(phase) && primaryRuns(group.view))
+}
+
+export function primaryRuns(view: ClusterView): boolean {
+  const leader = leaderMember(view)?.data
+  return leader?.role === 'primary' && leader.state === 'running'
+}
+
+/** The phase, and what keeps members from going on. */
+export function inPlaceText(upgrade: InPlace): string {
+  const stuck = upgrade.group.view.members.flatMap(({ name, data }) =>
+    data.problems
+      .filter(({ code }) => code === 'upgrade_stuck' || code === 'cannot_start')
+      .map(({ text }) => `  ${name}: ${text}\n`),
+  )
+  return `${phaseText(upgrade)}\n${stuck.join('')}`
+}
+
+function phaseText({ scope, record, group: { view } }: InPlace): string {
+  const { leader, kept, phase } = record
+  const [old, next] = [`PostgreSQL ${record.old.major}`, `PostgreSQL ${record.new.major}`]
+  switch (phase) {
+    case 'preparing':
+      return `${leader} prepares ${next}. Clients go on`
+    case 'converting':
+      return `${leader} converts its data. Clients wait`
+    case 'starting':
+    case 'upgraded':
+      if (lacksLeader(view, leader))
+        return `${leader} has the data of ${next}, and is away. Start its agent, or: matriarchctl upgrade back ${scope}`
+      if (phase === 'starting' || !primaryRuns(view)) return `${next} starts`
+      return `${scope} runs ${next}. ${kept === null ? 'No replica' : kept} keeps the data of ${old} until: matriarchctl upgrade finish ${scope}`
+    case 'finished':
+      return `${scope} was upgraded in place to ${next}`
+    case 'called off':
+      return `The upgrade was called off, and ${scope} stays on ${old}: ${record.reason ?? 'no reason is known'}`
+    case 'returning':
+      return `${next} stops, and ${kept} takes over with ${old}`
+    case 'returned':
+      return primaryRuns(view) ? `${scope} is back on ${old}` : `${old} starts`
+  }
+}
+
+function lacksLeader(view: ClusterView, leader: string): boolean {
+  return !leaderMember(view) && !view.members.some(({ name }) => name === leader)
+}

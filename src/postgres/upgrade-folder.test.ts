@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import {
+  mkdirSync,
+  mkdtempSync,
+  promises,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, mock, test } from 'node:test'
+import { systemClock } from '../system/clock.ts'
+import { peekSystemIdentifier } from './control-data.ts'
+import { UpgradeFolder } from './upgrade-folder.ts'
+
+const { signal } = new AbortController()
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'upgrade-folder-')))
+after(() => rmSync(root, { recursive: true }))
+
+function cluster(path: string, system: bigint): void {
+  for (const name of ['global', 'pg_wal']) mkdirSync(join(path, name), { recursive: true })
+  writeFileSync(join(path, 'global/pg_control'), new BigUint64Array([system, 0n, 0n]))
+  for (const name of ['pg_hba.conf', `pg_wal/of-${system}`]) writeFileSync(join(path, name), String(system))
+}
+
+/** As pg_upgrade leaves it, with the WAL on a disk of its own. */
+async function converted(): Promise<string> {
+  const data = join(mkdtempSync(join(root, 'host-')), 'data')
+  cluster(data, 15n)
+  renameSync(join(data, 'pg_wal'), `${data}-wal`)
+  symlinkSync(`${data}-wal`, join(data, 'pg_wal'))
+  const folder = new UpgradeFolder(data)
+  await folder.make()
+  cluster(folder.newData, 17n)
+  await folder.takeData()
+  renameSync(join(folder.oldData, 'global/pg_control'), join(folder.oldData, 'global/pg_control.old'))
+  return data
+}
+
+/** @returns whether the work came as far as that change of a file, and died there */
+async function diesAt(change: number, work: () => Promise<void>): Promise<boolean> {
+  let left = change
+  for (const name of ['rename', 'rm', 'cp', 'symlink'] as const) {
+    const real = promises[name]
+    mock.method(promises, name, (...args: unknown[]): unknown => {
+      left -= 1
+      if (left < 0) throw new Error('killed')
+      return Reflect.apply(real, promises, args)
+    })
+  }
+  syncBuiltinESMExports()
+  await work().catch((error: Error) => assert.equal(error.message, 'killed'))
+  mock.restoreAll()
+  syncBuiltinESMExports()
+  return left < 0
+}
+
+for (const [decided, expected] of [
+  ['17', '17'],
+  [null, '15'],
+  ['18', '15'],
+] as const)
+  test(`the store has accepted ${decided}: after a death at any change the data directory is that of ${expected}`, async () => {
+    let change = 0
+    for (let hasDied = true; hasDied; change += 1) {
+      const data = await converted()
+      const settle = (): Promise<void> => new UpgradeFolder(data).settle(decided, systemClock, signal)
+      hasDied = await diesAt(change, settle)
+      await settle()
+      assert.equal(await peekSystemIdentifier(data), expected)
+      assert.equal(readFileSync(join(data, 'pg_hba.conf'), 'utf8'), '15')
+      assert.equal(realpathSync(join(data, 'pg_wal')), `${data}-wal`)
+      assert.deepEqual(readdirSync(`${data}-wal`), [`of-${expected}`])
+      assert.deepEqual(readdirSync(join(data, '..')), ['data', 'data-wal'])
+    }
+    assert.ok(change > 3)
+  })
+
+test('a folder of that name that an operator has made is left alone', async () => {
+  const data = join(root, 'own')
+  mkdirSync(`${data}.upgrade`, { mode: 0o700 })
+  for (const path of [data, `${data}.upgrade`]) cluster(path, 15n)
+  await new UpgradeFolder(data).settle(null, systemClock, signal)
+  await assert.rejects(new UpgradeFolder(data).make(), /is in the way/)
+})

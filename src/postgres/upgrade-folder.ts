@@ -1,0 +1,142 @@
+import { existsSync, readlinkSync } from 'node:fs'
+import { chmod, cp, lstat, mkdir, readdir, realpath, rename, rm, stat, symlink } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
+import { checkOwnFolder } from '../files/own-folder.ts'
+import type { Clock } from '../ports/clock.ts'
+import { peekSystemIdentifier } from './control-data.ts'
+import { exists, syncDirectory } from './files.ts'
+import { processIds, signalProcess, titleOf, workingDirectoryOf } from './process-table.ts'
+
+/** In a data directory these belong to one version. All else is the operator's: configuration, certificates, logs. */
+const OF_ONE_VERSION =
+  /^(?:base|global|PG_VERSION|pg_(?!hba|ident|log$)[a-z_]+|pg_upgrade_output\.d|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
+/** Not the shell of an operator who looks around there. */
+const CONVERTERS = /\b(?:postgres|initdb|pg_\w+|vacuumdb|psql)\b/
+const KILL_ROUNDS = 100
+const KILL_PAUSE_MS = 50
+
+/**
+ * The folder beside the data directory in which an upgrade in place converts the data. Where the directories lie says how far it has come,
+ * and each step is one rename: `settle` finds its way from every crash.
+ */
+export class UpgradeFolder {
+  readonly path: string
+  readonly oldData: string
+  readonly newData: string
+  readonly #dataDir: string
+
+  constructor(dataDir: string) {
+    this.#dataDir = linkTarget(dataDir)
+    this.path = `${this.#dataDir}.upgrade`
+    this.oldData = join(this.path, 'old')
+    this.newData = join(this.path, 'new')
+  }
+
+  /** A folder of that name without the mark is not ours. */
+  get isThere(): boolean {
+    return existsSync(this.#mark)
+  }
+
+  get #mark(): string {
+    return join(this.path, 'made-by-matriarch')
+  }
+
+  /** @throws {Error} where the data directory cannot be exchanged */
+  async make(): Promise<void> {
+    if (/["$`\\\n]/.test(this.path)) throw new Error(`pg_upgrade cannot pass the path ${this.path} to its servers`)
+    const [own, above] = await Promise.all([stat(this.#dataDir), stat(dirname(this.#dataDir))])
+    if (own.dev !== above.dev)
+      throw new Error(`${this.#dataDir} is a mount point and cannot be renamed: move the data into a folder below it`)
+    await mkdir(this.path, { mode: 0o700, recursive: true })
+    await checkOwnFolder(this.path)
+    if ((await readdir(this.path)).length > 0) throw new Error(`${this.path} is in the way: move it away`)
+    await mkdir(this.#mark)
+    await this.#sync()
+  }
+
+  /** The agent does not see the servers that pg_upgrade starts here. No server may run. */
+  async takeData(): Promise<void> {
+    await rename(this.#dataDir, this.oldData)
+    await this.#sync()
+  }
+
+  /**
+   * Puts one of the two clusters in the place of the data directory, and removes this folder.
+   * @param decided system identifier of the new cluster that the store has accepted; `null`: none
+   */
+  async settle(decided: string | null, clock: Clock, signal: AbortSignal): Promise<void> {
+    if (!this.isThere) return
+    await checkOwnFolder(this.path)
+    await this.#endConverters(clock, signal)
+    // Without `newData` the exchange is done, and the old files may have been written to by their links.
+    if ((await exists(this.oldData)) && (await exists(this.newData))) {
+      const isDecided = decided !== null && (await peekSystemIdentifier(this.newData)) === decided
+      await (isDecided ? this.#useNew() : this.#useOld())
+      await this.#sync()
+    }
+    const names = (await readdir(this.path)).filter((name) => name !== basename(this.#mark))
+    for (const name of names) await rm(join(this.path, name), { recursive: true, force: true })
+    await rm(this.path, { recursive: true })
+  }
+
+  async #useOld(): Promise<void> {
+    const control = join(this.oldData, 'global', 'pg_control')
+    if (!(await exists(control))) await rename(`${control}.old`, control)
+    await syncDirectory(dirname(control))
+    await rename(this.oldData, this.#dataDir)
+  }
+
+  async #useNew(): Promise<void> {
+    for (const name of await readdir(this.oldData)) {
+      if (OF_ONE_VERSION.test(name)) continue
+      await rm(join(this.newData, name), { recursive: true, force: true })
+      await rename(join(this.oldData, name), join(this.newData, name))
+    }
+    await this.#moveWal()
+    await chmod(this.newData, (await stat(this.oldData)).mode)
+    await syncDirectory(this.newData)
+    await rename(this.newData, this.#dataDir)
+  }
+
+  /** WAL that had a disk of its own keeps it. */
+  async #moveWal(): Promise<void> {
+    const [old, next, aside] = [join(this.oldData, 'pg_wal'), join(this.newData, 'pg_wal'), join(this.path, 'wal')]
+    if (!(await lstat(old)).isSymbolicLink()) return
+    if (!(await exists(aside))) await rename(next, aside)
+    if (await exists(next)) return
+    const disk = await realpath(old)
+    for (const name of await readdir(disk))
+      if (name !== 'lost+found') await rm(join(disk, name), { recursive: true, force: true })
+    await cp(aside, disk, { recursive: true })
+    for (const name of [...(await readdir(aside)), '.']) await syncDirectory(join(disk, name))
+    await symlink(disk, next)
+  }
+
+  /** pg_upgrade and its servers outlive an agent that is killed. */
+  async #endConverters(clock: Clock, signal: AbortSignal): Promise<void> {
+    const inside = `${await realpath(this.path)}/`
+    const isConverter = (pid: number): boolean =>
+      `${workingDirectoryOf(pid)}/`.startsWith(inside) && CONVERTERS.test(titleOf(pid))
+    for (let round = 0; round < KILL_ROUNDS; round += 1) {
+      const found = processIds().filter(isConverter)
+      if (found.length === 0) return
+      for (const pid of found) signalProcess(pid, 'SIGKILL')
+      await clock.sleep(KILL_PAUSE_MS, signal)
+    }
+    throw new Error(`processes that work in ${this.path} do not end`)
+  }
+
+  async #sync(): Promise<void> {
+    await syncDirectory(this.path)
+    await syncDirectory(dirname(this.path))
+  }
+}
+
+/** Also while the link leads nowhere. */
+function linkTarget(path: string): string {
+  try {
+    return resolve(dirname(path), readlinkSync(path))
+  } catch {
+    return resolve(path)
+  }
+}

@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Duty, type DutyFacts, dutyOf } from './duty.ts'
+import { type InPlacePhase, type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from './record.ts'
+
+const RECORD: InPlaceRecord = {
+  step: 3,
+  phase: 'converting',
+  old: { major: 15, binDir: null, system: 'old' },
+  new: { major: 17, binDir: '/opt/17', system: 'new' },
+  leader: 'db1',
+  kept: 'db3',
+  ready: ['db3'],
+  reason: null,
+}
+const FACTS = {
+  lockOwner: 'db1',
+  leaderRuns: true,
+  isPaused: false,
+  clusterSystem: 'new',
+  ownSystem: 'old',
+  isPrepared: true,
+  hasWorkFolder: false,
+}
+const BACK = { lockOwner: 'db3', clusterSystem: 'old', ownSystem: 'new' }
+
+const CASES: readonly (readonly [InPlacePhase, string, Partial<DutyFacts>, Duty['kind']])[] = [
+  ['preparing', 'db1', {}, 'prepare'],
+  ['preparing', 'db2', {}, 'serve'],
+  ['converting', 'db1', {}, 'convert'],
+  ['converting', 'db1', { isPrepared: false, hasWorkFolder: true }, 'call off'],
+  ['converting', 'db1', { isPaused: true }, 'call off'],
+  ['converting', 'db2', {}, 'promise'],
+  ['converting', 'db3', {}, 'wait'],
+  ['converting', 'db3', { lockOwner: null }, 'call off'],
+  ['called off', 'db1', { hasWorkFolder: true }, 'settle files'],
+  ['starting', 'db1', { ownSystem: 'new', lockOwner: null }, 'lead'],
+  ['starting', 'db1', { ownSystem: null }, 'stay down'],
+  ['starting', 'db2', { lockOwner: null }, 'stay down'],
+  ['upgraded', 'db2', {}, 'delete data'],
+  ['upgraded', 'db2', { leaderRuns: false }, 'stay down'],
+  ['upgraded', 'db2', { clusterSystem: 'old' }, 'stay down'],
+  ['upgraded', 'db2', { isPaused: true }, 'stay down'],
+  ['upgraded', 'db2', { ownSystem: 'foreign' }, 'serve'],
+  ['upgraded', 'db3', { lockOwner: null }, 'keep the way back'],
+  ['finished', 'db3', {}, 'delete data'],
+  ['returning', 'db1', { ownSystem: 'new' }, 'stay down'],
+  ['returning', 'db3', {}, 'lead'],
+  ['returning', 'db3', { ownSystem: null }, 'stay down'],
+  ['returned', 'db1', BACK, 'put data aside'],
+  ['returned', 'db2', BACK, 'delete data'],
+]
+
+for (const [phase, name, facts, expected] of CASES)
+  test(`${phase}, ${name} with ${JSON.stringify(facts)}: ${expected}`, () => {
+    assert.equal(dutyOf({ ...FACTS, name, record: { ...RECORD, phase }, ...facts }).kind, expected)
+  })
+
+test('a record is read as it was written; one that cannot tell the two versions apart is none', () => {
+  assert.deepEqual(inPlaceRecordOf(withInPlaceRecord({}, RECORD)), RECORD)
+  for (const system of [null, 'old'])
+    assert.equal(inPlaceRecordOf(withInPlaceRecord({}, { ...RECORD, new: { ...RECORD.new, system } })), null)
+})

@@ -1,0 +1,69 @@
+import { canBeCalledOff, generationInForce, type InPlaceRecord } from './record.ts'
+
+/** What one member knows. */
+export interface DutyFacts {
+  readonly name: string
+  readonly record: InPlaceRecord | null
+  readonly lockOwner: string | null
+  /** The owner of the lock says that its primary runs. */
+  readonly leaderRuns: boolean
+  readonly isPaused: boolean
+  /** The system identifier in the store. */
+  readonly clusterSystem: string | null
+  /** That of the data directory; `null`: it is empty. */
+  readonly ownSystem: string | null
+  /** This run of the agent has made the new cluster that the record names, and has not begun to convert. */
+  readonly isPrepared: boolean
+  /** The folder in which data are converted is there. */
+  readonly hasWorkFolder: boolean
+}
+
+export type Duty =
+  /** The usual cycle decides. With `prepare` too; with each other duty it only keeps the lock. */
+  | { readonly kind: 'serve' | 'prepare' }
+  | { readonly kind: 'call off'; readonly reason: string }
+  | { readonly kind: 'promise' | 'wait' | 'convert' | 'settle files' }
+  /** Takes the lock, and has the store describe the data of this member. */
+  | { readonly kind: 'lead' }
+  /** Has no server and no lock. */
+  | { readonly kind: 'stay down' | 'keep the way back' }
+  /** Gives up data of the version that does not count; the usual cycle then copies the leader. */
+  | { readonly kind: 'delete data' | 'put data aside' }
+
+/** What a member has to do for an upgrade in place now. Each duty can be begun again after a crash. */
+export function dutyOf(facts: DutyFacts): Duty {
+  const { record, name, ownSystem } = facts
+  if (record && canBeCalledOff(record)) return beforeDecision(facts, record)
+  if (facts.hasWorkFolder) return { kind: 'settle files' }
+  if (!record || record.phase === 'called off') return { kind: 'serve' }
+  const { phase, kept, leader } = record
+  const isWayBack = name === kept && ownSystem === record.old.system
+  if (isWayBack && (phase === 'starting' || phase === 'upgraded')) return { kind: 'keep the way back' }
+  if (phase === 'starting') return { kind: name === leader && ownSystem === record.new.system ? 'lead' : 'stay down' }
+  if (phase === 'returning') return { kind: isWayBack ? 'lead' : 'stay down' }
+  return afterDecision(facts, record)
+}
+
+function beforeDecision(facts: DutyFacts, { phase, leader, ready }: InPlaceRecord): Duty {
+  const { name, lockOwner, isPaused, isPrepared, hasWorkFolder } = facts
+  if (lockOwner !== leader) return { kind: 'call off', reason: `${leader} has lost the lock` }
+  if (isPaused) return { kind: 'call off', reason: 'the cluster was paused' }
+  if (name === leader) {
+    if (phase === 'preparing') return { kind: 'prepare' }
+    return isPrepared ? { kind: 'convert' } : { kind: 'call off', reason: `the agent of ${leader} was interrupted` }
+  }
+  if (hasWorkFolder) return { kind: 'settle files' }
+  if (phase === 'preparing') return { kind: 'serve' }
+  return { kind: ready.includes(name) ? 'wait' : 'promise' }
+}
+
+/** Data are given up only when the record names them, the store agrees with the record, and a primary with the other data runs. */
+function afterDecision(facts: DutyFacts, record: InPlaceRecord): Duty {
+  const { name, ownSystem, clusterSystem, leaderRuns, lockOwner, isPaused } = facts
+  const isReturn = record.phase === 'returned'
+  const left = isReturn ? record.new : record.old
+  if (ownSystem !== left.system) return { kind: 'serve' }
+  const isReplaced = leaderRuns && lockOwner !== name && clusterSystem === generationInForce(record).system
+  if (!isReplaced || isPaused) return { kind: 'stay down' }
+  return { kind: isReturn && name === record.leader ? 'put data aside' : 'delete data' }
+}

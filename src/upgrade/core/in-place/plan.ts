@@ -1,0 +1,48 @@
+import { agentKind } from '../../../cluster/agent-kind.ts'
+import type { ClusterSettings } from '../../../cluster/settings.ts'
+import { isNofailover } from '../../../cluster/tags.ts'
+import { type ClusterView, lockOwner } from '../../../cluster/view.ts'
+import { parseUpgradePointer } from '../record.ts'
+
+export type InPlacePlan =
+  | { readonly kind: 'refused'; readonly reason: string }
+  | {
+      readonly kind: 'planned'
+      readonly leader: string
+      readonly kept: string | null
+      readonly copied: readonly string[]
+    }
+
+/** Gives each member its part. @param keep the replica that the operator wants as the way back */
+export function planInPlace(view: ClusterView, settings: ClusterSettings, keep: string | null): InPlacePlan {
+  const leader = lockOwner(view)
+  if (leader === null) return { kind: 'refused', reason: 'The cluster has no leader' }
+  const reason = obstacleOf(view, settings)
+  if (reason !== null) return { kind: 'refused', reason }
+  const replicas = view.members.filter(({ name }) => name !== leader)
+  const fit = replicas
+    .filter(({ data }) => data.replicationState === 'streaming' && !isNofailover(data.tags))
+    .map(({ name }) => name)
+    .sort()
+  if (keep !== null && !fit.includes(keep)) {
+    const expected = `a replica that streams and may lead (${fit.join(', ') || 'there is none'})`
+    return { kind: 'refused', reason: `--keep ${keep}: expected ${expected}` }
+  }
+  const kept = keep ?? fit.at(-1) ?? null
+  if (kept === null && replicas.length > 0)
+    return { kind: 'refused', reason: 'No replica can be the way back: one has to stream, without the tag nofailover' }
+  return { kind: 'planned', leader, kept, copied: replicas.map(({ name }) => name).filter((name) => name !== kept) }
+}
+
+function obstacleOf({ members, config }: ClusterView, settings: ClusterSettings): string | null {
+  const others = members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
+  if (others.length > 0) return `These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`
+  if (settings.paused) return 'The cluster is paused: matriarchctl resume'
+  if (settings.standbyCluster) return 'This is a standby cluster: upgrade its source, then copy it anew'
+  if (settings.synchronousModeStrict)
+    return 'With synchronous_mode_strict each commit would wait until a replica is copied anew: switch it off for the upgrade'
+  const beside = config?.document['upgrade'] ?? null
+  if (beside !== null && (parseUpgradePointer(beside)?.finishedAt ?? null) === null)
+    return 'This cluster is one side of another upgrade: see matriarchctl upgrade status'
+  return null
+}

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import type { Member } from '../../../lab/member.ts'
+import { until } from '../../../lab/wait.ts'
+import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from '../scene.ts'
+
+const told = stories({ members: ['db1', 'db2', 'db3'] })
+
+async function converts({ dataDir }: Member): Promise<void> {
+  await until('pg_upgrade runs the new server', LIMIT_MS, () =>
+    ['old', 'new/postmaster.pid'].every((name) => existsSync(`${dataDir}.upgrade/${name}`)),
+  )
+}
+
+told('pg_upgrade refuses the data: the old version goes on, and clients see no error', async (scene) => {
+  const leader = await scene.cluster.healthy(LIMIT_MS)
+  await leader.sql('CREATE TABLE handlers (handler regproc)')
+  await ends(scene.newer.inPlace(), 1, /called off.*reg\* data types/)
+  await nothingIsLost(scene)
+  assert.deepEqual(scene.clients.errors, [])
+  assert.equal(await scene.cluster.healthy(LIMIT_MS), leader)
+  await leader.sql('DROP TABLE handlers')
+})
+
+told(
+  'the agent is killed while pg_upgrade runs on: the next one ends it, and starts the old version',
+  async (scene) => {
+    const leader = await scene.cluster.healthy(LIMIT_MS)
+    const command = scene.newer.inPlace()
+    await converts(leader)
+    leader.signalAgent('SIGKILL')
+    await leader.agentEnd()
+    await leader.start()
+    await ends(command, 1, /called off/)
+    await nothingIsLost(scene)
+    await scene.cluster.healthy(LIMIT_MS)
+    assert.equal(existsSync(`${leader.dataDir}.upgrade`), false)
+  },
+)
+
+told('the host is lost while it converts: a replica takes over, and the old leader joins it later', async (scene) => {
+  const leader = await scene.cluster.healthy(LIMIT_MS)
+  const command = scene.newer.inPlace()
+  await converts(leader)
+  await leader.killHost()
+  await ends(command, 1, /called off.*has lost the lock/)
+  await nothingIsLost(scene)
+  await leader.start()
+  assert.notEqual(await scene.cluster.healthy(LIMIT_MS), leader)
+})
+
+told(
+  'all hosts are lost after the decision: the new version starts, with the old bin_dir in each file',
+  async (scene) => {
+    const { cluster, newer } = scene
+    const leader = await cluster.healthy(LIMIT_MS)
+    const from = leader.logSize()
+    const command = newer.inPlace()
+    await until('it is decided', 2 * LIMIT_MS, () => leader.logSince(from).includes('Upgrade in place: settle files'))
+    await Promise.all(cluster.members.map((member) => member.killHost()))
+    await Promise.all(cluster.members.map((member) => member.start()))
+    await command
+    await nothingIsLost(scene)
+    await ends(newer.inPlace(), 0, /keeps the data/)
+    assert.equal(await majorOf(leader), NEWER.major)
+  },
+)
+
+told('after finish all members have the new version, and any can lead', async (scene) => {
+  const { cluster, newer } = scene
+  await ends(newer.upgrade('finish'), 0, /is copied anew/)
+  const leader = await cluster.healthy(LIMIT_MS)
+  for (const member of cluster.members) assert.equal(await majorOf(member), NEWER.major)
+  await ends(newer.upgrade('back', '--force'), 1, /no way back/)
+  await leader.stop(LIMIT_MS)
+  await cluster.writable(LIMIT_MS, { otherThan: leader })
+  await nothingIsLost(scene)
+})

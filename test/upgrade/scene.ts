@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
+import type { ClusterOptions } from '../../lab/cluster.ts'
+import type { CtlResult } from '../../lab/ctl.ts'
+import type { Member } from '../../lab/member.ts'
+import type { StoreKind } from '../../lab/store.ts'
+import { UpgradeScene } from '../../lab/upgrade/scene.ts'
+import { story, withLogs } from '../support/story.ts'
+
+/** Given by ./check, which says so where there is none. */
+export const NEWER = {
+  binDir: process.env['MATRIARCH_NEWER_PG'] ?? '',
+  major: process.env['MATRIARCH_NEWER_MAJOR'] ?? '',
+}
+export const LIMIT_MS = 120_000
+
+/** One cluster for all tests of a file, which run in their order. @returns what declares a test */
+export function stories(
+  options: Pick<ClusterOptions, 'members' | 'dcs'>,
+  arrange?: (scene: UpgradeScene) => Promise<unknown>,
+): (title: string, tell: (scene: UpgradeScene) => Promise<void>) => void {
+  let scene: UpgradeScene
+  before(async () => {
+    const store = (process.env['MATRIARCH_TEST_DCS'] ?? 'etcd3') as StoreKind
+    scene = await UpgradeScene.start({ ...options, store, checkout: process.cwd() }, NEWER)
+    await arrange?.(scene).catch((error: unknown) => {
+      throw withLogs(error, scene.cluster)
+    })
+  })
+  after(() => scene?.destroy())
+  return (title, tell) =>
+    story(
+      title,
+      () => scene.cluster,
+      () => tell(scene),
+      5 * LIMIT_MS,
+    )
+}
+
+/** The command has to end with that code, and say this. */
+export async function ends(command: Promise<CtlResult>, expected: number, says: RegExp): Promise<void> {
+  const { code, stdout, stderr } = await command
+  assert.equal(code, expected, `${stdout}${stderr}`)
+  assert.match(`${stdout}${stderr}`, says)
+}
+
+export async function majorOf(member: Member): Promise<string> {
+  const [row] = await member.sql('SHOW server_version')
+  return String(row?.['server_version']).split('.')[0] ?? ''
+}
+
+/** Clients go on, and every row that was acknowledged is where they are. */
+export async function nothingIsLost({ clients }: UpgradeScene): Promise<void> {
+  await clients.goOn(LIMIT_MS)
+  assert.deepEqual(await clients.lost(), [])
+}
