@@ -3327,8 +3327,9 @@ components:
         work: {type: string, enum: [full, incremental, test, archive]}
     Backups:
       type: object
-      required: [stanza, makes_backups, asked_at, running, failure, due, archiving, restorable_from, backups]
+      required: [tool, stanza, makes_backups, asked_at, running, failure, due, archiving, restorable_from, backups]
       properties:
+        tool: {type: string, enum: [pgbackrest, wal-g]}
         stanza: {type: string}
         makes_backups: {type: boolean, description: 'This member is the leader: it makes what is due'}
         asked_at: {type: [string, 'null'], description: When the repository was last read}

@@ -14,6 +14,7 @@ const ARGUMENTS = {
   SOURCE: 'debian',
   MAJORS: '15',
   EXTENSIONS: 'cron',
+  WALG: '',
   TARGETARCH: process.arch === 'x64' ? 'amd64' : process.arch,
 }
 

@@ -1,5 +1,5 @@
 import { BackupKeeper } from '../backup/keeper.ts'
-import { pgBackRest } from '../backup/pgbackrest.ts'
+import { backupTool } from '../backup/tools/choose.ts'
 import { testRestore } from '../backup/test-restore.ts'
 import { lockOwner } from '../cluster/view.ts'
 import type { Config } from '../config/types.ts'
@@ -43,7 +43,7 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
         archiving: memory.report.archive?.now ?? null,
       }
     },
-    tool: (plan, scope) => pgBackRest(plan.command, plan.stanza ?? scope),
+    tool: (plan, scope) => backupTool(plan, plan.stanza ?? scope),
     test: (tool, backup, source, signal) =>
       testRestore({ tool, backup, source, binDir: config().postgresql.binDir, clock }, signal),
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),

@@ -6,7 +6,7 @@ import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup, Repository } from './core/repository.ts'
 import { type BackupFacts, BackupKeeper } from './keeper.ts'
-import type { BackupTool } from './pgbackrest.ts'
+import type { BackupTool } from './tools/port.ts'
 
 const quiet = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 const DATABASE = { systemIdentifier: '7', version: '15' }
@@ -30,6 +30,7 @@ class Site {
     deadline: (_deadline, parent) => ({ signal: parent ?? new AbortController().signal, done: () => {} }),
   }
   readonly #tool: BackupTool = {
+    name: 'pgbackrest',
     stanza: 'orders',
     list: async () =>
       this.reason === null ? { kind: 'read', repository: this.repository } : { kind: 'unknown', reason: this.reason },

@@ -11,7 +11,7 @@ import type { Log } from '../ports/log.ts'
 import { dueBackup, dueTest, mismatch } from './core/due.ts'
 import { backupReport } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
-import type { BackupSource, BackupTool } from './pgbackrest.ts'
+import type { BackupSource, BackupTool } from './tools/port.ts'
 import type { TestOutcome } from './test-restore.ts'
 
 /** What the agent knows at this moment. */
@@ -81,6 +81,7 @@ export class BackupKeeper implements BackupDesk {
   #failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null = null
   #failuresInARow = 0
   #testTrouble: TestTrouble | null = null
+  #expiryTrouble: string | null = null
   /** The host of the repository makes the backups; here they are only looked after. */
   #isMadeElsewhere = false
   #failures = 0
@@ -174,6 +175,7 @@ export class BackupKeeper implements BackupDesk {
     this.#failure = null
     this.#failuresInARow = 0
     this.#testTrouble = null
+    this.#expiryTrouble = null
     this.#isMadeElsewhere = false
     this.#ordered = null
     this.#parts.problems.report('backup_fails', null)
@@ -213,13 +215,14 @@ export class BackupKeeper implements BackupDesk {
       ordered === 'full' || ordered === 'incremental' ? ordered : due.kind === 'backup' ? due.type : null
     if (facts.leads && type !== null && ordered !== 'test' && !(this.#isMadeElsewhere && ordered === null)) {
       begin(type)
-      log.info(`${WORDS[type]} to the stanza ${tool.stanza} begins`)
+      log.info(`${WORDS[type]} begins`)
       const outcome = await tool.backup(type, facts.source, signal)
       if (signal.aborted) return
       if (outcome.kind === 'failed') return this.#failed(type, outcome.reason)
       this.#isMadeElsewhere = outcome.kind === 'elsewhere'
       if (outcome.kind === 'done') {
         log.info(`${WORDS[type]} is done`)
+        await this.#expire(tool, plan, signal)
         this.#succeeded()
         await this.#look(tool, facts, signal)
         return this.#lookWhenDue(plan)
@@ -244,6 +247,12 @@ export class BackupKeeper implements BackupDesk {
     }
     this.#succeeded()
     this.#lookWhenDue(plan)
+  }
+
+  async #expire(tool: BackupTool, { retention }: BackupPlan, signal: AbortSignal): Promise<void> {
+    const outcome = retention && (await tool.expire?.(retention, this.#parts.clock.wallMs(), signal))
+    const hasFailed = outcome?.kind === 'failed' && !signal.aborted
+    this.#expiryTrouble = hasFailed ? `old backups cannot be deleted: ${outcome.reason}` : null
   }
 
   /** @returns what kept it from being made or noted; what is wrong with the backup itself is noted with it */
@@ -284,7 +293,7 @@ export class BackupKeeper implements BackupDesk {
     }
     let found = await read()
     const isUpgraded = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
-    if (found && (!found.database || isUpgraded) && found.problem === null && facts.leads) {
+    if (found && (!found.database || isUpgraded) && found.problem === null && facts.leads && tool.createStanza) {
       log.info(
         isUpgraded
           ? `The cluster has another major version: the stanza ${tool.stanza} follows it`
@@ -297,7 +306,7 @@ export class BackupKeeper implements BackupDesk {
       }
       found = await read()
     }
-    const because = found && (found.problem ?? mismatch(found, facts, tool.stanza))
+    const because = found && (found.problem ?? mismatch(found, facts, tool))
     if (because) this.#failed('look', because)
     return because ? null : found
   }
@@ -309,7 +318,7 @@ export class BackupKeeper implements BackupDesk {
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
     const problem = tested?.test?.problem ?? null
     const text = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
-    const told = text ?? this.#testTrouble?.reason ?? null
+    const told = text ?? this.#testTrouble?.reason ?? this.#expiryTrouble
     if (problems.report('backup_fails', told)) log.error(String(told))
   }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Clock } from '../ports/clock.ts'
 import { askCopy, type CopyPlace, makeFolder, roomObstacle, startCopy, stopCopy } from './copy.ts'
 import type { Backup } from './core/repository.ts'
-import type { BackupTool, RecoveryEnd } from './pgbackrest.ts'
+import type { BackupTool, RecoveryEnd } from './tools/port.ts'
 
 export interface CopyRequest {
   readonly tool: BackupTool
@@ -62,7 +62,7 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
   const { dataDir } = place
   await makeFolder(dataDir)
   const restored = await tool.restore({ into: dataDir, backup, until }, signal)
-  const failure = restored.kind === 'failed' ? restored.reason : await startCopy(place, clock, signal)
+  const failure = restored.kind !== 'done' ? restored.reason : await startCopy(place, clock, signal)
   if (failure === null) {
     const last = await askCopy(place, user, 'SELECT pg_catalog.pg_last_xact_replay_timestamp()', signal)
     return { kind: 'made', lastCommit: 'rows' in last ? (last.rows[0] ?? null) : null }

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
-import { copyFile, readdir, rename, stat, writeFile } from 'node:fs/promises'
+import { copyFile, rename, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { newestHistoryFile, walFolder } from './timeline-files.ts'
 
 /** Where the data lie that a restore has replaced: the way back. */
 export function replacedBy(dataDir: string): string {
@@ -50,13 +51,8 @@ export async function swapIn(dataDir: string): Promise<void> {
  * next restore would begin a timeline of the same number, whose WAL the archive refuses.
  */
 async function archiveTimeline(restored: string): Promise<void> {
-  const wal = ['pg_wal', 'pg_xlog'].map((name) => join(restored, name)).find((path) => existsSync(path))
-  if (wal === undefined) return
-  const newest = (await readdir(wal))
-    .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
-    .sort()
-    .at(-1)
-  if (newest !== undefined) await writeFile(join(wal, 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
+  const newest = await newestHistoryFile(restored)
+  if (newest !== null) await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
 }
 
 /** @returns whether there was anything to put back */

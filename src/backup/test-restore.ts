@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { Clock } from '../ports/clock.ts'
 import { askCopy, type CopyPlace, makeFolder, roomObstacle, startCopy, stopCopy, withSocketFolder } from './copy.ts'
 import type { Backup } from './core/repository.ts'
-import type { BackupSource, BackupTool } from './pgbackrest.ts'
+import type { BackupSource, BackupTool } from './tools/port.ts'
 import { runTool } from './tool.ts'
 
 export interface TestRestore {
@@ -39,6 +39,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
     await makeFolder(dataDir)
     const restored = await tool.restore({ into: dataDir, backup, until: { kind: 'consistent' } }, signal)
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
+    if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
     const accessFile = join(folder, 'pg_hba.conf')
     await writeFile(accessFile, 'local all all trust\n')

@@ -13,6 +13,8 @@ export interface ToolOptions {
   readonly limitMs: number
   readonly signal: AbortSignal
   readonly env?: Readonly<Record<string, string>>
+  /** For its standard input. */
+  readonly input?: string
   /** Behind everything else that wants the processor. */
   readonly inBackground?: boolean
   /** The line with which the reason of a failure begins, where that is not the first ERROR or FATAL. */
@@ -27,15 +29,16 @@ const REASON_MAX = 240
 
 /** Runs a backup tool with all that it starts in a process group of its own. Never rejects; nobody waits for a process that cannot be killed. */
 export function runTool(argv: readonly string[], options: ToolOptions): Promise<ToolOutcome> {
-  const { limitMs, signal, env, inBackground } = options
+  const { limitMs, signal, env, input, inBackground } = options
   const [program = '', ...args] = argv
   return new Promise((resolve) => {
     if (signal.aborted) return resolve({ kind: 'failed', reason: 'cancelled' })
     const child = spawn(program, args, {
       env: childEnvironment(process.env, env),
       detached: true,
-      stdio: ['ignore', 'pipe', 'pipe'],
     })
+    // A tool that ends without reading says why by itself.
+    child.stdin.on('error', () => {}).end(input)
     let output = ''
     let errors = ''
     let kill: NodeJS.Timeout | null = null

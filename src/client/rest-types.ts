@@ -359,6 +359,7 @@ export interface BackupOrder {
 }
 
 export interface Backups {
+  readonly tool: 'pgbackrest' | 'wal-g'
   readonly stanza: string
   /** This member is the leader: it makes what is due */
   readonly makes_backups: boolean

@@ -39,10 +39,18 @@ test('a section with bad values still makes backups', () => {
   assert.equal(parseBackupPlan(undefined), null)
   const plan = parseBackupPlan({ stanza: '--repo=/', full: 'never', command: 'pgbackrest  --config=/etc/x' })
   assert.deepEqual(plan, {
+    tool: 'pgbackrest',
+    retention: null,
     command: ['pgbackrest', '--config=/etc/x'],
     stanza: null,
     full: parseSchedule('sunday 02:00'),
     incremental: null,
     testRestore: null,
   })
+})
+
+test('no backup is deleted by a retention that cannot be read as a whole', () => {
+  assert.deepEqual(parseBackupPlan({ keep_full: 3 })?.retention, { fullBackups: 3, days: 0 })
+  assert.deepEqual(parseBackupPlan({ keep_days: '30' })?.retention, { fullBackups: 1, days: 30 })
+  for (const keep_days of ['a month', 0, -1, []]) assert.equal(parseBackupPlan({ keep_full: 3, keep_days })?.retention, null)
 })

@@ -1,5 +1,5 @@
-import { isObject, type Json } from './json.ts'
-import { isTruthy, textForm } from './values.ts'
+import { isObject, type Json, type JsonObject } from './json.ts'
+import { isTruthy, parseInteger, textForm } from './values.ts'
 
 /**
  * When something is due again and again. All moments are on one grid in UTC, counted from 1970: whoever asks, on whatever host and
@@ -10,15 +10,27 @@ export interface Schedule {
   readonly offsetMs: number
 }
 
+export const BACKUP_TOOLS = ['pgbackrest', 'wal-g'] as const
+export type BackupToolName = (typeof BACKUP_TOOLS)[number]
+
+/** What is never deleted: the newest full backups, and all that restores a moment of the last days. */
+export interface Retention {
+  readonly fullBackups: number
+  readonly days: number
+}
+
 /** Section `backup` of the dynamic configuration. */
 export interface BackupPlan {
-  /** Words of the command that starts pgBackRest. */
+  readonly tool: BackupToolName
+  /** Words of the command that starts the tool. */
   readonly command: readonly string[]
   /** `null`: named as the cluster. */
   readonly stanza: string | null
   readonly full: Schedule
   readonly incremental: Schedule | null
   readonly testRestore: Schedule | null
+  /** `null`: the agent deletes nothing. */
+  readonly retention: Retention | null
 }
 
 const MINUTE_MS = 60_000
@@ -67,15 +79,36 @@ export function isStanza(value: Json): boolean {
   return typeof value === 'string' && /^[A-Za-z0-9][\w.-]{0,127}$/.test(value)
 }
 
+export function parseBackupTool(value: Json | undefined): BackupToolName | null {
+  return BACKUP_TOOLS.find((name) => name === value) ?? null
+}
+
+/** A number of backups or days to keep; `null`: it is none. */
+export function parseKept(value: Json): number | null {
+  const count = parseInteger(value) ?? 0
+  return count >= 1 ? count : null
+}
+
+/** A typing error in one of the two must not delete what it was meant to keep. */
+function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Retention | null {
+  if (keep_full === null && keep_days === null) return null
+  const fullBackups = keep_full === null ? 1 : parseKept(keep_full)
+  const days = keep_days === null ? 0 : parseKept(keep_days)
+  return fullBackups === null || days === null ? null : { fullBackups, days }
+}
+
 /** @returns `null` where nothing is to be backed up. A value that cannot be read is as if it were not set. */
 export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   if (!isObject(section)) return null
   const { command, stanza } = section
+  const tool = parseBackupTool(section['tool']) ?? 'pgbackrest'
   return {
-    command: isTruthy(command) ? textForm(command).split(/\s+/).filter(Boolean) : ['pgbackrest'],
+    tool,
+    command: isTruthy(command) ? textForm(command).split(/\s+/).filter(Boolean) : [tool],
     stanza: stanza !== undefined && isStanza(stanza) ? textForm(stanza) : null,
     full: parseSchedule(section['full']) ?? DEFAULT_FULL,
     incremental: parseSchedule(section['incremental']),
     testRestore: parseSchedule(section['test_restore']),
+    retention: parseRetention(section),
   }
 }

@@ -1,7 +1,9 @@
 import { join } from 'node:path'
 import type { Backup, Repository } from '../backup/core/repository.ts'
 import { backupFor, parseMoment } from '../backup/core/restorable.ts'
-import { type BackupTool, pgBackRest, type RecoveryEnd } from '../backup/pgbackrest.ts'
+import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd } from '../backup/tools/port.ts'
+import { backupTool } from '../backup/tools/choose.ts'
+import type { BackupToolName } from '../cluster/backup-plan.ts'
 import { runTool } from '../backup/tool.ts'
 import { printUtcSeconds } from '../cluster/timestamp.ts'
 import { lockOwner } from '../cluster/view.ts'
@@ -21,7 +23,14 @@ export interface Origin {
   readonly binDir: string
 }
 
-const LIST_LIMIT_MS = 60_000
+/** What the command line says; `null`: it says nothing. */
+interface Given {
+  readonly at: string | null
+  readonly tool: BackupToolName | null
+  readonly stanza: string | null
+  readonly binDir: string | null
+}
+
 const ARCHIVE_LIMIT_MS = 70_000
 const FOLDERS: readonly ((major: string) => string)[] = [
   (major) => `/usr/lib/postgresql/${major}/bin`,
@@ -37,14 +46,15 @@ export async function findOrigin(
   session: Session,
   cluster: string,
   group: Group | null,
-  given: { readonly at: string | null; readonly stanza: string | null; readonly binDir: string | null },
+  given: Given,
 ): Promise<Origin> {
   const { clock, signal } = session
   const atMs = given.at === null ? null : parseMoment(given.at, clock.wallMs())
   if (typeof atMs === 'string') throw new CtlError(atMs)
   const plan = group?.settings.backup ?? null
-  const tool = pgBackRest(plan?.command ?? ['pgbackrest'], given.stanza ?? plan?.stanza ?? cluster)
-  const read = await withProgress(session, 'Waiting for the repository', LIST_LIMIT_MS, () => tool.list(signal))
+  const name = given.tool ?? (given.stanza === null ? plan?.tool : null) ?? 'pgbackrest'
+  const tool = backupTool(plan?.tool === name ? plan : { tool: name, command: [name] }, given.stanza ?? plan?.stanza ?? cluster)
+  const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
   if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}`)
   const { repository } = read
   const backup = backupFor(repository, atMs, tool.stanza, group?.view.history ?? null)

@@ -1,4 +1,4 @@
-import { type BackupPlan, lastDueMs, nextDueMs, type Schedule } from '../../cluster/backup-plan.ts'
+import { type BackupPlan, type BackupToolName, lastDueMs, nextDueMs, type Schedule } from '../../cluster/backup-plan.ts'
 import type { Backup, BackupType, Repository } from './repository.ts'
 
 /** What is to be done now, or next. `sinceMs`: the moment for which it was planned. */
@@ -37,12 +37,16 @@ export function dueTest({ testRestore }: BackupPlan, { backups }: Repository, no
 export function mismatch(
   { database }: Repository,
   server: { readonly systemIdentifier: string | null; readonly major: string },
-  stanza: string,
+  { name, stanza }: { readonly name: BackupToolName; readonly stanza: string },
 ): string | null {
   if (!database) return null
-  if (database.version !== server.major)
+  const isOtherMajor = database.version !== server.major
+  const isOtherCluster = server.systemIdentifier !== null && database.systemIdentifier !== server.systemIdentifier
+  if (name === 'wal-g' && (isOtherMajor || isOtherCluster))
+    return `the newest backup of WAL-G is of another database (PostgreSQL ${database.version}, system identifier ${database.systemIdentifier}): each cluster and each major version needs a prefix of its own, such as WALG_S3_PREFIX`
+  if (isOtherMajor)
     return `the stanza ${stanza} is of PostgreSQL ${database.version}, and ${server.major} runs here. After a major upgrade: pgbackrest --stanza=${stanza} stanza-upgrade`
-  if (server.systemIdentifier !== null && database.systemIdentifier !== server.systemIdentifier)
+  if (isOtherCluster)
     return `the stanza ${stanza} belongs to another cluster (system identifier ${database.systemIdentifier}): set backup.stanza and archive_command to one of your own`
   return null
 }

@@ -30,6 +30,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
   const due = repository ? dueBackup(plan, repository, nowMs) : null
   const first = backups[0]
   return {
+    tool: plan.tool,
     stanza: facts.stanza,
     makes_backups: facts.leads,
     asked_at: moment(askedMs),

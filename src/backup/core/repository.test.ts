@@ -96,7 +96,9 @@ test('a backup that the cluster has left behind when it was taken back is not be
 
 test('a stanza of another version or another cluster is told, with what to do', () => {
   const server = { systemIdentifier: '7720399824455700627', major: '15' }
-  assert.equal(mismatch(read(), server, 'orders'), null)
-  assert.match(mismatch(read(), { ...server, major: '17' }, 'orders') ?? '', /--stanza=orders stanza-upgrade/)
-  assert.match(mismatch(read(), { ...server, systemIdentifier: '7' }, 'orders') ?? '', /belongs to another cluster/)
+  const tool = { name: 'pgbackrest', stanza: 'orders' } as const
+  assert.match(mismatch(read(), { ...server, major: '17' }, { ...tool, name: 'wal-g' }) ?? '', /a prefix of its own/)
+  assert.equal(mismatch(read(), server, tool), null)
+  assert.match(mismatch(read(), { ...server, major: '17' }, tool) ?? '', /--stanza=orders stanza-upgrade/)
+  assert.match(mismatch(read(), { ...server, systemIdentifier: '7' }, tool) ?? '', /belongs to another cluster/)
 })

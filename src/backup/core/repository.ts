@@ -38,7 +38,7 @@ export interface Repository {
 
 /** Key of pgBackRest's annotations under which a test restore is kept: it goes where the backup goes. */
 export const TEST_ANNOTATION = 'matriarch-test'
-const BACKUPS_MAX = 10_000
+export const BACKUPS_MAX = 10_000
 const NO_STANZA = 1
 
 /**
@@ -97,7 +97,7 @@ function parseBackup(document: JsonObject): Backup | null {
 }
 
 /** `1797545667 ok`: seconds since 1970, then `ok` or what was wrong. */
-function parseTest(value: Json | undefined): Backup['test'] {
+export function parseTest(value: Json | undefined): Backup['test'] {
   const found = typeof value === 'string' ? /^(\d{1,15}) (.+)$/.exec(value) : null
   if (!found) return null
   return { atMs: Number(found[1]) * 1000, problem: found[2] === 'ok' ? null : inOneLine(found[2] as string, 200) }

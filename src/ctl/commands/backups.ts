@@ -95,7 +95,8 @@ function reportText(report: JsonObject, nowMs: number, cluster: string): string 
     text(one['timeline']),
     testText(one),
   ])
-  const title = ` Backups of ${cluster} (stanza ${text(report['stanza'])}) `
+  const place = report['tool'] === 'wal-g' ? 'WAL-G' : `stanza ${text(report['stanza'])}`
+  const title = ` Backups of ${cluster} (${place}) `
   return (
     prettyTable(columns, rows, title) +
     footer(report, backups, nowMs)

@@ -2,7 +2,8 @@ import { isAbsolute, resolve } from 'node:path'
 import type { CopyPlace } from '../../backup/copy.ts'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import { defineCommand } from '../cli/command.ts'
-import { integer, optional, text, withDefault } from '../cli/options.ts'
+import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
+import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
@@ -25,16 +26,19 @@ export default defineCommand({
       'TIME',
     ),
     port: withDefault(integer('--port', 'Port of the copy, on 127.0.0.1 (default 5499)'), 5499),
-    stanza: text('--stanza', 'Name in the repository: no store is needed then'),
+    stanza: text('--stanza', 'Name in the repository of pgBackRest: no store is needed then'),
+    tool: choice('--tool', BACKUP_TOOLS, 'What has made the backups: no store is needed then'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, args, { into, at, port, stanza, binDir }) {
+  async run(session, args, { into, at, port, stanza, tool, binDir }) {
     const { terminal, clock, signal, config } = session
     if (into === null) throw new UsageError("Missing option '--into'.")
     if (!isAbsolute(into) || resolve(into) === '/')
       throw new CtlError(`--into ${into}: expected a path that begins with /`)
+    if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
     const cluster = clusterName(session, args.cluster)
-    const origin = await findOrigin(session, cluster, await groupOrNull(session, cluster, stanza), {
+    const origin = await findOrigin(session, cluster, await groupOrNull(session, cluster, stanza === null && tool === null), {
+      tool,
       at,
       stanza,
       binDir,
@@ -65,12 +69,12 @@ export default defineCommand({
   },
 })
 
-/** Copies are wanted most when the cluster is gone: who names the stanza needs no store. */
-async function groupOrNull(session: Session, cluster: string, stanza: string | null): Promise<Group | null> {
+/** Copies are wanted most when the cluster is gone: with `--stanza` or `--tool` no store is needed. */
+async function groupOrNull(session: Session, cluster: string, isNeeded: boolean): Promise<Group | null> {
   try {
     return (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
   } catch (error) {
-    if (stanza === null) throw error
+    if (isNeeded) throw error
     session.log.warning(error instanceof Error ? error.message : String(error))
     return null
   }

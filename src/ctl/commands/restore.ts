@@ -45,7 +45,7 @@ export default defineCommand({
     if (at === null) throw new UsageError("Missing option '--at'.")
     const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
     const { own, target } = localLeader(session, group)
-    const origin = await findOrigin(session, cluster, group, { at, stanza: null, binDir })
+    const origin = await findOrigin(session, cluster, group, { at, tool: null, stanza: null, binDir })
     const place = placeBeside(own, origin.binDir)
     const obstacle = (await swapObstacle(own.dataDir)) ?? (await copyPlaceObstacle(place, origin.backup))
     if (obstacle !== null) throw new CtlError(obstacle)

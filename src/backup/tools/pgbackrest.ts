@@ -1,49 +1,7 @@
-import type { BackupType, Repository } from './core/repository.ts'
-import { type Backup, parseRepository, printTest, TEST_ANNOTATION } from './core/repository.ts'
-import { runTool, type ToolOptions, type ToolOutcome } from './tool.ts'
-
-/** The server that a backup is made of, as the tool reaches it: by its socket, as the user of the agent. */
-export interface BackupSource {
-  readonly dataDir: string
-  readonly port: string
-  /** `null`: where the tool looks by itself. */
-  readonly socketDir: string | null
-  readonly user: string
-  readonly password: string | null
-}
-
-export type RepositoryOutcome =
-  | { readonly kind: 'read'; readonly repository: Repository }
-  | { readonly kind: 'unknown'; readonly reason: string }
-
-/** How far the WAL of the archive is replayed: a moment, as far as it goes, or only until the backup is whole. */
-export type RecoveryEnd =
-  | { readonly kind: 'moment'; readonly atMs: number }
-  | { readonly kind: 'newest' | 'consistent' }
-
-export interface RestoreRequest {
-  readonly into: string
-  readonly backup: Pick<Backup, 'label'>
-  readonly until: RecoveryEnd
-}
-
-/** `elsewhere`: the repository is on a host of its own, and only that one makes backups. */
-export type BackupOutcome = ToolOutcome | { readonly kind: 'elsewhere' }
-
-/** What the keeper and the commands ask of a backup tool. */
-export interface BackupTool {
-  readonly stanza: string
-  list(signal: AbortSignal): Promise<RepositoryOutcome>
-  createStanza(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
-  backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<BackupOutcome>
-  /** Into an empty or missing directory; the server that is started on it ends recovery by itself and archives nothing. */
-  restore(request: RestoreRequest, signal: AbortSignal): Promise<ToolOutcome>
-  /** Keeps with the backup what came of restoring it. */
-  noteTest(label: string, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
-}
-
-const LIST_LIMIT_MS = 60_000
-const DAY_MS = 86_400_000
+import { recoveryTime } from '../core/recovery-settings.ts'
+import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
+import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
+import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, TRANSFER_LIMIT_MS } from './port.ts'
 
 /** pgBackRest 2.41 or later. Where and how it stores is in its own file, `/etc/pgbackrest.conf`. */
 export function pgBackRest(command: readonly string[], stanza: string): BackupTool {
@@ -51,23 +9,24 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
     runTool([...command, `--stanza=${stanza}`, ...words], options)
   const quiet = ['--log-level-console=off', '--log-level-stderr=error']
   return {
+    name: 'pgbackrest',
     stanza,
     async list(signal) {
-      const outcome = await run(['--output=json', 'info'], { limitMs: LIST_LIMIT_MS, signal })
+      const outcome = await run(['--output=json', 'info'], { limitMs: QUESTION_LIMIT_MS, signal })
       if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
       const repository = parseRepository(outcome.output)
       return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
     },
     createStanza: (source, signal, how = 'create') =>
       run([...quiet, ...serverOptions(source), `stanza-${how}`], {
-        limitMs: 2 * LIST_LIMIT_MS,
+        limitMs: 2 * QUESTION_LIMIT_MS,
         signal,
         env: password(source),
       }),
     async backup(type, source, signal) {
       const words = [`--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
       const outcome = await run([...quiet, ...serverOptions(source), ...words], {
-        limitMs: 7 * DAY_MS,
+        limitMs: TRANSFER_LIMIT_MS,
         signal,
         env: password(source),
         inBackground: true,
@@ -87,11 +46,11 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
           '--archive-mode=off',
           'restore',
         ],
-        { limitMs: 7 * DAY_MS, signal, inBackground: true },
+        { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: true },
       ),
     noteTest: (label, test, signal) =>
       run([...quiet, `--set=${label}`, `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
-        limitMs: LIST_LIMIT_MS,
+        limitMs: QUESTION_LIMIT_MS,
         signal,
       }),
   }
@@ -113,7 +72,3 @@ function recoveryOptions(until: RecoveryEnd): readonly string[] {
   return [...type, '--target-action=promote']
 }
 
-/** As `recovery_target_time` takes it. */
-function recoveryTime(atMs: number): string {
-  return new Date(atMs).toISOString().replace('T', ' ').replace('Z', '+00')
-}

@@ -1,0 +1,112 @@
+import type { Retention } from '../../cluster/backup-plan.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { parseLsn } from '../../cluster/lsn.ts'
+import { parseTimeline } from '../../cluster/timeline.ts'
+import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
+import { textForm } from '../../cluster/values.ts'
+import { BACKUPS_MAX, type Backup, parseTest, type Repository } from './repository.ts'
+
+/** `base_` and the first WAL file; a delta backup adds `_D_` and the first WAL file of its base. */
+const NAME = /^base_([0-9A-F]{8})[0-9A-F]{16}\w{0,60}$/
+const DAY_MS = 86_400_000
+
+export interface WalGRepository extends Repository {
+  /** The place also has backups of an earlier database, which `backups` leaves out. */
+  readonly isShared: boolean
+}
+
+/**
+ * Reads `wal-g backup-list --json --detail`. The newest backup says which database the place belongs to.
+ * @param tests results of test restores by the name of the backup, as `printTest` writes them
+ * @returns `null`: it is something else
+ */
+export function parseWalGRepository(text: string, tests: JsonObject): WalGRepository | null {
+  // The identifier has more digits than a number can hold. Some versions print nothing for an empty list.
+  const document = parseJson(text.trim().replace(/("system_identifier":)\s*(\d+)/g, '$1"$2"') || '[]')
+  if (!Array.isArray(document)) return null
+  const all = (document as readonly Json[]).flatMap((one) => (isObject(one) && parseEntry(one, tests)) || [])
+  if (all.length < document.length) return null
+  const database = all.sort((a, b) => a.backup.stopMs - b.backup.stopMs).at(-1)?.database ?? null
+  const own = all.filter((one) => one.database.systemIdentifier === database?.systemIdentifier)
+  const backups = withWholeSizes(own.slice(-BACKUPS_MAX).map(({ backup }) => backup))
+  return { backups, database, problem: null, isShared: own.length < all.length }
+}
+
+/** Reads `wal-g backup-list --json`. */
+export function backupNames(text: string): readonly string[] {
+  const document = parseJson(text)
+  const entries = Array.isArray(document) ? (document as readonly Json[]).filter(isObject) : []
+  return entries.flatMap((one) => NAME.exec(textForm(one['backup_name']))?.[0] ?? [])
+}
+
+interface Entry {
+  readonly backup: Backup
+  readonly database: NonNullable<Repository['database']>
+}
+
+function parseEntry(entry: JsonObject, tests: JsonObject): Entry | null {
+  const [label, timeline = ''] = NAME.exec(textForm(entry['backup_name'])) ?? []
+  const [startMs, stopMs] = [momentMs(entry['start_time']), momentMs(entry['finish_time'])]
+  const version = entry['pg_version']
+  if (label === undefined || startMs === null || stopMs === null || typeof version !== 'number') return null
+  const major = Math.floor(version / 10_000)
+  return {
+    backup: {
+      label,
+      type: label.includes('_D_') ? 'incremental' : 'full',
+      startMs,
+      stopMs,
+      bytes: Number(entry['uncompressed_size'] ?? 0),
+      storedBytes: Number(entry['compressed_size'] ?? 0),
+      timeline: parseTimeline(Number.parseInt(timeline, 16)),
+      stopLsn: parseLsn(entry['finish_lsn']),
+      hasErrors: false,
+      test: parseTest(tests[label]),
+    },
+    database: {
+      systemIdentifier: textForm(entry['system_identifier']),
+      version: major >= 10 ? String(major) : `${major}.${Math.floor(version / 100) % 100}`,
+    },
+  }
+}
+
+function momentMs(value: Json | undefined): number | null {
+  const at = typeof value === 'string' ? parseTimestamp(value) : null
+  return at && epochMs(at)
+}
+
+/** WAL-G names only the size of the changes in a delta backup. With its bases that is the most that a restore can take. */
+function withWholeSizes(backups: readonly Backup[]): readonly Backup[] {
+  let bytes = 0
+  return backups.map((backup) => {
+    bytes = backup.bytes + (backup.type === 'full' ? 0 : bytes)
+    return { ...backup, bytes }
+  })
+}
+
+/** @returns the full backup before which backups and WAL may be deleted; `null`: nothing may */
+export function oldestToKeep({ backups, isShared }: WalGRepository, retention: Retention, nowMs: number): Backup | null {
+  if (isShared) return null
+  const usable = backups.filter(({ type, test }) => type === 'full' && (test?.problem ?? null) === null)
+  const found = usable.findLast(
+    (one, i) =>
+      usable.length - i >= retention.fullBackups &&
+      one.stopMs <= nowMs - retention.days * DAY_MS &&
+      // WAL-G deletes by position. After a restore a newer backup can have a lower position than an older one.
+      backups.every((other) => other.stopMs <= one.stopMs || firstSegment(other) > firstSegment(one)),
+  )
+  return found && found !== backups[0] ? found : null
+}
+
+/** The number of its first WAL file, in a form that sorts. */
+function firstSegment({ label }: Backup): string {
+  return label.slice('base_'.length + 8, 'base_'.length + 24)
+}
+
+/** Reads the file that WAL-G writes at the end of a backup. @returns `null`: it is something else */
+export function hasTablespaces(sentinel: string): boolean | null {
+  const document = parseJson(sentinel)
+  if (!isObject(document)) return null
+  const spec = document['Spec'] ?? document['spec']
+  return isObject(spec) && Array.isArray(spec['tablespaces']) && spec['tablespaces'].length > 0
+}

@@ -1,0 +1,8 @@
+import type { BackupPlan } from '../../cluster/backup-plan.ts'
+import { pgBackRest } from './pgbackrest.ts'
+import type { BackupTool } from './port.ts'
+import { WalG } from './wal-g.ts'
+
+export function backupTool({ tool, command }: Pick<BackupPlan, 'tool' | 'command'>, stanza: string): BackupTool {
+  return tool === 'wal-g' ? new WalG(command, stanza) : pgBackRest(command, stanza)
+}

@@ -1,0 +1,56 @@
+import type { BackupToolName, Retention } from '../../cluster/backup-plan.ts'
+import type { Backup, BackupType, Repository } from '../core/repository.ts'
+import type { ToolOutcome } from '../tool.ts'
+
+/** The server that a backup is made of, as the tool reaches it: by its socket, as the user of the agent. */
+export interface BackupSource {
+  readonly dataDir: string
+  readonly port: string
+  /** `null`: where the tool looks by itself. */
+  readonly socketDir: string | null
+  readonly user: string
+  readonly password: string | null
+}
+
+export type RepositoryOutcome<Read extends Repository = Repository> =
+  | { readonly kind: 'read'; readonly repository: Read }
+  | { readonly kind: 'unknown'; readonly reason: string }
+
+/** How far the WAL of the archive is replayed: a moment, as far as it goes, or only until the backup is whole. */
+export type RecoveryEnd =
+  | { readonly kind: 'moment'; readonly atMs: number }
+  | { readonly kind: 'newest' | 'consistent' }
+
+export interface RestoreRequest {
+  readonly into: string
+  readonly backup: Pick<Backup, 'label'>
+  readonly until: RecoveryEnd
+}
+
+/** `elsewhere`: the repository is on a host of its own, and only that one makes backups. */
+export type BackupOutcome = ToolOutcome | { readonly kind: 'elsewhere' }
+
+/** `refused`: the tool cannot restore it safely here. Nothing was written, and the backup may be good. */
+export type RestoreOutcome = ToolOutcome | { readonly kind: 'refused'; readonly reason: string }
+
+/** What the keeper and the commands ask of a backup tool. */
+export interface BackupTool {
+  readonly name: BackupToolName
+  /** The name of the cluster in the repository. WAL-G has one cluster in each place, and only messages use the name. */
+  readonly stanza: string
+  list(signal: AbortSignal): Promise<RepositoryOutcome>
+  /** Missing where the repository needs no preparation. */
+  createStanza?(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
+  backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<BackupOutcome>
+  /** Deletes old backups and their WAL. Missing where the tool does that by its own settings. */
+  expire?(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome>
+  /** Into an empty or missing directory; the server that is started on it ends recovery by itself and archives nothing. */
+  restore(request: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome>
+  /** Keeps with the backup what came of restoring it. */
+  noteTest(label: string, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
+}
+
+/** For a question to the repository. */
+export const QUESTION_LIMIT_MS = 60_000
+/** For making or restoring a backup. */
+export const TRANSFER_LIMIT_MS = 7 * 86_400_000

@@ -1,0 +1,150 @@
+import { appendFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Retention } from '../../cluster/backup-plan.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { printSettings, recoveryTime, strictRestoreCommand } from '../core/recovery-settings.ts'
+import { type Backup, type BackupType, printTest } from '../core/repository.ts'
+import { backupNames, hasTablespaces, oldestToKeep, parseWalGRepository, type WalGRepository } from '../core/wal-g-repository.ts'
+import { newestHistoryFile } from '../timeline-files.ts'
+import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
+import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RepositoryOutcome, type RestoreOutcome, type RestoreRequest, TRANSFER_LIMIT_MS } from './port.ts'
+
+/** WAL-G cannot add a note to a finished backup: the results of test restores are in this file of the repository. */
+const TESTS_FILE = 'matriarch-tests.json'
+const TESTS_MAX = 200
+/** The schedule decides when a full backup is due; WAL-G makes one by itself after so many deltas. */
+const DELTAS_MAX = 1000
+/** Exit status of `wal-fetch` for a file that the archive does not have. */
+const NO_SUCH_WAL = 74
+const TABLESPACES =
+  'the backup has tablespaces, and WAL-G would write them over those of the cluster. Restore it by hand on another host: wal-g backup-fetch'
+
+/** @param command the words that start WAL-G with its settings */
+export function walGRestoreCommand(command: readonly string[]): string {
+  return strictRestoreCommand([...command, 'wal-fetch'], NO_SUCH_WAL)
+}
+
+/** WAL-G 3.0 or later. Its own file or variables say where and how it stores. */
+export class WalG implements BackupTool {
+  readonly name = 'wal-g'
+  readonly stanza: string
+  readonly #command: readonly string[]
+
+  constructor(command: readonly string[], stanza: string) {
+    this.#command = command
+    this.stanza = stanza
+  }
+
+  async list(signal: AbortSignal): Promise<RepositoryOutcome<WalGRepository>> {
+    const outcome = await this.#details(signal)
+    if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
+    const repository = parseWalGRepository(outcome.output, await this.#tests(signal))
+    return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
+  }
+
+  async backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<ToolOutcome> {
+    const base = type === 'full' ? null : await this.#deltaBase(source, signal)
+    const words = base ? [`--delta-from-name=${base.label}`, `--walg-delta-max-steps=${DELTAS_MAX}`] : ['--full']
+    return this.#transfer(['backup-push', source.dataDir, ...words], { signal, env: login(source) })
+  }
+
+  async expire(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome> {
+    const read = await this.list(signal)
+    if (read.kind === 'unknown') return { kind: 'failed', reason: read.reason }
+    const oldest = oldestToKeep(read.repository, retention, nowMs)
+    return oldest ? this.#transfer(['delete', 'before', oldest.label, '--confirm'], { signal }) : { kind: 'done', output: '' }
+  }
+
+  /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */
+  fetch(label: string, into: string, signal: AbortSignal): Promise<ToolOutcome> {
+    return this.#transfer(['backup-fetch', into, label], { signal })
+  }
+
+  async restore({ into, backup, until }: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome> {
+    const sentinel = await this.#ask(['st', 'cat', `basebackups_005/${backup.label}_backup_stop_sentinel.json`], signal)
+    if (sentinel.kind === 'failed') return sentinel
+    const isScattered = hasTablespaces(sentinel.output)
+    if (isScattered === null) return { kind: 'failed', reason: `the description of ${backup.label} cannot be read` }
+    if (isScattered) return { kind: 'refused', reason: TABLESPACES }
+    const fetched = await this.fetch(backup.label, into, signal)
+    if (fetched.kind === 'failed') return fetched
+    const settings = { archive_mode: 'off', restore_command: walGRestoreCommand(this.#command), ...target(until) }
+    await appendFile(join(into, 'postgresql.auto.conf'), `\n${printSettings(settings)}`, { mode: 0o600 })
+    // A backup that was made on a replica would wait for its primary.
+    await rm(join(into, 'standby.signal'), { force: true })
+    await writeFile(join(into, 'recovery.signal'), '', { mode: 0o600 })
+    return fetched
+  }
+
+  async noteTest(label: string, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome> {
+    const earlier = Object.entries(await this.#tests(signal)).slice(-TESTS_MAX)
+    const input = JSON.stringify({ ...Object.fromEntries(earlier), [label]: printTest(test) })
+    const words = ['st', 'put', '--force', '--no-compress', '--no-encrypt', '--read-stdin', TESTS_FILE]
+    return runTool([...this.#command, ...words], { limitMs: QUESTION_LIMIT_MS, signal, input })
+  }
+
+  /**
+   * WAL-G gives no details at all when one backup has none: one of WAL-E, or one whose deletion was interrupted. That must not end all
+   * backups and restores, so the others are then read one by one.
+   */
+  async #details(signal: AbortSignal): Promise<ToolOutcome> {
+    const names = await this.#ask(['backup-list', '--json'], signal)
+    if (names.kind === 'failed') return names
+    const all = await this.#ask(['backup-list', '--json', '--detail'], signal)
+    if (all.kind === 'done') return all
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(5 * QUESTION_LIMIT_MS)])
+    const entries: string[] = []
+    for (const name of backupNames(names.output)) {
+      const one = await this.#ask(['st', 'cat', `basebackups_005/${name}/metadata.json`], limited)
+      // As text: the system identifier would lose digits as a number.
+      if (one.kind === 'done') entries.push(one.output.replace('{', `{"backup_name":"${name}",`))
+    }
+    return limited.aborted ? all : { kind: 'done', output: `[${entries.join()}]` }
+  }
+
+  /** A file that is missing or damaged costs one more test restore. */
+  async #tests(signal: AbortSignal): Promise<JsonObject> {
+    const outcome = await this.#ask(['st', 'cat', TESTS_FILE], signal)
+    const document = outcome.kind === 'done' ? parseJson(outcome.output) : null
+    return isObject(document) ? document : {}
+  }
+
+  /**
+   * A delta has the pages with a higher WAL position than its base. After a restore, or a failover that lost transactions, changed pages
+   * can have a lower one. So each timeline begins with a full backup.
+   */
+  async #deltaBase({ dataDir }: BackupSource, signal: AbortSignal): Promise<Backup | null> {
+    const read = await this.list(signal)
+    const newest = read.kind === 'read' ? read.repository.backups.at(-1) : undefined
+    const timeline = Number.parseInt((await newestHistoryFile(dataDir)) ?? '1', 16)
+    return newest?.timeline === timeline ? newest : null
+  }
+
+  #ask(words: readonly string[], signal: AbortSignal): Promise<ToolOutcome> {
+    return runTool([...this.#command, ...words], { limitMs: QUESTION_LIMIT_MS, signal })
+  }
+
+  #transfer(words: readonly string[], options: Pick<ToolOptions, 'signal' | 'env'>): Promise<ToolOutcome> {
+    return runTool([...this.#command, ...words], { ...options, limitMs: TRANSFER_LIMIT_MS, inBackground: true })
+  }
+}
+
+/** In the environment, which other users cannot read. */
+function login({ port, socketDir, user, password }: BackupSource): Readonly<Record<string, string>> {
+  return {
+    PGPORT: port,
+    PGUSER: user,
+    PGDATABASE: 'postgres',
+    ...(socketDir === null ? {} : { PGHOST: socketDir }),
+    ...(password === null ? {} : { PGPASSWORD: password }),
+  }
+}
+
+function target(until: RecoveryEnd): Readonly<Record<string, string>> {
+  if (until.kind === 'newest') return {}
+  const end =
+    until.kind === 'moment'
+      ? { recovery_target_time: recoveryTime(until.atMs) }
+      : { recovery_target: 'immediate', recovery_target_timeline: 'current' }
+  return { ...end, recovery_target_action: 'promote' }
+}

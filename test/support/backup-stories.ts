@@ -1,0 +1,213 @@
+import assert from 'node:assert/strict'
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before } from 'node:test'
+import { Cluster } from '../../lab/cluster.ts'
+import { type CtlResult, run } from '../../lab/ctl.ts'
+import type { ConfigDocument, Member } from '../../lab/member.ts'
+import { freePorts } from '../../lab/ports.ts'
+import { Session } from '../../lab/sql.ts'
+import { until } from '../../lab/wait.ts'
+import { giveTo, serverUser } from '../../lab/server-user.ts'
+import { testStore } from './store.ts'
+import { story, withLogs } from './story.ts'
+
+export const LIMIT_MS = 90_000
+const STORY_MS = 300_000
+
+/** What differs between the backup tools. */
+export interface ToolSetup {
+  /** For the section `backup`. */
+  readonly section: ConfigDocument
+  /** Tells the tool on the host of a member where the repository is: in `repository`, in the folder of the cluster. */
+  readonly env: (memberFolder: string) => Readonly<Record<string, string>>
+  /** Makes the members archive, before they start. The archive refuses at first. */
+  readonly share: (cluster: Cluster) => void
+  /** Makes the archive accept WAL, where the agent does not do that. */
+  readonly open?: (cluster: Cluster) => void
+  /** The row of `matriarchctl backups` for an incremental backup that was ordered after a failover. */
+  readonly afterFailover: RegExp
+}
+
+let setup: ToolSetup
+let cluster: Cluster
+/** Between the first row and the second. */
+let moment = ''
+
+/** The tests that every backup tool has to pass, on one cluster. Afterwards n2 leads alone, with the tablespace `more`. Once in a file. */
+export function backupStories(tool: ToolSetup): void {
+  setup = tool
+  before(async () => {
+    cluster = await Cluster.create({
+      checkout: process.cwd(),
+      store: testStore(),
+      scope: 'kept',
+      members: ['n1', 'n2'],
+      timing: { ttl: 20, loopWait: 1, retryTimeout: 3 },
+      purpose: 'backups',
+      placeOf: (_name, folder) => ({ env: setup.env(folder) }),
+    })
+    for (const { config } of cluster.members) {
+      // As on many adopted servers, the socket asks for a password too.
+      const { pg_hba: rules } = config['postgresql'] as { pg_hba: string[] }
+      rules.unshift('local all all md5')
+    }
+    setup.share(cluster)
+    await cluster.bootstrap(LIMIT_MS).catch((error: unknown) => assert.fail(withLogs(error, cluster)))
+  })
+  after(() => cluster?.destroy())
+  making()
+  restoring()
+  refusing()
+}
+
+function making(): void {
+  told(
+    'an archive that refuses is told by list, until the leader has made the first backup',
+    async () => {
+      await until('list tells of it', LIMIT_MS, async () =>
+        (await matriarchctl('n1', 'list')).stdout.includes('WAL is not archived: archive_command fails for 0000000100'),
+      )
+      const leader = cluster.member('n1')
+      assert.match(await metrics(leader), /^matriarch_archive_failing\{.*\} 1$/m)
+      // These go into the backups, and count more than the main file of a copy.
+      await leader.sql(`ALTER SYSTEM SET port = ${leader.pgPort}`)
+      await leader.sql("ALTER SYSTEM SET shared_preload_libraries = 'only_on_that_host', 'auto_explain'")
+      setup.open?.(cluster)
+      assert.equal((await leader.rest('PATCH', '/config', { backup: { ...setup.section, test_restore: 'every day' } }))?.status, 200)
+      const shown = async (): Promise<string> => (await matriarchctl('n1', 'backups')).stdout
+      await until('there is a backup', LIMIT_MS, async () => /\| full /.test(await shown()))
+      await leader.sql('ALTER SYSTEM RESET ALL')
+      await until('a replica tests it', LIMIT_MS, async () => {
+        const answer = await cluster.member('n2').rest('POST', '/backups', { work: 'test' })
+        return answer?.status === 202 || answer?.text.includes('a test restore is under way')
+      })
+      await until('it is good', LIMIT_MS, async () => /\| full .*\| good, /.test(await shown()))
+      await until('all is well', LIMIT_MS, async () => !(await matriarchctl('n1', 'list')).stdout.includes('Problem'))
+      assert.match(await metrics(leader), /^matriarch_full_backup_age_seconds\{.*\} \d+$/m)
+      assert.ok(!existsSync(`${cluster.member('n2').dataDir}.restore-test`), 'nothing is left of it')
+    },
+  )
+
+  told('the next leader goes on with what the repository has', async () => {
+    const old = cluster.member('n1')
+    await old.sql('CREATE TABLE kept AS SELECT 1 AS id')
+    const [row] = await old.sql("SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS now")
+    moment = String(row?.['now'])
+    await old.sql('INSERT INTO kept VALUES (2)')
+    await old.killHost()
+    await cluster.writable(LIMIT_MS, { otherThan: old })
+    await old.start()
+    await cluster.healthy(LIMIT_MS)
+    await backUp('incremental')
+    await until('it is in the same row of backups', LIMIT_MS, async () =>
+      setup.afterFailover.test((await matriarchctl('n2', 'backups')).stdout),
+    )
+  })
+}
+
+function restoring(): void {
+  told('clone makes a copy as of a moment, with the last row before it and none after', async () => {
+    const into = join(cluster.member('n1').folder, 'copy')
+    assert.deepEqual(await rowsOfCopy(into, '--at', moment), [{ id: 1 }])
+    const again = await matriarchctl('n1', 'clone', '--at', moment, '--into', into)
+    assert.match(again.stderr, /is not empty/)
+  })
+
+  told('restore takes the cluster back, and keeps what it replaces', async () => {
+    const leader = cluster.member('n2')
+    const wrong = await matriarchctl('n1', 'restore', 'kept', '--at', moment, '--force')
+    assert.match(wrong.stderr, /Run this on the host of the leader, n2/)
+    const declined = await matriarchctl('n2', 'restore', 'kept', '--at', moment)
+    assert.match(declined.stdout, /Type the name of the cluster to go on/)
+    assert.notEqual(declined.code, 0)
+    assert.deepEqual(await leader.sql('SELECT id FROM kept ORDER BY id'), [{ id: 1 }, { id: 2 }])
+    const restored = await matriarchctl('n2', 'restore', 'kept', '--at', moment, '--force')
+    assert.match(restored.stdout, /^Success: kept is as it was at /m, restored.stderr)
+    await cluster.healthy(LIMIT_MS)
+    for (const member of cluster.members) assert.deepEqual(await member.sql('SELECT id FROM kept'), [{ id: 1 }])
+    assert.equal(readFileSync(join(`${leader.dataDir}.before-restore`, 'PG_VERSION'), 'utf8').trim().length, 2)
+    await leader.sql('INSERT INTO kept VALUES (3)')
+    assert.deepEqual(await rowsOfCopy(join(leader.folder, 'copy')), [{ id: 1 }, { id: 3 }], 'it archives again')
+  })
+}
+
+function refusing(): void {
+  told('WAL that the repository cannot give is not taken for the end of the archive', async () => {
+    const leader = cluster.member('n2')
+    await backUp('incremental')
+    await leader.sql('UPDATE kept SET id = id')
+    const [row] = await leader.sql('SELECT pg_walfile_name(pg_switch_wal()) AS name')
+    await until('it is archived', LIMIT_MS, async () => (await leader.rest('POST', '/backups', { work: 'archive' }))?.status === 200)
+    const repository = join(cluster.folder, 'repository')
+    const file = readdirSync(repository, { recursive: true, encoding: 'utf8' }).find((one) => one.includes(String(row?.['name'])))
+    assert.ok(file)
+    chmodSync(join(repository, file), 0)
+    const into = join(leader.folder, 'short')
+    const made = await clone('n2', into)
+    chmodSync(join(repository, file), 0o600)
+    assert.match(made.stderr, /No copy was made: could not restore file.*ermission denied/, made.stdout)
+    assert.ok(!existsSync(into))
+  })
+
+  told('a copy does not replay into a tablespace of the cluster that is newer than the backup', async () => {
+    const leader = cluster.member('n2')
+    // On one machine both members would use the same folder.
+    await cluster.member('n1').stop(LIMIT_MS)
+    const folder = join(leader.folder, 'more')
+    mkdirSync(folder)
+    giveTo(serverUser(), folder)
+    await leader.sql(`CREATE TABLESPACE more LOCATION '${folder}'`)
+    const made = await clone('n2', join(leader.folder, 'over'))
+    assert.match(made.stderr, /No copy was made: the tablespace in .*more is newer than the backup/, made.stdout)
+  })
+}
+
+/** Has n2 make a backup, and waits for its end. */
+export async function backUp(work: 'full' | 'incremental'): Promise<void> {
+  const leader = cluster.member('n2')
+  const report = async (): Promise<{ backups?: readonly { label: string }[]; running?: unknown }> =>
+    JSON.parse((await leader.rest('GET', '/backups'))?.text ?? '{}')
+  const newest = async (): Promise<string | undefined> => {
+    const { backups, running } = await report()
+    return running === null ? backups?.at(-1)?.label : undefined
+  }
+  const before = await until('no backup is under way', LIMIT_MS, newest)
+  await until('it begins', LIMIT_MS, async () => (await leader.rest('POST', '/backups', { work }))?.status === 202)
+  await until('it is done', LIMIT_MS, async () => ((await newest()) ?? before) !== before)
+}
+
+export async function clone(host: string, into: string, ...options: readonly string[]): Promise<CtlResult & { readonly port: number }> {
+  const [port = 0] = await freePorts(1)
+  return { port, ...(await matriarchctl(host, 'clone', ...options, '--into', into, '--port', String(port))) }
+}
+
+export function told(title: string, tell: (cluster: Cluster) => Promise<void>): void {
+  story(title, () => cluster, tell, STORY_MS)
+}
+
+/** On the host of a member. */
+function matriarchctl(name: string, ...args: readonly string[]): Promise<CtlResult> {
+  const member = cluster.member(name)
+  return run(cluster, cluster.programs.ctl, ['-c', member.configFile, ...args], {
+    env: setup.env(member.folder),
+    limitMs: STORY_MS,
+  })
+}
+
+export async function rowsOfCopy(into: string, ...options: readonly string[]): Promise<unknown> {
+  const { port, ...made } = await clone('n1', into, ...options)
+  assert.equal(made.code, 0, made.stderr)
+  const copy = await Session.open({ ...cluster.member('n1').server, port }, LIMIT_MS)
+  const rows = await copy.query('SELECT id FROM kept ORDER BY id', [], LIMIT_MS)
+  assert.deepEqual(await copy.query('SHOW archive_mode', [], LIMIT_MS), [{ archive_mode: 'off' }])
+  assert.deepEqual(await copy.query('SHOW max_logical_replication_workers', [], LIMIT_MS), [{ max_logical_replication_workers: '0' }])
+  copy.destroy()
+  const pgCtl = join(cluster.programs.postgresBin, 'pg_ctl')
+  assert.equal((await run(cluster, pgCtl, ['-D', into, '-m', 'immediate', 'stop'])).code, 0)
+  return rows
+}
+
+async function metrics(member: Member): Promise<string> {
+  return (await member.rest('GET', '/metrics'))?.text ?? ''
+}
