@@ -1,6 +1,6 @@
 import { BackupKeeper } from '../backup/keeper.ts'
-import { backupTool } from '../backup/tools/choose.ts'
 import { testRestore } from '../backup/test-restore.ts'
+import { backupTool } from '../backup/tools/choose.ts'
 import { lockOwner } from '../cluster/view.ts'
 import type { Config } from '../config/types.ts'
 import { isLeader } from '../ha/lease.ts'

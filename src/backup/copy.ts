@@ -1,9 +1,11 @@
+import { readFileSync } from 'node:fs'
 import { appendFile, mkdir, mkdtemp, readFile, rm, statfs, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { bytesText } from '../cluster/quantities.ts'
 import { inOneLine } from '../cluster/values.ts'
 import type { Clock } from '../ports/clock.ts'
+import { printSettings } from './core/recovery-settings.ts'
 import type { Backup } from './core/repository.ts'
 import { runTool } from './tool.ts'
 
@@ -58,9 +60,19 @@ export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSig
   for (;;) {
     const status = (await readFile(join(dataDir, 'postmaster.pid'), 'utf8').catch(() => '')).split('\n')[7]?.trim()
     if (status === 'ready') return null
-    if (status === undefined || signal.aborted)
+    if (status === undefined || signal.aborted || !signalCopy(dataDir, 0))
       return (await lastWords(logFile)) ?? (started.kind === 'failed' ? started.reason : 'it has ended')
     await clock.sleep(POLL_MS, signal)
+  }
+}
+
+/** A server that was killed leaves its file behind. @returns whether there is such a process */
+export function signalCopy(dataDir: string, signal: 'SIGQUIT' | 0): boolean {
+  try {
+    const pid = Number.parseInt(readFileSync(join(dataDir, 'postmaster.pid'), 'utf8'), 10)
+    return pid > 1 && process.kill(pid, signal)
+  } catch {
+    return false
   }
 }
 
@@ -73,14 +85,19 @@ export async function stopCopy(
   return (await runTool([join(binDir, 'pg_ctl'), ...words], { limitMs: 3_700_000, signal })).kind === 'done'
 }
 
-/** Its old settings name the address, the files and the memory of another server. The last line of a name counts. */
-async function writeSettings({ dataDir, port, socketDir, listen, accessFile }: CopyPlace): Promise<void> {
-  const access = accessFile ?? join(dataDir, 'pg_hba.conf')
-  const settings: Readonly<Record<string, string>> = {
+/** Its old settings name the address, the files and the memory of another server. */
+export function copySettings({
+  dataDir,
+  port,
+  socketDir,
+  listen,
+  accessFile,
+}: CopyPlace): Readonly<Record<string, string>> {
+  return {
     port,
     listen_addresses: listen,
     unix_socket_directories: socketDir,
-    hba_file: access,
+    hba_file: accessFile ?? join(dataDir, 'pg_hba.conf'),
     ident_file: join(dataDir, 'pg_ident.conf'),
     external_pid_file: '',
     cluster_name: 'copy',
@@ -91,16 +108,28 @@ async function writeSettings({ dataDir, port, socketDir, listen, accessFile }: C
     archive_mode: 'off',
     synchronous_standby_names: '',
   }
-  const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value.replaceAll("'", "''")}'`)
-  await appendFile(join(dataDir, 'postgresql.conf'), `\n# This is a copy, made from a backup.\n${lines.join('\n')}\n`)
+}
+
+/** The last line of a name counts. */
+async function writeSettings(place: CopyPlace): Promise<void> {
+  const { dataDir, accessFile } = place
+  await appendFile(
+    join(dataDir, 'postgresql.conf'),
+    `\n# This is a copy, made from a backup.\n${printSettings(copySettings(place))}`,
+  )
   await writeFile(join(dataDir, 'pg_ident.conf'), '', { flag: 'a' })
-  if (accessFile === null) await writeFile(access, '', { flag: 'a' })
+  if (accessFile === null) await writeFile(join(dataDir, 'pg_hba.conf'), '', { flag: 'a' })
 }
 
 async function lastWords(logFile: string): Promise<string | null> {
-  const lines = (await readFile(logFile, 'utf8').catch(() => '')).split('\n').filter((line) => line.includes('FATAL'))
-  const last = lines.at(-1)
-  return last === undefined ? null : inOneLine(last.replace(/^.*?FATAL:\s*/, ''), 240)
+  const lines = (await readFile(logFile, 'utf8').catch(() => '')).split('\n')
+  const at = lines.findLastIndex((line) => /FATAL|PANIC/.test(line))
+  if (at < 0) return null
+  // PostgreSQL knows only the exit status of restore_command; the tool has said why just before.
+  const cause = lines[at]?.includes('from archive')
+    ? lines.slice(0, at).findLast((line) => line.includes('ERROR'))
+    : null
+  return inOneLine(`${lines[at]?.replace(/^.*?(FATAL|PANIC):\s*/, '')}${cause ? `: ${cause}` : ''}`, 900)
 }
 
 /** @returns rows of one column, or why there are none */
@@ -109,9 +138,14 @@ export async function askCopy(
   user: string,
   sql: string,
   signal: AbortSignal,
+  password: string | null = null,
 ): Promise<{ readonly rows: readonly string[] } | { readonly problem: string }> {
   const argv = [join(binDir, 'psql'), '-XAtw', '-h', socketDir, '-p', port, '-U', user, '-d', 'template1', '-c', sql]
-  const outcome = await runTool(argv, { limitMs: TOOL_LIMIT_MS, signal })
+  const outcome = await runTool(argv, {
+    limitMs: TOOL_LIMIT_MS,
+    signal,
+    env: password === null ? {} : { PGPASSWORD: password },
+  })
   if (outcome.kind === 'failed') return { problem: outcome.reason }
   return { rows: outcome.output.split('\n').filter((line) => line !== '') }
 }
@@ -124,6 +158,11 @@ export async function withSocketFolder<T>(work: (folder: string) => Promise<T>):
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
+}
+
+/** WAL-G fetches WAL ahead, by processes that go on writing for a moment after the server has ended. */
+export function removeTree(path: string): Promise<void> {
+  return rm(path, { recursive: true, force: true, maxRetries: 10 })
 }
 
 export async function makeFolder(path: string): Promise<void> {

@@ -224,3 +224,15 @@ test('after an upgrade in place the stanza follows the cluster; that of another 
   await site.cycle(site.member({ formerSystemIdentifier: '6' }))
   assert.deepEqual(site.begun, ['stanza-upgrade', 'full'])
 })
+
+test('a corrected section is tried at once, not after the pause that the wrong one has caused', async () => {
+  const site = new Site()
+  const leader = site.member()
+  site.reason = 'no such stanza'
+  await site.cycle(leader)
+  site.reason = null
+  leader.facts.plan = parseBackupPlan({ stanza: 'right' })
+  await site.cycle(leader, 1000)
+  assert.deepEqual(site.begun, ['full'])
+  leader.keeper.end()
+})

@@ -11,8 +11,8 @@ import type { Log } from '../ports/log.ts'
 import { dueBackup, dueTest, mismatch } from './core/due.ts'
 import { backupReport } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
-import type { BackupSource, BackupTool } from './tools/port.ts'
 import type { TestOutcome } from './test-restore.ts'
+import type { BackupSource, BackupTool } from './tools/port.ts'
 
 /** What the agent knows at this moment. */
 export interface BackupFacts {
@@ -74,6 +74,7 @@ export class BackupKeeper implements BackupDesk {
   readonly #parts: KeeperParts
   #task: Task | null = null
   #wasAtWork = false
+  #duty = ''
   #lookAt: Instant = LONG_AGO
   #ordered: BackupWork | null = null
   #repository: Repository | null = null
@@ -105,7 +106,10 @@ export class BackupKeeper implements BackupDesk {
       if (this.#task.work !== 'test' && this.#task.work !== 'look' && !facts.leads) this.#task.abort.abort()
       return
     }
-    if (!this.#wasAtWork) this.#lookAt = clock.now()
+    // A corrected section, or a promotion, does not wait for the pause after a failure.
+    const duty = JSON.stringify([facts.plan, facts.leads])
+    if (!this.#wasAtWork || duty !== this.#duty) this.#lookAt = clock.now()
+    this.#duty = duty
     this.#wasAtWork = true
     if (clock.now() >= this.#lookAt || this.#ordered !== null) void this.#run(facts, facts.plan)
   }

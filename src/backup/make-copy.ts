@@ -1,10 +1,11 @@
 import { existsSync } from 'node:fs'
-import { readdir, rm } from 'node:fs/promises'
+import { chmod, readdir, rmdir } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { Clock } from '../ports/clock.ts'
-import { askCopy, type CopyPlace, makeFolder, roomObstacle, startCopy, stopCopy } from './copy.ts'
+import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy } from './copy.ts'
 import type { Backup } from './core/repository.ts'
+import { startIsolated, tablespaceObstacle } from './isolation.ts'
 import type { BackupTool, RecoveryEnd } from './tools/port.ts'
 
 export interface CopyRequest {
@@ -12,13 +13,15 @@ export interface CopyRequest {
   readonly backup: Backup
   readonly until: RecoveryEnd
   readonly place: CopyPlace
-  readonly user: string
+  /** The member on this host, whose superuser looks at the copy; `null`: there is none. */
+  readonly member: { readonly dataDir: string; readonly superuser: string; readonly password: string | null } | null
 }
 
 export type CopyOutcome =
   /** The server runs. `lastCommit`: of the newest transaction in it, as PostgreSQL prints it; `null`: none was replayed. */
   { readonly kind: 'made'; readonly lastCommit: string | null } | { readonly kind: 'failed'; readonly reason: string }
 
+const LAST_COMMIT = 'SELECT pg_catalog.pg_last_xact_replay_timestamp()'
 /** The longest path that a socket may have, less the name that PostgreSQL gives it. */
 const SOCKET_FOLDER_MAX = 90
 
@@ -58,18 +61,36 @@ export function tablespacesOf(dataDir: string): string {
 
 /** Restores and recovers a copy. One that does not come up is removed: the place was empty before. */
 export async function makeCopy(request: CopyRequest, clock: Clock, signal: AbortSignal): Promise<CopyOutcome> {
-  const { tool, backup, until, place, user } = request
-  const { dataDir } = place
-  await makeFolder(dataDir)
-  const restored = await tool.restore({ into: dataDir, backup, until }, signal)
-  const failure = restored.kind !== 'done' ? restored.reason : await startCopy(place, clock, signal)
+  const { place, member } = request
+  const failure = await recover(request, clock, signal).catch((error: Error) => error.message)
   if (failure === null) {
-    const last = await askCopy(place, user, 'SELECT pg_catalog.pg_last_xact_replay_timestamp()', signal)
+    const last = await askCopy(place, member?.superuser ?? 'postgres', LAST_COMMIT, signal, member?.password)
     return { kind: 'made', lastCommit: 'rows' in last ? (last.rows[0] ?? null) : null }
   }
   await stopCopy(place, 'immediate')
-  for (const path of [dataDir, tablespacesOf(dataDir), place.logFile]) await rm(path, { recursive: true, force: true })
+  await removeCopy(place)
   return { kind: 'failed', reason: explained(failure, signal) }
+}
+
+/** @returns why the copy does not run; `null`: it does */
+async function recover(
+  { tool, backup, until, place, member }: CopyRequest,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<string | null> {
+  await makeFolder(place.dataDir)
+  // PostgreSQL refuses a folder that others may enter, and an empty one that was there before often is such a one.
+  await chmod(place.dataDir, 0o700)
+  const restored = await tool.restore({ into: place.dataDir, backup, until }, signal)
+  if (restored.kind !== 'done') return restored.reason
+  return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? startIsolated(place, clock, signal)
+}
+
+/** Deletes a copy whose server does not run. A folder that is a mount point, or in one that is not ours, stays empty. */
+export async function removeCopy({ dataDir, logFile }: CopyPlace): Promise<void> {
+  const inside = (await readdir(dataDir).catch(() => [])).map((name) => join(dataDir, name))
+  for (const path of [...inside, tablespacesOf(dataDir), logFile]) await removeTree(path)
+  await rmdir(dataDir).catch(() => undefined)
 }
 
 function explained(failure: string, signal: AbortSignal): string {

@@ -1,6 +1,8 @@
 import { existsSync } from 'node:fs'
-import { copyFile, rename, stat, writeFile } from 'node:fs/promises'
+import { copyFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { removeTree } from './copy.ts'
+import { tablespacesOf } from './make-copy.ts'
 import { newestHistoryFile, walFolder } from './timeline-files.ts'
 
 /** Where the data lie that a restore has replaced: the way back. */
@@ -19,15 +21,18 @@ export async function swapObstacle(dataDir: string): Promise<string | null> {
   const begun = restoredBeside(dataDir)
   if (existsSync(begun))
     return `${begun} is left from a restore that was interrupted. End what still works in it and delete it: pkill -f ${begun}; rm -r ${begun}*`
+  if (existsSync(tablespacesOf(begun)))
+    return `the tablespaces of the cluster may be in ${tablespacesOf(begun)} since an earlier restore. Do not delete it: restore by hand, as docs/backups.md says`
   const [own, above] = await Promise.all([stat(dataDir), stat(dirname(dataDir))])
   return own.dev === above.dev
     ? null
     : `${dataDir} is a disk of its own and cannot be renamed: restore by hand, as docs/backups.md says`
 }
 
-/** Its settings stay those of today; the data are those of then. Either there may be a file or not. */
+/** Its settings stay those of today; the data are those of then. The files of the copy turn archiving off: none of them may stay. */
 const SETTINGS = [
   'postgresql.conf',
+  'postgresql.auto.conf',
   'postgresql.base.conf',
   'pg_hba.conf',
   'pg_ident.conf',
@@ -39,7 +44,9 @@ export async function swapIn(dataDir: string): Promise<void> {
   for (const name of SETTINGS) {
     const from = join(dataDir, name)
     if (existsSync(from)) await copyFile(from, join(restoredBeside(dataDir), name))
+    else await rm(join(restoredBeside(dataDir), name), { force: true })
   }
+  await removeTree(join(walFolder(restoredBeside(dataDir)), '.wal-g'))
   await archiveTimeline(restoredBeside(dataDir))
   await rename(dataDir, replacedBy(dataDir))
   await rename(restoredBeside(dataDir), dataDir)
@@ -52,7 +59,8 @@ export async function swapIn(dataDir: string): Promise<void> {
  */
 async function archiveTimeline(restored: string): Promise<void> {
   const newest = await newestHistoryFile(restored)
-  if (newest !== null) await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
+  if (newest !== null)
+    await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
 }
 
 /** @returns whether there was anything to put back */

@@ -1,11 +1,12 @@
 import { existsSync } from 'node:fs'
-import { rm, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Clock } from '../ports/clock.ts'
-import { askCopy, type CopyPlace, makeFolder, roomObstacle, startCopy, stopCopy, withSocketFolder } from './copy.ts'
+import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy, withSocketFolder } from './copy.ts'
 import type { Backup } from './core/repository.ts'
-import type { BackupSource, BackupTool } from './tools/port.ts'
+import { startIsolated, tablespaceObstacle } from './isolation.ts'
 import { runTool } from './tool.ts'
+import type { BackupSource, BackupTool } from './tools/port.ts'
 
 export interface TestRestore {
   readonly tool: BackupTool
@@ -32,7 +33,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   const { tool, backup, source, binDir, clock } = request
   const folder = `${source.dataDir}.restore-test`
   const dataDir = join(folder, 'data')
-  await rm(folder, { recursive: true, force: true })
+  await removeTree(folder)
   const obstacle = await roomObstacle(backup, folder)
   if (obstacle !== null) return { kind: 'not made', reason: obstacle }
   try {
@@ -41,6 +42,8 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
+    const overlap = await tablespaceObstacle(dataDir, source.dataDir)
+    if (overlap !== null) return { kind: 'not made', reason: overlap }
     const accessFile = join(folder, 'pg_hba.conf')
     await writeFile(accessFile, 'local all all trust\n')
     return await withSocketFolder(async (socketDir) => {
@@ -54,7 +57,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         logFile: join(folder, 'log'),
       }
       try {
-        const failure = (await startCopy(place, clock, signal)) ?? (await examine(place, source.user, signal))
+        const failure = (await startIsolated(place, clock, signal)) ?? (await examine(place, source.user, signal))
         if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
       } finally {
@@ -62,7 +65,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
       }
     })
   } finally {
-    await rm(folder, { recursive: true, force: true })
+    await removeTree(folder)
   }
 }
 

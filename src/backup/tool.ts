@@ -75,7 +75,7 @@ export function runTool(argv: readonly string[], options: ToolOptions): Promise<
     child.once('error', (error) => end({ kind: 'failed', reason: error.message }))
     child.once('close', (code) => {
       if (kill) clearTimeout(kill)
-      if (code === 0) return end({ kind: 'done', output })
+      if (code === 0 && stopped === null) return end({ kind: 'done', output })
       end({
         kind: 'failed',
         reason: stopped ?? reasonIn(errors || output, `${program} ended with ${code ?? 'a signal'}`, options.reasonAt),

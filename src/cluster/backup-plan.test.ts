@@ -52,5 +52,6 @@ test('a section with bad values still makes backups', () => {
 test('no backup is deleted by a retention that cannot be read as a whole', () => {
   assert.deepEqual(parseBackupPlan({ keep_full: 3 })?.retention, { fullBackups: 3, days: 0 })
   assert.deepEqual(parseBackupPlan({ keep_days: '30' })?.retention, { fullBackups: 1, days: 30 })
-  for (const keep_days of ['a month', 0, -1, []]) assert.equal(parseBackupPlan({ keep_full: 3, keep_days })?.retention, null)
+  for (const keep_days of ['a month', 0, -1, []])
+    assert.equal(parseBackupPlan({ keep_full: 3, keep_days })?.retention, null)
 })

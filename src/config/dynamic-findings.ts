@@ -1,4 +1,11 @@
-import { BACKUP_TOOLS, parseBackupTool, parseKept, isStanza, parseSchedule, SCHEDULE_FORMS } from '../cluster/backup-plan.ts'
+import {
+  BACKUP_TOOLS,
+  isStanza,
+  parseBackupTool,
+  parseKept,
+  parseSchedule,
+  SCHEDULE_FORMS,
+} from '../cluster/backup-plan.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { isRouterName } from '../cluster/routing.ts'
 import { isHoldLimit, isWholeSeconds, TIMING_KEYS } from '../cluster/settings.ts'
@@ -30,7 +37,11 @@ const BOOLEAN: Rule = { fits: (value) => parseBool(value) !== undefined, expecte
 const MAPPING: Rule = { fits: isObject, expected: 'a dictionary (key: value)', instead: LAST_GOOD }
 
 const SCHEDULE = { fits: (value: Json) => parseSchedule(value) !== null, expected: SCHEDULE_FORMS }
-const KEPT: Rule = { fits: (value) => parseKept(value) !== null, expected: 'a whole number from 1 on', instead: 'no backup is deleted' }
+const KEPT: Rule = {
+  fits: (value) => parseKept(value) !== null,
+  expected: 'a whole number from 1 on',
+  instead: 'no backup is deleted',
+}
 
 const RULES: Readonly<Record<string, Rule>> = {
   ...Object.fromEntries(
@@ -73,7 +84,11 @@ const RULES: Readonly<Record<string, Rule>> = {
     instead: 'what is no text is ignored',
   },
   backup: { ...MAPPING, instead: 'no backups are made' },
-  'backup.tool': { fits: (value) => parseBackupTool(value) !== null, expected: BACKUP_TOOLS.join(' or '), instead: DEFAULT },
+  'backup.tool': {
+    fits: (value) => parseBackupTool(value) !== null,
+    expected: BACKUP_TOOLS.join(' or '),
+    instead: DEFAULT,
+  },
   'backup.keep_full': KEPT,
   'backup.keep_days': KEPT,
   'backup.stanza': {

@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import type { Backup, Repository } from '../backup/core/repository.ts'
 import { backupFor, parseMoment } from '../backup/core/restorable.ts'
-import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd } from '../backup/tools/port.ts'
-import { backupTool } from '../backup/tools/choose.ts'
-import type { BackupToolName } from '../cluster/backup-plan.ts'
 import { runTool } from '../backup/tool.ts'
+import { backupTool } from '../backup/tools/choose.ts'
+import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd } from '../backup/tools/port.ts'
+import type { BackupToolName } from '../cluster/backup-plan.ts'
 import { printUtcSeconds } from '../cluster/timestamp.ts'
 import { lockOwner } from '../cluster/view.ts'
 import { callMember, isAnswer } from './calls.ts'
@@ -53,10 +53,18 @@ export async function findOrigin(
   if (typeof atMs === 'string') throw new CtlError(atMs)
   const plan = group?.settings.backup ?? null
   const name = given.tool ?? (given.stanza === null ? plan?.tool : null) ?? 'pgbackrest'
-  const tool = backupTool(plan?.tool === name ? plan : { tool: name, command: [name] }, given.stanza ?? plan?.stanza ?? cluster)
+  const tool = backupTool(
+    plan?.tool === name ? plan : { tool: name, command: [name] },
+    given.stanza ?? plan?.stanza ?? cluster,
+  )
   const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
   if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}`)
   const { repository } = read
+  const [own, found] = [group?.view.initialize, repository.database?.systemIdentifier]
+  if (given.stanza === null && given.tool === null && own && found && own !== found)
+    throw new CtlError(
+      `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${own}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
+    )
   const backup = backupFor(repository, atMs, tool.stanza, group?.view.history ?? null)
   if (typeof backup === 'string') throw new CtlError(backup)
   const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)

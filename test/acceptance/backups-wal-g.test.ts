@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { ConfigDocument } from '../../lab/member.ts'
 import { giveTo, serverUser } from '../../lab/server-user.ts'
 import { until } from '../../lab/wait.ts'
-import { backUp, backupStories, LIMIT_MS, clone, rowsOfCopy, told } from '../support/backup-stories.ts'
+import { backUp, backupStories, clone, LIMIT_MS, rowsOfCopy, told } from '../support/backup-stories.ts'
 
 const skip = spawnSync('wal-g', ['--version']).status !== 0 && 'WAL-G is not installed: put wal-g into PATH'
 
@@ -39,7 +39,10 @@ else {
   told('old backups are deleted, a damaged one hides no other, and a delta is restored', async (cluster) => {
     const leader = cluster.member('n2')
     const folder = join(cluster.folder, 'repository/basebackups_005')
-    const names = (): readonly string[] => readdirSync(folder).flatMap((one) => /^(.*)_backup_stop/.exec(one)?.[1] ?? []).sort()
+    const names = (): readonly string[] =>
+      readdirSync(folder)
+        .flatMap((one) => /^(.*)_backup_stop/.exec(one)?.[1] ?? [])
+        .sort()
     await leader.rest('PATCH', '/config', { backup: { keep_full: 2 } })
     await until('two are left', LIMIT_MS, async () => {
       await backUp('full')

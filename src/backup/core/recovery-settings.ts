@@ -3,10 +3,15 @@ export function recoveryTime(atMs: number): string {
   return new Date(atMs).toISOString().replace('T', ' ').replace('Z', '+00')
 }
 
+/** A value as it stands between quotes in a configuration file of PostgreSQL. */
+export function escapeSetting(value: string): string {
+  return value.replace(/['\\]/g, '$&$&')
+}
+
 /** Lines for a configuration file of PostgreSQL. */
 export function printSettings(settings: Readonly<Record<string, string>>): string {
   return Object.entries(settings)
-    .map(([name, value]) => `${name} = '${value.replace(/['\\]/g, '$&$&')}'\n`)
+    .map(([name, value]) => `${name} = '${escapeSetting(value)}'\n`)
     .join('')
 }
 

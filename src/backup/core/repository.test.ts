@@ -70,7 +70,10 @@ test('a moment needs a backup that was complete by then, and without errors', ()
   const label = (at: string) => backupBefore(backups, Date.parse(at))?.label
   assert.equal(label('2026-12-13T02:00:05Z'), undefined)
   assert.equal(label('2026-12-17T02:00:09Z'), FULL.label)
+  assert.equal(label('2026-12-17T02:00:10Z'), FULL.label, 'the other one ended some time in that second')
   assert.equal(label('2026-12-17T12:00:00Z'), INCREMENTAL.label)
+  const damaged = { ...INCREMENTAL, annotation: { 'matriarch-test': '1797545667 invalid page' } }
+  assert.equal(backupBefore(read(FULL, damaged).backups, Number.POSITIVE_INFINITY)?.label, FULL.label)
 })
 
 test('a backup that the cluster has left behind when it was taken back is not begun with', () => {

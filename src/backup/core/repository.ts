@@ -107,9 +107,11 @@ export function printTest({ atMs, problem }: NonNullable<Backup['test']>): strin
   return `${Math.round(atMs / 1000)} ${problem === null ? 'ok' : inOneLine(problem, 200)}`
 }
 
-/** The one to restore for the state at `atMs`: the newest that was complete by then. */
+/** The one to restore for the state at `atMs`: the newest that was complete by then. One that failed its test is the last choice. */
 export function backupBefore(backups: readonly Backup[], atMs: number): Backup | null {
-  return backups.findLast(({ stopMs, hasErrors }) => stopMs <= atMs && !hasErrors) ?? null
+  const complete = backups.filter(({ stopMs, hasErrors }) => stopMs <= atMs && !hasErrors)
+  // pgBackRest tells whole seconds: a backup can have ended up to a second later than it says.
+  return complete.findLast(({ stopMs, test }) => stopMs + 1000 <= atMs && !test?.problem) ?? complete.at(-1) ?? null
 }
 
 /**

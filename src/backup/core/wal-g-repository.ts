@@ -85,7 +85,11 @@ function withWholeSizes(backups: readonly Backup[]): readonly Backup[] {
 }
 
 /** @returns the full backup before which backups and WAL may be deleted; `null`: nothing may */
-export function oldestToKeep({ backups, isShared }: WalGRepository, retention: Retention, nowMs: number): Backup | null {
+export function oldestToKeep(
+  { backups, isShared }: WalGRepository,
+  retention: Retention,
+  nowMs: number,
+): Backup | null {
   if (isShared) return null
   const usable = backups.filter(({ type, test }) => type === 'full' && (test?.problem ?? null) === null)
   const found = usable.findLast(

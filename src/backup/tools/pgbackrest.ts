@@ -1,4 +1,4 @@
-import { recoveryTime } from '../core/recovery-settings.ts'
+import { escapeSetting, recoveryTime, strictRestoreCommand } from '../core/recovery-settings.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
 import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, TRANSFER_LIMIT_MS } from './port.ts'
@@ -42,6 +42,7 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
           `--tablespace-map-all=${into}.tablespaces`,
           `--set=${backup.label}`,
           ...recoveryOptions(until),
+          `--recovery-option=restore_command=${restoreCommand([...command, `--stanza=${stanza}`, `--pg1-path=${into}`])}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',
           'restore',
@@ -54,6 +55,11 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
         signal,
       }),
   }
+}
+
+/** pgBackRest puts it between quotes as it is. `archive-get` ends with 1 for a file that the archive does not have. */
+function restoreCommand(words: readonly string[]): string {
+  return escapeSetting(strictRestoreCommand([...words, 'archive-get'], 1))
 }
 
 function serverOptions({ dataDir, port, socketDir, user }: BackupSource): readonly string[] {
@@ -71,4 +77,3 @@ function recoveryOptions(until: RecoveryEnd): readonly string[] {
   const type = until.kind === 'moment' ? ['--type=time', `--target=${recoveryTime(until.atMs)}`] : ['--type=immediate']
   return [...type, '--target-action=promote']
 }
-

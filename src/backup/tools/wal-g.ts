@@ -4,10 +4,25 @@ import type { Retention } from '../../cluster/backup-plan.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { printSettings, recoveryTime, strictRestoreCommand } from '../core/recovery-settings.ts'
 import { type Backup, type BackupType, printTest } from '../core/repository.ts'
-import { backupNames, hasTablespaces, oldestToKeep, parseWalGRepository, type WalGRepository } from '../core/wal-g-repository.ts'
+import {
+  backupNames,
+  hasTablespaces,
+  oldestToKeep,
+  parseWalGRepository,
+  type WalGRepository,
+} from '../core/wal-g-repository.ts'
 import { newestHistoryFile } from '../timeline-files.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
-import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RepositoryOutcome, type RestoreOutcome, type RestoreRequest, TRANSFER_LIMIT_MS } from './port.ts'
+import {
+  type BackupSource,
+  type BackupTool,
+  QUESTION_LIMIT_MS,
+  type RecoveryEnd,
+  type RepositoryOutcome,
+  type RestoreOutcome,
+  type RestoreRequest,
+  TRANSFER_LIMIT_MS,
+} from './port.ts'
 
 /** WAL-G cannot add a note to a finished backup: the results of test restores are in this file of the repository. */
 const TESTS_FILE = 'matriarch-tests.json'
@@ -16,11 +31,13 @@ const TESTS_MAX = 200
 const DELTAS_MAX = 1000
 /** Exit status of `wal-fetch` for a file that the archive does not have. */
 const NO_SUCH_WAL = 74
+/** A backup that was made on a replica has its settings. */
+const NO_REPLICA = { archive_cleanup_command: '', recovery_end_command: '', recovery_min_apply_delay: '0' }
 const TABLESPACES =
   'the backup has tablespaces, and WAL-G would write them over those of the cluster. Restore it by hand on another host: wal-g backup-fetch'
 
 /** @param command the words that start WAL-G with its settings */
-export function walGRestoreCommand(command: readonly string[]): string {
+function walGRestoreCommand(command: readonly string[]): string {
   return strictRestoreCommand([...command, 'wal-fetch'], NO_SUCH_WAL)
 }
 
@@ -52,7 +69,9 @@ export class WalG implements BackupTool {
     const read = await this.list(signal)
     if (read.kind === 'unknown') return { kind: 'failed', reason: read.reason }
     const oldest = oldestToKeep(read.repository, retention, nowMs)
-    return oldest ? this.#transfer(['delete', 'before', oldest.label, '--confirm'], { signal }) : { kind: 'done', output: '' }
+    return oldest
+      ? this.#transfer(['delete', 'before', oldest.label, '--confirm'], { signal })
+      : { kind: 'done', output: '' }
   }
 
   /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */
@@ -68,7 +87,12 @@ export class WalG implements BackupTool {
     if (isScattered) return { kind: 'refused', reason: TABLESPACES }
     const fetched = await this.fetch(backup.label, into, signal)
     if (fetched.kind === 'failed') return fetched
-    const settings = { archive_mode: 'off', restore_command: walGRestoreCommand(this.#command), ...target(until) }
+    const settings = {
+      ...NO_REPLICA,
+      archive_mode: 'off',
+      restore_command: walGRestoreCommand(this.#command),
+      ...target(until),
+    }
     await appendFile(join(into, 'postgresql.auto.conf'), `\n${printSettings(settings)}`, { mode: 0o600 })
     // A backup that was made on a replica would wait for its primary.
     await rm(join(into, 'standby.signal'), { force: true })

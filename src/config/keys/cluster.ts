@@ -105,9 +105,18 @@ export const CLUSTER_KEYS: readonly Key[] = [
     ],
   }),
   ...section('bootstrap.dcs.backup', 'reload', {
-    tool: ['With what the leader makes the backups that are due: `pgbackrest` or `wal-g`.', { default: 'pgbackrest', type: 'string' }],
-    command: ['Starts the tool, which has its own file for the repository.', { otherwise: 'the name of the tool', type: 'string' }],
-    keep_full: ['WAL-G only: so many full backups are kept. Without this and `keep_days` nothing is deleted.', { type: 'integer' }],
+    tool: [
+      'With what the leader makes the backups that are due: `pgbackrest` or `wal-g`.',
+      { default: 'pgbackrest', type: 'string' },
+    ],
+    command: [
+      'Starts the tool, which has its own file for the repository.',
+      { otherwise: 'the name of the tool', type: 'string' },
+    ],
+    keep_full: [
+      'WAL-G only: so many full backups are kept. Without this and `keep_days` nothing is deleted.',
+      { type: 'integer' },
+    ],
     keep_days: ['WAL-G only: every moment of so many days stays restorable.', { type: 'integer' }],
     stanza: ['Name of the cluster in the repository of pgBackRest.', { otherwise: '`scope`', type: 'string' }],
     full: [`When a full backup is due: ${SCHEDULE_FORMS}.`, { default: 'sunday 02:00', type: 'string' }],

@@ -1,8 +1,8 @@
-import { isAbsolute, resolve } from 'node:path'
+import { isAbsolute, join, resolve } from 'node:path'
 import type { CopyPlace } from '../../backup/copy.ts'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
-import { defineCommand } from '../cli/command.ts'
 import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
+import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
@@ -36,13 +36,21 @@ export default defineCommand({
     if (!isAbsolute(into) || resolve(into) === '/')
       throw new CtlError(`--into ${into}: expected a path that begins with /`)
     if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
+    if (config.member && `${resolve(into)}/`.startsWith(`${resolve(config.member.dataDir)}/`))
+      throw new CtlError(`--into ${into}: expected a place outside of the data directory of ${config.member.name}`)
+    if (port < 1 || port > 65535) throw new CtlError(`--port ${port}: expected a number from 1 to 65535`)
     const cluster = clusterName(session, args.cluster)
-    const origin = await findOrigin(session, cluster, await groupOrNull(session, cluster, stanza === null && tool === null), {
-      tool,
-      at,
-      stanza,
-      binDir,
-    })
+    const origin = await findOrigin(
+      session,
+      cluster,
+      await groupOrNull(session, cluster, stanza === null && tool === null),
+      {
+        tool,
+        at,
+        stanza,
+        binDir,
+      },
+    )
     const dataDir = resolve(into)
     const place: CopyPlace = {
       dataDir,
@@ -51,14 +59,14 @@ export default defineCommand({
       socketDir: dataDir,
       listen: '127.0.0.1',
       accessFile: null,
-      logFile: `${dataDir}.log`,
+      logFile: join(dataDir, 'copy.log'),
     }
     const obstacle = await copyPlaceObstacle(place, origin.backup)
     if (obstacle !== null) throw new CtlError(obstacle)
     const user = config.member?.superuser ?? 'postgres'
     terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, from the backup ${origin.backup.label}\n`)
     const made = await withProgress(session, 'Restoring', DAY_MS, () =>
-      makeCopy({ ...origin, place, user }, clock, signal),
+      makeCopy({ ...origin, place, member: config.member }, clock, signal),
     )
     if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
     if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
-import { askCopy, type CopyPlace, stopCopy } from '../../backup/copy.ts'
-import { copyPlaceObstacle, makeCopy, tablespacesOf } from '../../backup/make-copy.ts'
+import { type CopyPlace, stopCopy } from '../../backup/copy.ts'
+import { copyPlaceObstacle, makeCopy, removeCopy } from '../../backup/make-copy.ts'
 import { replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from '../../backup/swap.ts'
 import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
@@ -21,15 +21,6 @@ const DAY_MS = 86_400_000
 const START_LIMIT_MS = 600_000
 const LOCK_LIMIT_MS = 120_000
 const POLL_MS = 1000
-/** What pgBackRest has set for the recovery; nothing of it is for the cluster. */
-const RECOVERY_SETTINGS = [
-  'archive_mode',
-  'restore_command',
-  'recovery_target',
-  'recovery_target_action',
-  'recovery_target_time',
-  'recovery_target_timeline',
-]
 
 export default defineCommand({
   description:
@@ -49,16 +40,19 @@ export default defineCommand({
     const place = placeBeside(own, origin.binDir)
     const obstacle = (await swapObstacle(own.dataDir)) ?? (await copyPlaceObstacle(place, origin.backup))
     if (obstacle !== null) throw new CtlError(obstacle)
-    await prepare(session, own, place, { ...origin, user: own.superuser })
+    await prepare(session, own, place, { ...origin, member: own })
     session.terminal.write(
       `From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(own.dataDir)}, on this host.\n`,
     )
     if (!force) await confirmName(session, cluster, place)
-    await setPause(session, true, { cluster, group: group.number, wait: true })
+    const paused = await pauseUnder(session, cluster, target).catch(async (error: unknown) => {
+      await removeCopy(place)
+      throw error
+    })
     await exchange(session, cluster, target, own, origin.binDir)
     await rm(place.logFile, { force: true })
     if (group.settings.backup) await backUp(session, target)
-    await copyAnew(session, group, target)
+    await copyAnew(session, paused, target)
     await setPause(session, false, { cluster, group: group.number, wait: true })
     session.terminal.write(`Success: ${cluster} is ${untilText(origin.until)}\n`)
   },
@@ -102,7 +96,6 @@ async function prepare(
   const made = await withProgress(session, 'Restoring', DAY_MS, () => makeCopy({ ...request, place }, clock, signal))
   if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-  for (const name of RECOVERY_SETTINGS) await askCopy(place, own.superuser, `ALTER SYSTEM RESET ${name}`, signal)
   if (!(await stopCopy(place, 'fast')))
     throw new CtlError(`Nothing was changed: the copy in ${place.dataDir} does not stop`)
 }
@@ -117,8 +110,15 @@ async function confirmName({ terminal }: Session, cluster: string, place: CopyPl
   if (answer !== cluster) throw new CtlError('Nothing was changed')
 }
 
-async function removeCopy({ dataDir, logFile }: CopyPlace): Promise<void> {
-  for (const path of [dataDir, tablespacesOf(dataDir), logFile]) await rm(path, { recursive: true, force: true })
+/** Restoring can take hours. If another member leads by now, the restored data would become a second primary. */
+async function pauseUnder(session: Session, cluster: string, { name, group }: Target): Promise<Group> {
+  const options = { cluster, group: group.number, wait: true }
+  await setPause(session, true, options)
+  const now = (await readSnapshot(session, cluster, group.number)).groups[0]
+  if (!now.settings.paused) throw new CtlError('Nothing was changed: the cluster could not be paused')
+  if (lockOwner(now.view) === name) return now
+  await setPause(session, false, options)
+  throw new CtlError(`Nothing was changed: ${name} is not the leader any more. Run this on the host of the new leader`)
 }
 
 /** The cluster is paused, so nobody takes over from a leader whose server is down. */
