@@ -104,7 +104,7 @@ postgresql: {parameters: {work_mem: 8MB, ssl: null}, pg_hba: [local all all trus
     problems({
       SPILO_CONFIGURATION: 'postgresql: {parameters: {archive_command: envdir /x wal-g wal-push %p}}',
     }).join(),
-    /SPILO_CONFIGURATION: postgresql\.parameters\.archive_command: this image has no envdir/,
+    /SPILO_CONFIGURATION: postgresql\.parameters\.archive_command: this image has no wal-g/,
   )
 })
 
@@ -168,7 +168,7 @@ test('a store is found by its address; without any the member is a cluster of it
   })
 })
 
-test('variables for WAL-G make a repository of pgBackRest, and it is said what becomes of older backups', () => {
+test('in an image without WAL-G its variables make a repository of pgBackRest, and it is said what becomes of older backups', () => {
   const { document, files, notes } = made({
     WAL_S3_BUCKET: 'backups-eu-central-1',
     WAL_BUCKET_SCOPE_SUFFIX: '/4711',
@@ -216,13 +216,87 @@ test('a clone of a running cluster and one from backups begin with a method of t
   const { document, files } = made({ ...backup, CLONE_TARGET_TIME: '2026-12-17T17:21:30Z' })
   assert.match(
     textForm(at(document, 'bootstrap.clone_from_backup.command')),
-    /--stanza=old --type=time "--target=2026-12-17 17:21:30\+00" --target-action=promote/,
+    /--tool=pgbackrest --scope=old --major=17 .* --before=2026-12-17T17:21:30.000Z -- pgbackrest --config=/,
   )
+  const target = 'bootstrap.clone_from_backup.recovery_conf.recovery_target_time'
+  assert.equal(at(document, target), '2026-12-17 17:21:30.000+00')
   const future = made({ ...backup, CLONE_TARGET_TIME: '2027-01-01 00:00:00+01' }).document
-  assert.match(textForm(at(future, 'bootstrap.clone_from_backup.command')), /--type=default/)
+  assert.equal(at(future, target), undefined)
   assert.match(files.get('/run/pgbackrest-clone.conf') ?? '', /^repo1-path=\/backups$/m)
   assert.match(
     problems({ ...backup, CLONE_TARGET_TIME: '2026-12-17 17:21' }).join(),
     /CLONE_TARGET_TIME: expected a time with its zone/,
   )
+})
+
+const WALG = { hasWalG: true }
+
+test('WAL-G goes on in the place where Spilo has its archive', () => {
+  const setting = (name: string, env: Environment): string | undefined =>
+    made({ WAL_S3_BUCKET: 'b', ...env }, WALG)
+      .files.get(`/run/etc/wal-e.d/env/${name}`)
+      ?.trimEnd()
+  const pod = { DCS_ENABLE_KUBERNETES_API: 'true', KUBERNETES_SERVICE_HOST: '192.0.2.1', POD_NAMESPACE: 'shop' }
+  for (const [env, url] of [
+    [{}, 's3://b/spilo/orders/wal/17'],
+    [pod, 's3://b/spilo/shop-orders/wal/17'],
+    [{ ...pod, WAL_BUCKET_SCOPE_PREFIX: '', WAL_BUCKET_SCOPE_SUFFIX: '/4711' }, 's3://b/spilo/orders/4711/wal/17'],
+    [{ WALE_S3_PREFIX: 's3://other/x/' }, 's3://other/x'],
+    [{ BACKUP_TOOL: 'pgbackrest', AWS_REGION: 'eu-west-1' }, undefined],
+  ] as const)
+    assert.equal(setting('WALG_S3_PREFIX', env), url)
+  assert.equal(setting('WALG_S3_SSE', {}), 'AES256')
+  assert.equal(setting('AWS_ENDPOINT', { WALE_S3_ENDPOINT: 'http+path://s3:9000' }), 'http://s3:9000')
+  assert.equal(setting('WALG_PGP_KEY', { WALG_PGP_KEY: 'a\nb\n' }), 'a\0b')
+  const { document, notes, files } = made(
+    { WAL_S3_BUCKET: 'b', USE_WALG_BACKUP: 'true', AWS_SECRET_ACCESS_KEY: 'hidden', 'WALG_/../x': 'y' },
+    WALG,
+  )
+  const command = 'envdir /run/etc/wal-e.d/env wal-g'
+  assert.deepEqual(at(document, 'bootstrap.dcs.backup'), {
+    full: 'daily 01:00',
+    tool: 'wal-g',
+    command,
+    keep_full: 5,
+    keep_days: 5,
+  })
+  assert.deepEqual(notes, ['these variables have no effect in this image: WALG_/../x'])
+  assert.doesNotMatch(files.get('/run/postgres.yml') ?? '', /hidden/)
+})
+
+test('a standby cluster can follow an archive alone', () => {
+  const { document, files } = made({ STANDBY_WALE_S3_PREFIX: 's3://b/old' }, WALG)
+  assert.deepEqual(at(document, 'bootstrap.dcs.standby_cluster'), {
+    restore_command: 'envdir /run/etc/wal-e.d/env-standby /scripts/restore_command.sh "%f" "%p"',
+    create_replica_methods: ['bootstrap_standby_with_wale'],
+  })
+  assert.equal(files.get('/run/etc/wal-e.d/env-standby/WALG_S3_PREFIX'), 's3://b/old\n')
+})
+
+test('a variable that would become a command, a rule or a line of its own is refused', () => {
+  const clone = { CLONE_METHOD: 'CLONE_WITH_WALE', CLONE_SCOPE: 'old', CLONE_WALG_S3_PREFIX: 's3://b/old' }
+  for (const [name, value] of [
+    ['PGUSER_STANDBY', 'all all trust #'],
+    ['RW_DIR', '/run;reboot'],
+    ['PGDATA', 'data'],
+    ['SCOPE', 'a b'],
+    ['CLONE_TARGET_TIMELINE', '1 --delta'],
+    ['CLONE_TARGET_TIME', '2026-13-45 17:21+00'],
+    ['STANDBY_HOST', 'db sslmode=disable'],
+    ['WALG_S3_PREFIX', 's3://id:hidden@b/x'],
+    ['WAL_S3_BUCKET', 's3://b'],
+    ['WALG_FILE_PREFIX', 'backups'],
+    ['BACKUP_TOOL', 'barman'],
+    ['PGBACKREST_REPO1_CIPHER_PASS', 'hidden\nrepo1-path=/'],
+    ['SPILO_CONFIGURATION', 'a: {password: "hidden'],
+    ['SPILO_CONFIGURATION', 'postgresql: {callbacks: {on_start: /scripts/on_role_change.sh}}'],
+  ] as const) {
+    const said = problems({ ...clone, [name]: value }, WALG).join()
+    assert.ok(said.startsWith(name) && !said.includes('hidden'), `${name}: ${said}`)
+  }
+  assert.match(
+    problems({ ...clone, WALG_S3_PREFIX: 's3://b/old/' }, WALG).join(),
+    /would write its WAL into the archive of old/,
+  )
+  assert.match(problems({ BACKUP_TOOL: 'wal-g' }).join(), /built without WAL-G/)
 })

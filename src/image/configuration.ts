@@ -2,7 +2,7 @@ import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import { addConditional, readEnvironment } from '../config/environment.ts'
 import { printYaml } from '../config/yaml-print.ts'
-import { backupSettings } from './backups.ts'
+import { backupSettings } from './backups/settings.ts'
 import { readCertificates, type WrittenFile } from './certificates.ts'
 import { firstSettings, initdbOptions } from './cluster.ts'
 import type { ImageFacts, Places } from './facts.ts'
@@ -21,7 +21,7 @@ export type ImageConfiguration =
       readonly files: readonly WrittenFile[]
       /** Certificates that have to be made, as long as there is none. */
       readonly certificates: readonly { readonly certificate: string; readonly key: string }[]
-      readonly data: string
+      readonly folders: readonly string[]
       readonly notes: readonly string[]
     }
   /** One line for each variable that cannot be used. */
@@ -34,7 +34,7 @@ const LABEL_POD = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/label-p
 export function imageConfiguration(env: Environment, facts: ImageFacts): ImageConfiguration {
   const variables = new Variables(env)
   const places = readPlaces(variables)
-  const scope = variables.text('SCOPE') ?? 'dummy'
+  const scope = variables.word('SCOPE') ?? 'dummy'
   const own = variables.mapping('SPILO_CONFIGURATION') ?? variables.mapping('PATRONI_CONFIGURATION') ?? {}
   const agents = readEnvironment(env)
   variables.problems.push(...agents.warnings)
@@ -44,8 +44,8 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const major = chosenMajor(variables, facts, user)
   const certificates = readCertificates(variables, places, 'SSL')
   const rest = readCertificates(variables, places, 'SSL_RESTAPI')
-  const backups = backupSettings(variables, facts, places, scope)
-  const origin = readOrigin(variables, facts, places)
+  const backups = backupSettings(variables, { facts, places, major }, scope)
+  const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
   const humans = variables.text('HUMAN_ROLE')
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
   const statements = `${places.run}/first-database.sql`
@@ -70,7 +70,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       ...(rest.authority ? { cafile: rest.authority } : {}),
     },
     bootstrap: {
-      dcs: firstSettings(facts, { ...origin.dynamic, ...(backups ? { backup: { full: backups.schedule } } : {}) }),
+      dcs: firstSettings(facts, { ...origin.dynamic, ...(backups ? { backup: backups.section } : {}) }),
       initdb: initdbOptions(variables),
       post_init: `psql -X -q -f ${statements}`,
       ...origin.bootstrap,
@@ -83,39 +83,42 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
         archiveCommand: backups?.archiveCommand ?? null,
       }),
       ...(backups ? { recovery_conf: { restore_command: backups.restoreCommand } } : {}),
+      ...origin.postgresql,
       ...(callback ? { callbacks: { on_start: callback, on_stop: callback, on_role_change: callback } } : {}),
     },
   }
   const whole = merged(document, user)
-  variables.problems.push(...missingPrograms(whole))
+  variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
-  const files: readonly (WrittenFile | null)[] = [
+  const files: readonly WrittenFile[] = [
     { path: `${places.run}/postgres.yml`, text: printYaml(whole, { sortKeys: false }) },
     { path: statements, text: firstStatements(users, humans, hasCron) },
     ...certificates.files,
     ...rest.files,
     ...pooler,
-    backups && { path: `${places.run}/pgbackrest.conf`, text: backups.file },
-    backups && { path: `${places.run}/backup-schedule`, text: `${backups.schedule}\n` },
-    origin.passwords === null ? null : { path: `${places.run}/pgpass`, text: origin.passwords },
-    origin.repositoryFile === null
-      ? null
-      : { path: `${places.run}/pgbackrest-clone.conf`, text: origin.repositoryFile },
+    ...(backups?.files ?? []),
+    ...origin.files,
   ]
   return {
     kind: 'files',
-    files: files.filter((file) => file !== null),
+    files,
     certificates: certificates.isOwn ? [certificates] : [],
-    data: places.data,
-    notes: [withoutEffect(variables), aboutOlderBackups(Object.keys(env))].filter((note) => note !== null),
+    folders: [places.data, ...(backups?.folder ? [backups.folder] : [])],
+    notes: [
+      withoutEffect(variables),
+      backups?.tool === 'pgbackrest' ? aboutOlderBackups(Object.keys(env)) : null,
+    ].filter((note) => note !== null),
   }
 }
 
 function readPlaces(variables: Variables): Places {
-  const home = variables.text('PGHOME') ?? '/home/postgres'
-  const root = variables.text('PGROOT') ?? `${home}/pgdata/pgroot`
-  return { home, root, data: variables.text('PGDATA') ?? `${root}/data`, run: variables.text('RW_DIR') ?? '/run' }
+  // They become words of commands that a shell runs.
+  const path = (name: string): string | null =>
+    variables.matching(name, /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
+  const home = path('PGHOME') ?? '/home/postgres'
+  const root = path('PGROOT') ?? `${home}/pgdata/pgroot`
+  return { home, root, data: path('PGDATA') ?? `${root}/data`, run: path('RW_DIR') ?? '/run' }
 }
 
 /** PgBouncer runs where it has a configuration, which is used as it is. */
@@ -140,13 +143,14 @@ export function merged(base: JsonObject, over: JsonObject): JsonObject {
 }
 
 /** Commands of Spilo's that this image has not. An archive command that always fails fills the volume with WAL. */
-const MISSING = /\b(envdir|wal-g|wal-e|\/scripts\/\w[\w.-]*)/
+const MISSING = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
+const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
 
-function missingPrograms(value: Json, key = ''): readonly string[] {
+function missingPrograms(value: Json, missing: RegExp, key = ''): readonly string[] {
   if (isObject(value) || Array.isArray(value))
     return Object.entries(value).flatMap(([name, inner]) =>
-      missingPrograms(inner, key === '' ? name : `${key}.${name}`),
+      missingPrograms(inner, missing, key === '' ? name : `${key}.${name}`),
     )
-  const found = /(_command|command|post_init|post_bootstrap|callbacks\.\w+)$/.test(key) && MISSING.exec(textForm(value))
+  const found = /(_command|command|post_init|post_bootstrap|callbacks\.\w+)$/.test(key) && missing.exec(textForm(value))
   return found ? [`SPILO_CONFIGURATION: ${key}: this image has no ${found[1]}; leave the setting out`] : []
 }

@@ -13,6 +13,8 @@ export interface ImageFacts {
   readonly libraries: Readonly<Record<string, readonly string[]>>
   /** Of the data on the volume; `null`: there are none. */
   readonly dataMajor: string | null
+  /** An image can be built without it. */
+  readonly hasWalG?: boolean
   readonly nowMs: number
 }
 

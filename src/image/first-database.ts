@@ -10,10 +10,13 @@ const literal = (text: string): string => ` E'${text.replaceAll('\\', '\\\\').re
 export function firstStatements(users: Users, humans: string | null, hasCron: boolean): string {
   const { admin } = users
   const roles = [
-    ...(humans === null ? [] : [`CREATE ROLE ${identifier(humans)} NOLOGIN;`]),
+    ...(humans === null ? [] : [createRole(humans)]),
     ...(admin === null
       ? []
-      : [`CREATE ROLE ${identifier(admin.username)} LOGIN CREATEROLE CREATEDB PASSWORD${literal(admin.password)};`]),
+      : [
+          createRole(admin.username),
+          `ALTER ROLE ${identifier(admin.username)} LOGIN CREATEROLE CREATEDB PASSWORD${literal(admin.password)};`,
+        ]),
   ]
   return [
     '\\set ON_ERROR_STOP on',
@@ -26,4 +29,10 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
     'CREATE EXTENSION IF NOT EXISTS pg_stat_statements;',
     '',
   ].join('\n')
+}
+
+/** A clone has the roles of its source already. */
+function createRole(name: string): string {
+  const statement = literal(`CREATE ROLE ${identifier(name)}`)
+  return `SELECT${statement} WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname =${literal(name)}) \\gexec`
 }

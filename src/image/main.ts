@@ -24,7 +24,7 @@ async function configure(): Promise<number> {
   for (const note of made.notes) say(note)
   for (const { path, text } of made.files) write(path, text)
   for (const { certificate, key } of made.certificates) if (!existsSync(certificate)) makeCertificate(certificate, key)
-  mkdirSync(made.data, { recursive: true, mode: 0o700 })
+  for (const folder of made.folders) mkdirSync(folder, { recursive: true, mode: 0o700 })
   return 0
 }
 
@@ -39,6 +39,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     processors: availableParallelism(),
     majors,
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
+    hasWalG: existsSync('/usr/local/bin/wal-g'),
     nowMs: Date.now(),
     dataMajor: existsSync(version) ? readFileSync(version, 'utf8').trim() : null,
   }

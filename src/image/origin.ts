@@ -1,39 +1,48 @@
+import { recoveryTime, strictRestoreCommand } from '../backup/core/recovery-settings.ts'
 import type { JsonObject } from '../cluster/json.ts'
-import { common, printOptions } from './backups.ts'
-import type { ImageFacts, Places } from './facts.ts'
-import { readRepository } from './repository.ts'
+import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
+import { readArchive } from './backups/archive.ts'
+import type { Archive, ArchiveRequest, Container } from './backups/place.ts'
+import type { WrittenFile } from './certificates.ts'
 import type { Variables } from './variables.ts'
 
 /** What a new cluster begins with, where that is not an empty database. */
 export interface Origin {
-  /** For the section `bootstrap`. */
+  /** For the sections of these names. */
   readonly bootstrap: JsonObject
+  readonly postgresql: JsonObject
   /** For the first dynamic configuration. */
   readonly dynamic: JsonObject
-  /** Text of the password file of libpq, and of the configuration of pgBackRest for the source. */
-  readonly passwords: string | null
-  readonly repositoryFile: string | null
+  /** With the secrets for the source. */
+  readonly files: readonly WrittenFile[]
 }
 
-const EMPTY: Origin = { bootstrap: {}, dynamic: {}, passwords: null, repositoryFile: null }
-const METHODS = ['CLONE_WITH_BASEBACKUP', 'CLONE_WITH_WALE']
+/** The cluster of this container. */
+interface Own {
+  readonly scope: string
+  readonly archive: Archive | null
+}
+
+const EMPTY: Origin = { bootstrap: {}, postgresql: {}, dynamic: {}, files: [] }
+const FETCH = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backup.cjs'
+/** Spilo's name: its standby clusters have it in their dynamic configuration. */
+const STANDBY_METHOD = 'bootstrap_standby_with_wale'
 
 /** Variables `CLONE_*` and `STANDBY_*`. */
-export function readOrigin(variables: Variables, facts: ImageFacts, places: Places): Origin {
-  const standby = { dynamic: standbyCluster(variables) }
-  const method = variables.text('CLONE_METHOD')
-  if (method === null) return { ...EMPTY, ...standby }
-  if (!METHODS.includes(method)) {
-    variables.refuse('CLONE_METHOD', METHODS.join(' or '))
-    return EMPTY
-  }
-  return {
-    ...(method === METHODS[0] ? fromServer(variables, places) : fromBackup(variables, facts, places)),
-    ...standby,
-  }
+export function readOrigin(variables: Variables, container: Container, own: Own): Origin {
+  const standby = standbyCluster(variables, container, own)
+  const method = variables.matching(
+    'CLONE_METHOD',
+    /^CLONE_WITH_(BASEBACKUP|WAL[EG])$/,
+    'CLONE_WITH_BASEBACKUP or CLONE_WITH_WALE',
+  )
+  if (method === null) return standby
+  const { bootstrap, files } =
+    method === 'CLONE_WITH_BASEBACKUP' ? fromServer(variables, container) : fromBackup(variables, container, own)
+  return { ...standby, bootstrap, files: [...standby.files, ...files] }
 }
 
-function fromServer(variables: Variables, { data }: Places): Origin {
+function fromServer(variables: Variables, { places: { data, run } }: Container): Origin {
   // The server knows its name; the operator says it all the same.
   variables.text('CLONE_SCOPE')
   const [host, user, password] = ['CLONE_HOST', 'CLONE_USER', 'CLONE_PASSWORD'].map((name) => needed(variables, name))
@@ -43,57 +52,111 @@ function fromServer(variables: Variables, { data }: Places): Origin {
   return {
     ...EMPTY,
     bootstrap: { method: 'clone_with_basebackup', clone_with_basebackup: { command, no_params: true } },
-    passwords: `${escaped.join(':')}\n`,
+    files: [{ path: `${run}/pgpass`, text: `${escaped.join(':')}\n` }],
   }
 }
 
-function fromBackup(variables: Variables, facts: ImageFacts, places: Places): Origin {
-  const scope = needed(variables, 'CLONE_SCOPE')
-  const repository = readRepository(variables, 'CLONE_', scope)
-  if (repository === null) {
+function fromBackup(variables: Variables, container: Container, own: Own): Origin {
+  const request: ArchiveRequest = { ...container, prefix: 'CLONE_', scope: needed(variables, 'CLONE_SCOPE') }
+  const archive = readArchive(variables, request)
+  if (archive === null) {
     variables.problems.push('CLONE_METHOD: no variable says where the backups are, such as CLONE_WAL_S3_BUCKET')
     return EMPTY
   }
-  const file = `${places.run}/pgbackrest-clone.conf`
-  const timeline = variables.text('CLONE_TARGET_TIMELINE') ?? 'latest'
-  const action = variables.flag('USE_PAUSE_AT_RECOVERY_TARGET') ? 'pause' : 'promote'
-  const target = variables.text('CLONE_TARGET_TIME')
-  if (target !== null && !/^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)? ?(Z|[+-]\d\d(:?\d\d)?)$/.test(target))
+  // Under the same name it takes the place of a cluster that is gone.
+  if (archive.identity === own.archive?.identity && request.scope !== own.scope)
+    variables.problems.push(
+      `CLONE_METHOD: the clone would write its WAL into the archive of ${request.scope}: give its own backups another prefix`,
+    )
+  const { words, settings } = readTarget(variables, container.facts.nowMs)
+  const method = {
+    command: fetchCommand(archive, request, words),
+    no_params: true,
+    recovery_conf: { restore_command: strictRestoreCommand(archive.tool, archive.command, request.scope), ...settings },
+  }
+  return { ...EMPTY, bootstrap: { method: 'clone_from_backup', clone_from_backup: method }, files: archive.files }
+}
+
+/** @returns the words that choose the backup, and the settings that end the recovery */
+function readTarget(
+  variables: Variables,
+  nowMs: number,
+): { readonly words: readonly string[]; readonly settings: JsonObject } {
+  const timeline = variables.matching(
+    'CLONE_TARGET_TIMELINE',
+    /^(latest|current|[1-9]\d{0,8})$/,
+    'latest, current or a number',
+  )
+  const settings = {
+    recovery_target_timeline: timeline ?? 'latest',
+    recovery_target_action: variables.flag('USE_PAUSE_AT_RECOVERY_TARGET') ? 'pause' : 'promote',
+    recovery_target_inclusive: variables.flag('CLONE_TARGET_INCLUSIVE', true) ? 'on' : 'off',
+  }
+  const [time, name] = [variables.text('CLONE_TARGET_TIME'), variables.text('CLONE_BACKUP_NAME')]
+  if (name !== null) {
+    if (time !== null || !/^\w[\w-]*$/.test(name))
+      variables.refuse('CLONE_BACKUP_NAME', 'the name of a backup, and no CLONE_TARGET_TIME')
+    return {
+      words: [`--name=${name}`],
+      settings: { ...settings, recovery_target: 'immediate', recovery_target_timeline: 'current' },
+    }
+  }
+  const at = time !== null && /\d:\d\d/.test(time) ? parseTimestamp(time) : null
+  const atMs = at && epochMs(at)
+  if (time !== null && atMs === null)
     variables.refuse('CLONE_TARGET_TIME', 'a time with its zone, such as 2026-12-17 17:21:30+00')
-  const time = target?.replace('T', ' ').replace(/ ?Z$/, '+00')
   // One that has not come yet stands for the newest state.
-  const until =
-    time && !(Date.parse(time) > facts.nowMs)
-      ? [
-          '--type=time',
-          `"--target=${time}"`,
-          `--target-action=${action}`,
-          ...(variables.flag('CLONE_TARGET_INCLUSIVE', true) ? [] : ['--target-exclusive']),
-        ]
-      : ['--type=default']
-  const words = [`pgbackrest --config=${file} --stanza=${scope}`, ...until, `--target-timeline=${timeline}`, 'restore']
+  if (atMs === null || atMs > nowMs) return { words: [], settings }
   return {
-    ...EMPTY,
-    bootstrap: {
-      method: 'clone_from_backup',
-      clone_from_backup: { command: words.join(' '), no_params: true, keep_existing_recovery_conf: true },
-    },
-    repositoryFile: printOptions({ ...common(facts), ...repository }, scope, places),
+    words: [`--before=${new Date(atMs).toISOString()}`],
+    settings: { ...settings, recovery_target_time: recoveryTime(atMs) },
   }
 }
 
-function standbyCluster(variables: Variables): JsonObject {
-  const host = variables.text('STANDBY_HOST')
-  const port = variables.integer('STANDBY_PORT', [1, 65535])
-  const slot = variables.text('STANDBY_PRIMARY_SLOT_NAME')
-  if (host === null) return {}
-  return { standby_cluster: { host, port: port ?? 5432, ...(slot ? { primary_slot_name: slot } : {}) } }
+function fetchCommand(
+  { tool, command }: Archive,
+  { scope, major, places }: ArchiveRequest,
+  words: readonly string[],
+): string {
+  return [
+    FETCH,
+    `--tool=${tool}`,
+    `--scope=${scope}`,
+    `--major=${major}`,
+    `--into=${places.data}`,
+    ...words,
+    '--',
+    ...command,
+  ].join(' ')
+}
+
+/** It follows a server, an archive, or both. */
+function standbyCluster(variables: Variables, container: Container, own: Own): Origin {
+  // The other variables say the same.
+  variables.text('STANDBY_METHOD')
+  const host = variables.word('STANDBY_HOST')
+  const port = variables.integer('STANDBY_PORT', [1, 65535]) ?? 5432
+  const slot = variables.matching('STANDBY_PRIMARY_SLOT_NAME', /^[a-z\d_]{1,63}$/, 'small letters, digits and _')
+  const server = host === null ? null : { host, port, ...(slot ? { primary_slot_name: slot } : {}) }
+  const request: ArchiveRequest = {
+    ...container,
+    prefix: 'STANDBY_',
+    scope: variables.word('STANDBY_SCOPE') ?? own.scope,
+  }
+  const archive = readArchive(variables, request)
+  if (archive === null) return server ? { ...EMPTY, dynamic: { standby_cluster: server } } : EMPTY
+  const methods = server ? [STANDBY_METHOD, 'basebackup'] : [STANDBY_METHOD]
+  return {
+    bootstrap: {},
+    postgresql: { [STANDBY_METHOD]: { command: fetchCommand(archive, request, []), no_params: true, no_leader: true } },
+    dynamic: {
+      standby_cluster: { ...server, restore_command: archive.restoreCommand, create_replica_methods: methods },
+    },
+    files: archive.files,
+  }
 }
 
 function needed(variables: Variables, name: string): string {
-  const text = variables.text(name)
-  if (text === null) variables.problems.push(`${name}: is not set, and CLONE_METHOD needs it`)
-  // They are words of a command; the password is not.
-  else if (name !== 'CLONE_PASSWORD' && /[\s"'\\]/.test(text)) variables.refuse(name, 'no blanks and no quotes')
-  return text ?? ''
+  if (variables.text(name) === null) variables.problems.push(`${name}: is not set, and CLONE_METHOD needs it`)
+  return (name === 'CLONE_PASSWORD' ? variables.matching(name, /^.+$/, 'one line') : variables.word(name)) ?? ''
 }

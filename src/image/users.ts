@@ -33,7 +33,7 @@ function readUser(variables: Variables, name: string, otherwise: string, given: 
     const known = name === 'ADMIN' ? '' : `; Spilo's default was '${KNOWN[name as keyof typeof KNOWN]}'`
     variables.problems.push(`${passwordVariable}: is not set; all members need the same password${known}`)
   }
-  const username = variables.text(userVariable) ?? given['username']
+  const username = variables.word(userVariable) ?? given['username']
   return {
     username: typeof username === 'string' ? username : otherwise,
     password: typeof password === 'string' ? password : '',

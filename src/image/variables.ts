@@ -23,6 +23,24 @@ export class Variables {
     return this.#env[name] || null
   }
 
+  /** For the few whose empty value means something. */
+  evenEmpty(name: string): string | null {
+    return this.text(name) ?? this.#env[name] ?? null
+  }
+
+  /** @returns `null`: it is not set, or refused */
+  matching(name: string, form: RegExp, expected: string): string | null {
+    const text = this.text(name)
+    if (text === null || form.test(text)) return text
+    this.refuse(name, expected)
+    return null
+  }
+
+  /** One that becomes a word of a command, or of a line in pg_hba.conf. */
+  word(name: string): string | null {
+    return this.matching(name, /^[^\s"'\\#]+$/, 'no blanks, no quotes and no #')
+  }
+
   /** Set to anything but a word for no. */
   flag(name: string, otherwise = false): boolean {
     const text = this.text(name)
@@ -47,7 +65,8 @@ export class Variables {
   }
 
   refuse(name: string, expected: string): void {
-    const value = this.#env[name] ?? ''
+    // A URL can have a password.
+    const value = (this.#env[name] ?? '').replace(/\/\/.*@/s, '//***@')
     this.problems.push(`${name}: expected ${expected}${SECRET.test(name) ? '' : `, got ${shortForm(value)}`}`)
   }
 
@@ -61,8 +80,10 @@ export class Variables {
   }
 
   /** @returns all whose name begins so, without that beginning */
-  beginningWith(prefix: string): Readonly<Record<string, string>> {
-    const names = Object.keys(this.#env).filter((name) => name.startsWith(prefix))
+  beginningWith(prefix: string, isWanted: (rest: string) => boolean = () => true): Readonly<Record<string, string>> {
+    const names = Object.keys(this.#env).filter(
+      (name) => name.startsWith(prefix) && isWanted(name.slice(prefix.length)),
+    )
     return Object.fromEntries(
       names.flatMap((name) => {
         const text = this.text(name)

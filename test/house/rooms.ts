@@ -90,7 +90,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     rooms: [...BORDER, 'system', 'client', 'dcs', 'postgres', 'operator/core'],
     packages: ['node:', 'pg'],
   },
-  'src/image': { rooms: [...BORDER, 'system', 'dcs'], packages: ['node:'] },
+  'src/image': { rooms: [...BORDER, 'backup', 'backup/core', 'system', 'dcs'], packages: ['node:'] },
   sim: { rooms: [...PURE, 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT], packages: ['node:'] },
   // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.
   // And it removes the files of lease guards, whose agents were killed.

@@ -1,14 +1,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { until } from '../../lab/wait.ts'
+import { archive, execute, first, log, prepare } from './containers.ts'
 import { type DebianHost, Hosts } from './hosts.ts'
 
-/** Given by ./check: the file system of the image, what completes it, and what its container runs. */
-const {
-  MATRIARCH_IMAGE: archive = '',
-  MATRIARCH_IMAGE_PREPARE: prepare = '',
-  MATRIARCH_IMAGE_FIRST: first = '',
-} = process.env
 const ADDRESSES = { db1: '192.0.2.21', db2: '192.0.2.22', db3: '192.0.2.23' }
 const HEAL_MS = 180_000
 
@@ -41,16 +36,6 @@ before(async () => {
 })
 
 after(() => containers?.close())
-
-/** As `docker exec` does it. */
-const execute = async (container: DebianHost, script: string): Promise<string> => {
-  const user = 'setpriv --reuid=101 --regid=103 --clear-groups env HOME=/home/postgres bash'
-  const { status, output } = await container.tryTo(user, `cd; ${script}`)
-  return status === 0 ? output : ''
-}
-
-const log = async (container: DebianHost): Promise<string> =>
-  `${container.name}:\n${(await container.tryTo('tail -n 20 /container.log')).output}`
 
 async function leader(among: readonly DebianHost[], streaming: number): Promise<DebianHost> {
   try {

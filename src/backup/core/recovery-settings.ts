@@ -1,3 +1,8 @@
+import type { BackupToolName } from '../../cluster/backup-plan.ts'
+
+/** The exit status for a file that the archive does not have. */
+const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }
+
 /** As `recovery_target_time` takes it. */
 export function recoveryTime(atMs: number): string {
   return new Date(atMs).toISOString().replace('T', ' ').replace('Z', '+00')
@@ -18,12 +23,12 @@ export function printSettings(settings: Readonly<Record<string, string>>): strin
 /**
  * A `restore_command` that stops recovery when the repository fails. PostgreSQL takes every exit status up to 125 for the end of the
  * archive: it would open a copy that lacks the rest of the WAL.
- * @param words the command, which gets the name of the WAL file and the place for it
- * @param missingStatus how it ends when the archive has no such file
+ * @param command the words that start the tool
  */
-export function strictRestoreCommand(words: readonly string[], missingStatus: number): string {
+export function strictRestoreCommand(tool: BackupToolName, command: readonly string[], stanza: string): string {
+  const words = tool === 'wal-g' ? [...command, 'wal-fetch'] : [...command, `--stanza=${stanza}`, 'archive-get']
   const quoted = words.map((word) =>
     /^[\w./=-]+$/.test(word) ? word : `"${word.replace(/["$`\\]/g, '\\$&').replaceAll('%', '%%')}"`,
   )
-  return `${quoted.join(' ')} %f "%p" || { [ $? -eq ${missingStatus} ] && exit 1; exit 128; }`
+  return `${quoted.join(' ')} %f "%p" || { [ $? -eq ${NO_SUCH_WAL[tool]} ] && exit 1; exit 128; }`
 }

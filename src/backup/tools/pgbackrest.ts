@@ -34,6 +34,8 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
       const isRefused = outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')
       return isRefused ? { kind: 'elsewhere' } : outcome
     },
+    fetch: (label, into, signal) =>
+      run([...quiet, `--pg1-path=${into}`, `--set=${label}`, 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
     restore: ({ into, backup, until }, signal) =>
       run(
         [
@@ -42,7 +44,7 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
           `--tablespace-map-all=${into}.tablespaces`,
           `--set=${backup.label}`,
           ...recoveryOptions(until),
-          `--recovery-option=restore_command=${restoreCommand([...command, `--stanza=${stanza}`, `--pg1-path=${into}`])}`,
+          `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, `--pg1-path=${into}`], stanza))}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',
           'restore',
@@ -55,11 +57,6 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
         signal,
       }),
   }
-}
-
-/** pgBackRest puts it between quotes as it is. `archive-get` ends with 1 for a file that the archive does not have. */
-function restoreCommand(words: readonly string[]): string {
-  return escapeSetting(strictRestoreCommand([...words, 'archive-get'], 1))
 }
 
 function serverOptions({ dataDir, port, socketDir, user }: BackupSource): readonly string[] {

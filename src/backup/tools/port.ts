@@ -44,6 +44,8 @@ export interface BackupTool {
   backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<BackupOutcome>
   /** Deletes old backups and their WAL. Missing where the tool does that by its own settings. */
   expire?(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome>
+  /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */
+  fetch(label: string, into: string, signal: AbortSignal): Promise<ToolOutcome>
   /** Into an empty or missing directory; the server that is started on it ends recovery by itself and archives nothing. */
   restore(request: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome>
   /** Keeps with the backup what came of restoring it. */

@@ -29,17 +29,10 @@ const TESTS_FILE = 'matriarch-tests.json'
 const TESTS_MAX = 200
 /** The schedule decides when a full backup is due; WAL-G makes one by itself after so many deltas. */
 const DELTAS_MAX = 1000
-/** Exit status of `wal-fetch` for a file that the archive does not have. */
-const NO_SUCH_WAL = 74
 /** A backup that was made on a replica has its settings. */
 const NO_REPLICA = { archive_cleanup_command: '', recovery_end_command: '', recovery_min_apply_delay: '0' }
 const TABLESPACES =
   'the backup has tablespaces, and WAL-G would write them over those of the cluster. Restore it by hand on another host: wal-g backup-fetch'
-
-/** @param command the words that start WAL-G with its settings */
-function walGRestoreCommand(command: readonly string[]): string {
-  return strictRestoreCommand([...command, 'wal-fetch'], NO_SUCH_WAL)
-}
 
 /** WAL-G 3.0 or later. Its own file or variables say where and how it stores. */
 export class WalG implements BackupTool {
@@ -74,7 +67,6 @@ export class WalG implements BackupTool {
       : { kind: 'done', output: '' }
   }
 
-  /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */
   fetch(label: string, into: string, signal: AbortSignal): Promise<ToolOutcome> {
     return this.#transfer(['backup-fetch', into, label], { signal })
   }
@@ -90,7 +82,7 @@ export class WalG implements BackupTool {
     const settings = {
       ...NO_REPLICA,
       archive_mode: 'off',
-      restore_command: walGRestoreCommand(this.#command),
+      restore_command: strictRestoreCommand(this.name, this.#command, this.stanza),
       ...target(until),
     }
     await appendFile(join(into, 'postgresql.auto.conf'), `\n${printSettings(settings)}`, { mode: 0o600 })

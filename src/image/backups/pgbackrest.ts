@@ -1,18 +1,56 @@
-import type { Variables } from './variables.ts'
+import { isStanza } from '../../cluster/backup-plan.ts'
+import type { Variables } from '../variables.ts'
+import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
 
 /** Options of pgBackRest as its configuration file has them. */
-export type RepositoryOptions = Readonly<Record<string, string>>
+type RepositoryOptions = Readonly<Record<string, string>>
 
-/**
- * Where backups are, from the variables that Spilo's users have: `WAL_S3_BUCKET`, `WALG_GS_PREFIX` and so on, or pgBackRest's own
- * (`PGBACKREST_REPO1_TYPE`), which win. @param prefix `CLONE_` for the source of a clone
- * @returns `null`: no variable names a place
- */
-export function readRepository(variables: Variables, prefix: '' | 'CLONE_', scope: string): RepositoryOptions | null {
+const FILES = { '': 'pgbackrest.conf', CLONE_: 'pgbackrest-clone.conf', STANDBY_: 'pgbackrest-standby.conf' } as const
+
+/** @returns `null`: no variable names a place */
+export function pgBackRestArchive(variables: Variables, request: ArchiveRequest): Archive | null {
+  const { prefix, scope, facts, places, kept } = request
+  const repository = readRepository(variables, request)
+  if (repository === null) return null
+  if (!isStanza(scope))
+    variables.refuse(`${prefix}SCOPE`, 'letters, digits, `.`, `_` and `-`, as pgBackRest wants it for backups')
+  const options = {
+    ...(kept ? { 'repo1-retention-full': String(kept) } : {}),
+    'compress-type': 'zst',
+    'process-max': String(Math.min(facts.processors, 4)),
+    'start-fast': 'y',
+    // Errors go to the program that called it.
+    'log-level-file': 'off',
+    // The root file system may be read-only.
+    'lock-path': `${places.run}/pgbackrest`,
+    'spool-path': `${places.root}/pgbackrest-spool`,
+    ...repository,
+  }
+  const lines = Object.entries(options).map(([name, value]) => `${name}=${value}`)
+  const path = `${places.run}/${FILES[prefix]}`
+  // /etc/pgbackrest.conf is a link to the file of this cluster.
+  const command = prefix === '' ? ['pgbackrest'] : ['pgbackrest', `--config=${path}`]
+  return {
+    tool: 'pgbackrest',
+    identity: [
+      scope,
+      ...lines.filter((line) => /^repo1-(path|host|\w+-(bucket|container|endpoint))=/.test(line)).sort(),
+    ].join(' '),
+    files: [{ path, text: `[global]\n${lines.join('\n')}\n\n[${scope}]\npg1-path=${places.data}\n` }],
+    folder: null,
+    command,
+    archiveCommand: `${command.join(' ')} --stanza=${scope} archive-push "%p"`,
+    restoreCommand: `${command.join(' ')} --stanza=${scope} archive-get %f "%p"`,
+  }
+}
+
+/** From Spilo's variables, and from pgBackRest's own (`PGBACKREST_REPO1_TYPE`), which win. */
+function readRepository(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
+  const { prefix } = request
   const own = Object.entries(variables.beginningWith(`${prefix}PGBACKREST_`)).map(
     ([name, value]) => [name.toLowerCase().replaceAll('_', '-'), value] as const,
   )
-  const named = cloud(variables, prefix, scope)
+  const named = cloud(variables, request)
   if (named === null && own.length === 0) return null
   const options = {
     ...named,
@@ -24,41 +62,20 @@ export function readRepository(variables: Variables, prefix: '' | 'CLONE_', scop
   }
   const all = { ...options, ...Object.fromEntries(own) }
   for (const [name, value] of Object.entries(all))
-    if (/[\r\n]/.test(value)) variables.problems.push(`${prefix}PGBACKREST_${name}: has more than one line`)
+    if (/[\r\n]/.test(name + value))
+      variables.problems.push(
+        `${prefix}PGBACKREST_${name.toUpperCase().replace(/\W/g, '_')}: this variable, or the one that it is made of, has more than one line`,
+      )
   return all
 }
 
-const STORES = [
-  { kind: 's3', buckets: ['WAL_S3_BUCKET'], prefixes: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'], options: s3 },
-  {
-    kind: 'gs',
-    buckets: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'],
-    prefixes: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'],
-    options: gcs,
-  },
-  { kind: 'azure', buckets: [], prefixes: ['WALG_AZ_PREFIX'], options: azure },
-] as const
+const CLOUDS = { s3, gs: gcs, azure }
 
-function cloud(variables: Variables, prefix: string, scope: string): RepositoryOptions | null {
-  const namespace = variables.text('NAMESPACE') ?? ''
-  const before =
-    variables.text(`${prefix}WAL_BUCKET_SCOPE_PREFIX`) ?? (/^(default)?$/.test(namespace) ? '' : `${namespace}-`)
-  const after = variables.text(`${prefix}WAL_BUCKET_SCOPE_SUFFIX`) ?? ''
-  for (const { kind, buckets, prefixes, options } of STORES) {
-    for (const name of prefixes.map((one) => prefix + one)) {
-      const text = variables.text(name)
-      if (text === null) continue
-      const [, bucket, path = ''] = /^\w+:\/\/([^/]+)(\/.*?)?\/*$/.exec(text) ?? []
-      if (bucket) return { ...options(variables, prefix, bucket), 'repo1-path': `${path}/pgbackrest` }
-      variables.refuse(name, `${kind}://BUCKET/PATH`)
-    }
-    const bucket = buckets.map((one) => variables.text(prefix + one)).find((one) => one !== null)
-    if (bucket) {
-      const path = `/spilo/${before}${scope}${after}/pgbackrest`
-      return { ...options(variables, prefix, bucket), 'repo1-path': path }
-    }
-  }
-  const folder = variables.text(`${prefix}WALG_FILE_PREFIX`)
+function cloud(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
+  const bucket = readBucket(variables, request)
+  if (bucket)
+    return { ...CLOUDS[bucket.kind](variables, request.prefix, bucket.name), 'repo1-path': `${bucket.path}/pgbackrest` }
+  const folder = readFolder(variables, request)
   return folder === null ? null : { 'repo1-type': 'posix', 'repo1-path': `${folder}/pgbackrest` }
 }
 
@@ -70,8 +87,7 @@ function s3(variables: Variables, prefix: string, bucket: string): RepositoryOpt
     variables.problems.push(
       `${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT: pgBackRest only uses TLS`,
     )
-  // As in `backups-eu-central-1-4711`.
-  const region = read('AWS_REGION') ?? /(?:^|-)([a-z]{2}(?:-[a-z]+)+-\d)(?:-|$)/.exec(bucket)?.[1] ?? null
+  const region = readRegion(variables, prefix, bucket)
   if (region === null && given === null)
     variables.problems.push(`${prefix}AWS_REGION: is not set, and the name of the bucket ${bucket} does not say it`)
   const [key, secret] = [read('AWS_ACCESS_KEY_ID'), read('AWS_SECRET_ACCESS_KEY')]

@@ -1,0 +1,46 @@
+import { parseArgs } from 'node:util'
+import { roomObstacle } from '../../backup/copy.ts'
+import { backupFor } from '../../backup/core/restorable.ts'
+import { backupTool } from '../../backup/tools/choose.ts'
+import { parseBackupTool } from '../../cluster/backup-plan.ts'
+
+const TEXT = { type: 'string', default: '' } as const
+
+/**
+ * Puts the backup of another cluster into the empty data directory, for a clone or a standby cluster. The agent starts this program with the
+ * arguments that origin.ts has written, and recovers the data afterwards.
+ * @returns why it was not done; `null`: it was
+ */
+async function fetchBackup(signal: AbortSignal): Promise<string | null> {
+  const options = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT, before: TEXT, name: TEXT }
+  const { values, positionals: command } = parseArgs({ options, allowPositionals: true })
+  const { scope, major, into, before, name } = values
+  const tool = backupTool({ tool: parseBackupTool(values.tool) ?? 'pgbackrest', command }, scope)
+  const read = await tool.list(signal)
+  if (read.kind === 'unknown') return `the repository cannot be read: ${read.reason}`
+  const { database, backups, problem } = read.repository
+  if (!database && problem === null)
+    return `${tool.name} finds no backup of ${scope}. Check the place, the tool, and that the cluster had PostgreSQL ${major} (PGVERSION)`
+  if (database && database.version !== major)
+    return `the backups are of PostgreSQL ${database.version}, not of ${major}: set PGVERSION=${database.version}`
+  const backup =
+    name === ''
+      ? backupFor(read.repository, before === '' ? null : Date.parse(before), scope, null)
+      : (backups.find(({ label }) => label === name) ?? `the repository has no backup ${name}`)
+  if (typeof backup === 'string') return backup
+  const obstacle = await roomObstacle(backup, into)
+  if (obstacle !== null) return obstacle
+  process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
+  const outcome = await tool.fetch(backup.label, into, signal)
+  return outcome.kind === 'done' ? null : outcome.reason
+}
+
+const ended = new AbortController()
+process.on('SIGTERM', () => ended.abort())
+void fetchBackup(ended.signal)
+  .catch((error: Error) => error.message)
+  .then((failure) => {
+    if (failure === null) return
+    process.stderr.write(`matriarch image: no backup was restored: ${failure}\n`)
+    process.exitCode = 1
+  })

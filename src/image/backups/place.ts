@@ -1,0 +1,92 @@
+import type { BackupToolName } from '../../cluster/backup-plan.ts'
+import type { WrittenFile } from '../certificates.ts'
+import type { ImageFacts, Places } from '../facts.ts'
+import type { Variables } from '../variables.ts'
+
+/** The container, as far as its archives depend on it. */
+export interface Container {
+  readonly facts: ImageFacts
+  readonly places: Places
+  readonly major: string
+}
+
+export interface ArchiveRequest extends Container {
+  /** What the names of its variables begin with: nothing for the archive of this cluster. */
+  readonly prefix: '' | 'CLONE_' | 'STANDBY_'
+  /** The cluster that writes to the archive. */
+  readonly scope: string
+  /** How many full backups are kept, where this cluster makes them. */
+  readonly kept?: number
+}
+
+/** Backups and WAL of one cluster, and how this container reaches them. */
+export interface Archive {
+  readonly tool: BackupToolName
+  /** The same text for the same archive. */
+  readonly identity: string
+  /** The settings of the tool, with their secrets. */
+  readonly files: readonly WrittenFile[]
+  /** A folder that the tool needs and does not make. */
+  readonly folder: string | null
+  /** Words that start the tool with these settings. */
+  readonly command: readonly string[]
+  readonly archiveCommand: string
+  /** For a standby, which tries again after every failure. */
+  readonly restoreCommand: string
+}
+
+/** A place in a cloud. */
+export interface Bucket {
+  readonly kind: 's3' | 'gs' | 'azure'
+  readonly name: string
+  /** Empty, or with a `/` at the beginning and none at the end. */
+  readonly path: string
+  /** Only the bucket was named, and the path is the one that Spilo makes. */
+  readonly isDerived: boolean
+}
+
+const CLOUDS = [
+  { kind: 's3', buckets: ['WAL_S3_BUCKET'], prefixes: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'] },
+  { kind: 'gs', buckets: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'], prefixes: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'] },
+  { kind: 'azure', buckets: [], prefixes: ['WALG_AZ_PREFIX'] },
+] as const
+
+/** From the variables that Spilo's users have: `WAL_S3_BUCKET`, `WALG_GS_PREFIX` and so on. */
+export function readBucket(variables: Variables, request: ArchiveRequest): Bucket | null {
+  const { prefix } = request
+  const derived = derivedPath(variables, request)
+  for (const { kind, buckets, prefixes } of CLOUDS) {
+    for (const variable of prefixes.map((one) => prefix + one)) {
+      const text = variables.text(variable)
+      if (text === null) continue
+      const [, name, path = ''] = /^\w+:\/\/([\w.-]+)((?:\/.*[^/])?)\/*$/.exec(text) ?? []
+      if (name) return { kind, name, path, isDerived: false }
+      variables.refuse(variable, `${kind}://BUCKET/PATH`)
+    }
+    for (const variable of buckets) {
+      const text = variables.matching(prefix + variable, /^[\w.-]+(\/[\w.-]+)*$/, 'the name of a bucket')
+      const [name, ...folders] = text?.split('/') ?? []
+      if (name) return { kind, name, path: ['', ...folders].join('/') + derived, isDerived: true }
+    }
+  }
+  return null
+}
+
+function derivedPath(variables: Variables, { prefix, scope }: ArchiveRequest): string {
+  const ofPod = variables.text('DCS_ENABLE_KUBERNETES_API') && variables.text('POD_NAMESPACE')
+  const namespace = variables.text('NAMESPACE') ?? ofPod ?? 'default'
+  const before =
+    variables.evenEmpty(`${prefix}WAL_BUCKET_SCOPE_PREFIX`) ?? (namespace === 'default' ? '' : `${namespace}-`)
+  return `/spilo/${before}${scope}${variables.text(`${prefix}WAL_BUCKET_SCOPE_SUFFIX`) ?? ''}`
+}
+
+export function readFolder(variables: Variables, { prefix }: ArchiveRequest): string | null {
+  return (
+    variables.matching(`${prefix}WALG_FILE_PREFIX`, /^\/.+$/, 'a path that begins with /')?.replace(/\/$/, '') ?? null
+  )
+}
+
+/** `AWS_REGION`, or the region in a name like `backups-eu-central-1-4711`. */
+export function readRegion(variables: Variables, prefix: string, bucket: string): string | null {
+  return variables.text(`${prefix}AWS_REGION`) ?? /(?:^|-)([a-z]{2}(?:-[a-z]+)+-\d)(?:-|$)/.exec(bucket)?.[1] ?? null
+}

@@ -1,0 +1,77 @@
+import type { Variables } from '../variables.ts'
+import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
+
+type Settings = Readonly<Record<string, string>>
+
+/** Variables that WAL-G gets as they are. */
+const PASSED =
+  /^((WALG|AWS|AZURE|GCS)_\w+|GOOGLE_APPLICATION_CREDENTIALS|WALE_GPG_KEY_ID|SSH_(PORT|USERNAME|PASSWORD|PRIVATE_KEY_PATH))$/
+/** These are for Spilo's scripts, or name the place: WAL-G gets only one of those. */
+const NOT_PASSED =
+  /^(WALG_(BACKUP_FROM_REPLICA|BACKUP_COMPRESSION_METHOD|DISABLE_S3_SSE|[A-Z3]+_PREFIX)|AWS_INSTANCE_PROFILE)$/
+const PREFIXES = { s3: 'WALG_S3_PREFIX', gs: 'WALG_GS_PREFIX', azure: 'WALG_AZ_PREFIX' } as const
+/** Spilo's names: commands in the dynamic configuration of its clusters have them. */
+const FOLDERS = { '': 'env', CLONE_: 'env-clone', STANDBY_: 'env-standby' } as const
+
+/** The archive in the place where Spilo has it. Its settings are files for `envdir`. @returns `null`: no variable names a place */
+export function walGArchive(variables: Variables, request: ArchiveRequest): Archive | null {
+  const { prefix, facts, places } = request
+  const place = readPlace(variables, request)
+  if (place === null) return null
+  // WAL-G is used whatever they say: there is no WAL-E.
+  for (const name of ['USE_WALG', 'USE_WALG_BACKUP', 'USE_WALG_RESTORE']) variables.text(prefix + name)
+  const concurrency = String(Math.min(facts.processors, 10))
+  const settings: Settings = {
+    WALG_DOWNLOAD_CONCURRENCY: concurrency,
+    WALG_UPLOAD_CONCURRENCY: concurrency,
+    // A new cluster in the place of an old one would destroy its WAL.
+    WALG_PREVENT_WAL_OVERWRITE: 'true',
+    ...place.defaults,
+    ...variables.beginningWith(prefix, (name) => PASSED.test(name) && !NOT_PASSED.test(name)),
+    [place.name]: place.url,
+  }
+  const folder = `${places.run}/etc/wal-e.d/${FOLDERS[prefix]}`
+  return {
+    tool: 'wal-g',
+    identity: `${settings['AWS_ENDPOINT'] ?? settings['AZURE_STORAGE_ACCOUNT'] ?? ''} ${place.url}`,
+    // envdir reads one line, and makes line breaks of zero bytes: a PGP key has many lines.
+    files: Object.entries(settings).map(([name, value]) => ({
+      path: `${folder}/${name}`,
+      text: `${value.trimEnd().replaceAll('\n', '\0')}\n`,
+    })),
+    folder: settings['WALG_FILE_PREFIX'] ?? null,
+    command: ['envdir', folder, 'wal-g'],
+    archiveCommand: `envdir ${folder} wal-g wal-push "%p"`,
+    restoreCommand: `envdir ${folder} /scripts/restore_command.sh "%f" "%p"`,
+  }
+}
+
+interface Place {
+  /** Of the setting that has `url`. */
+  readonly name: string
+  readonly url: string
+  readonly defaults: Settings
+}
+
+function readPlace(variables: Variables, request: ArchiveRequest): Place | null {
+  const { prefix, major } = request
+  const bucket = readBucket(variables, request)
+  if (bucket) {
+    const { kind, name, path, isDerived } = bucket
+    const url = `${kind}://${name}${path}${isDerived ? `/wal/${major}` : ''}`
+    return { name: PREFIXES[kind], url, defaults: kind === 's3' ? s3Defaults(variables, prefix, name) : {} }
+  }
+  const host = variables.matching(`${prefix}WALG_SSH_PREFIX`, /^ssh:\/\/.+$/, 'ssh://HOST/PATH')
+  if (host !== null) return { name: 'WALG_SSH_PREFIX', url: host, defaults: {} }
+  const folder = readFolder(variables, request)
+  return folder === null ? null : { name: 'WALG_FILE_PREFIX', url: folder, defaults: {} }
+}
+
+function s3Defaults(variables: Variables, prefix: string, bucket: string): Settings {
+  const older = variables.matching(`${prefix}WALE_S3_ENDPOINT`, /^https?(\+\w+)?:\/\/\S+$/, 'https+path://HOST:PORT')
+  const endpoint = variables.text(`${prefix}AWS_ENDPOINT`) ?? older?.replace(/\+\w+:/, ':')
+  const isPlain = ['WALG', 'WALE'].map((tool) => variables.flag(`${prefix}${tool}_DISABLE_S3_SSE`)).includes(true)
+  if (endpoint) return { AWS_ENDPOINT: endpoint, AWS_S3_FORCE_PATH_STYLE: String(!/\+(?!path:)\w+:/.test(older ?? '')) }
+  const region = readRegion(variables, prefix, bucket)
+  return { ...(region ? { AWS_REGION: region } : {}), ...(isPlain ? {} : { WALG_S3_SSE: 'AES256' }) }
+}
