@@ -215,3 +215,13 @@ test('a further host has the file of the first, with itself in its place', () =>
 test('what is shown has no password in it', () => {
   assert.doesNotMatch(JSON.stringify(withoutSecrets(first(PRIMARY))), /generated/)
 })
+
+test('where the old slot of a standby is not dropped, after an interruption or without systemd, that is said', () => {
+  const facts = joining(STANDBY)
+  const document = { ...facts.file.document, bootstrap: { dcs: { ignore_slots: [{ name: 'old', type: 'physical' }] } } }
+  const isSaid = (more: Partial<Facts>): boolean => {
+    const verdict = planAdoption({ ...facts, file: { ...facts.file, document }, ...more }, 'samenet')
+    return verdict.kind === 'plan' && verdict.notes.some((note) => note.includes('may be left on the leader'))
+  }
+  assert.deepEqual([{}, { agentRuns: true }, { hasService: false }].map(isSaid), [false, true, true])
+})

@@ -160,12 +160,22 @@ function settingsAfterRestart(server: FoundServer, document: JsonObject): readon
 /** They count after a reload. */
 const LATER = new Set(['wal_keep_size', 'wal_keep_segments'])
 
+/** Slots that the primary had when it was adopted: no agent ever drops them. */
+function hadSlots(document: JsonObject): boolean {
+  return at(document, 'bootstrap', 'dcs')['ignore_slots'] !== undefined
+}
+
 function notes(facts: Facts): readonly string[] {
   const { server, agentRuns, cluster, file, hasService } = facts
   const found: string[] = []
   if (!hasService && !agentRuns)
     found.push(
       `Nothing here can start the agent. Start it as the owner of the data directory: matriarch ${file.path}. And see to it that nothing else starts or stops this PostgreSQL`,
+    )
+  // Only a run that starts the agent itself, and is not interrupted, knows the old slot when it is free.
+  if (server?.isStandby && hadSlots(file.document) && (agentRuns || !hasService))
+    found.push(
+      'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, look there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',
     )
   if (!server || agentRuns || makesRoom(facts)) return found
   if (!server.isStandby && server.standbys.length > 0)
