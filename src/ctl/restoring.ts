@@ -61,11 +61,12 @@ export async function findOrigin(
   if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}`)
   const { repository } = read
   const [own, found] = [group?.view.initialize, repository.database?.systemIdentifier]
-  if (given.stanza === null && given.tool === null && own && found && own !== found)
+  const isForeign = Boolean(own && found && own !== found)
+  if (isForeign && given.stanza === null && given.tool === null)
     throw new CtlError(
       `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${own}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
     )
-  const backup = backupFor(repository, atMs, tool.stanza, group?.view.history ?? null)
+  const backup = backupFor(repository, atMs, tool.stanza, isForeign ? null : (group?.view.history ?? null))
   if (typeof backup === 'string') throw new CtlError(backup)
   const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)
   if (group) await archiveNow(session, group)

@@ -37,11 +37,11 @@ else {
 
 /** Each container waits for its variables; the first one is the S3 server instead. */
 async function boot(): Promise<void> {
-  const more = `cp ${programs.join(' ')} "$1"/usr/local/bin/; cd "$1"
+  const more = `cp ${programs.join(' ')} "$1"/usr/local/bin/; cd "$1"; mkfifo variables
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=s3.test -addext subjectAltName=DNS:s3.test -keyout s3.key -out s3.crt`
-  const wait = `echo ${ADDRESSES['c0']} s3.test >> /etc/hosts; mkfifo /variables; eval "$(cat /variables)"`
+  const wait = `echo ${ADDRESSES['c0']} s3.test >> /etc/hosts; eval "$(cat /variables)"`
   const booted = await Hosts.boot(
-    { archive, prepare: prepare + more, first: `${wait}\n${first}`, isUp: 'test -p /variables' },
+    { archive, prepare: prepare + more, first: `${wait}\n${first}`, isUp: null },
     ADDRESSES,
   )
   if (typeof booted === 'string') assert.fail(booted)
