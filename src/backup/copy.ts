@@ -61,7 +61,12 @@ export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSig
     const status = (await readFile(join(dataDir, 'postmaster.pid'), 'utf8').catch(() => '')).split('\n')[7]?.trim()
     if (status === 'ready') return null
     if (status === undefined || signal.aborted || !signalCopy(dataDir, 0))
-      return (await lastWords(logFile)) ?? (started.kind === 'failed' ? started.reason : 'it has ended')
+      return (
+        (await lastWords(logFile)) ??
+        (started.kind === 'failed'
+          ? started.reason
+          : 'PostgreSQL has ended during the recovery without a message: it may have been killed')
+      )
     await clock.sleep(POLL_MS, signal)
   }
 }

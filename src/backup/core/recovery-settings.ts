@@ -1,11 +1,13 @@
 import type { BackupToolName } from '../../cluster/backup-plan.ts'
+import { printTimestamp, utcTimestamp } from '../../cluster/timestamp.ts'
 
 /** The exit status for a file that the archive does not have. */
 const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }
 
 /** As `recovery_target_time` takes it. */
 export function recoveryTime(atMs: number): string {
-  return new Date(atMs).toISOString().replace('T', ' ').replace('Z', '+00')
+  const seconds = printTimestamp(utcTimestamp(Math.floor(atMs)), ' ').slice(0, 19)
+  return `${seconds}.${String(Math.floor(atMs) % 1000).padStart(3, '0')}+00`
 }
 
 /** A value as it stands between quotes in a configuration file of PostgreSQL. */

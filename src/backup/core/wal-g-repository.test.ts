@@ -39,7 +39,7 @@ test('backups are deleted only when enough good ones and enough days remain', ()
       const at = new Date(day * DAY_MS).toISOString()
       return { backup_name: name(segment), start_time: at, finish_time: at, pg_version: 150018, system_identifier: 7 }
     })
-    const read = parseWalGRepository(JSON.stringify(entries.reverse()), tests)
+    const read = parseWalGRepository(JSON.stringify(entries.toReversed()), tests)
     assert.ok(read)
     return oldestToKeep(read, { fullBackups, days }, (segments.length - 1) * DAY_MS)?.label
   }
