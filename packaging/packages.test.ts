@@ -48,6 +48,7 @@ story(
     execFileSync('sha256sum', ['--check', '--quiet', 'SHA256SUMS'], { cwd: packages })
     run('tar', '-xf', file, '--strip-components=1')
     assert.match(run('bin/matriarch', '--version'), /^matriarch \d/)
+    assert.match(run('bin/kubectl-matriarch', '--help'), /^usage: kubectl matriarch/)
     assert.match(run('bin/matriarchctl', 'version'), /version \d/)
     assert.deepEqual(new Set(nativeParts(folder).map(machineOf)), new Set([process.arch]))
     assert.ok(nativeParts(folder).length === 3)

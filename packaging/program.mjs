@@ -3,7 +3,14 @@ import { chmodSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync } from '
 import { join } from 'node:path'
 import { unpackFromRegistry } from './registry.mjs'
 
-const PROGRAMS = ['matriarch.cjs', 'matriarchctl.cjs', 'router.cjs', 'operator.cjs', 'dashboard.html.gz']
+const PROGRAMS = [
+  'matriarch.cjs',
+  'matriarchctl.cjs',
+  'router.cjs',
+  'operator.cjs',
+  'kubectl-plugin.cjs',
+  'dashboard.html.gz',
+]
 /** Native code for the watchdog: what its package needs to run, without its sources. */
 const KOFFI = ['package.json', 'LICENSE.txt', 'index.cjs', 'src/koffi/index.cjs', 'src/koffi/src/static.cjs']
 

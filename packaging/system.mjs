@@ -21,7 +21,7 @@ export function laySystem(root, architectures, withNode) {
     writeFileSync(join(root, path), text)
   }
   mkdirSync(join(root, 'usr/bin'), { recursive: true })
-  for (const name of ['matriarch', 'matriarchctl']) {
+  for (const name of ['matriarch', 'matriarchctl', 'kubectl-matriarch']) {
     symlinkSync(`../lib/matriarch/bin/${name}`, join(root, 'usr/bin', name))
   }
   for (const folder of ['docs', 'examples']) {

@@ -19,6 +19,7 @@ const PROGRAMS = [
   { entry: 'src/ctl/main.ts', file: 'dist/matriarchctl.cjs' },
   { entry: 'src/router/main.ts', file: 'dist/router.cjs' },
   { entry: 'src/operator/main.ts', file: 'dist/operator.cjs' },
+  { entry: 'src/kubectl/main.ts', file: 'dist/kubectl-plugin.cjs' },
   { entry: 'src/image/backups/fetch-main.ts', file: 'dist/image/fetch-backup.cjs' },
   { entry: 'src/image/main.ts', file: 'dist/image/configure.cjs' },
   { entry: 'src/image/label-pod-main.ts', file: 'dist/image/label-pod.cjs' },

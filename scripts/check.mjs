@@ -91,6 +91,7 @@ const SUITES = [
     title: 'tests with an API server of Kubernetes, and acceptance tests on it',
     run: runKubernetes,
   },
+  { name: 'day-two', title: 'the operator: Helm chart, backups, clones, standby clusters, plugin', run: runDayTwo },
   { name: 'zookeeper', title: 'tests with ZooKeeper, and acceptance tests on it', run: runZooKeeper },
   { name: 'patroni', title: 'members of Patroni beside ours', run: runPatroni },
   { name: 'packages', title: 'packages, unpacked', run: runPackages },
@@ -133,6 +134,15 @@ async function runKubernetes() {
   const clusters = await runAcceptance('kubernetes', LIFE)
   const pods = await runTests(tests('test/kubernetes'), { limit: 15 * MINUTE, atOnce: 1 })
   return Object.fromEntries(Object.keys(adapter).map((key) => [key, adapter[key] + clusters[key] + pods[key]]))
+}
+
+/** What the chart makes; asked for by name, the stories with clusters too. */
+function runDayTwo() {
+  if (!hasApiServer()) return { passed: 0, failed: 0, skipped: 1 }
+  const files = tests('test/day-two').filter(
+    (file) => options.only.includes('day-two') || file.endsWith('/chart.test.js'),
+  )
+  return runTests(files, { limit: 60 * MINUTE, atOnce: 1 })
 }
 
 function hasApiServer() {

@@ -20,8 +20,8 @@ export interface OperatorLab {
   readonly close: () => Promise<void>
 }
 
-/** Three nodes whose pods get our image, and the operator as `examples/operator` installs it. */
-export async function startOperatorLab(): Promise<OperatorLab> {
+/** Three nodes whose pods get our image. */
+export async function startImageLab(): Promise<OperatorLab> {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
   chmodSync(folder, 0o755)
   const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 })
@@ -29,6 +29,13 @@ export async function startOperatorLab(): Promise<OperatorLab> {
   const nodes = ['node1', 'node2', 'node3']
   const lab = await KubernetesLab.start({ nodes, images: () => memberImage(programs), etcd: programs.etcd })
   const close = (): Promise<void> => lab.close().then(() => removeTree(folder))
+  return { lab, programs, major: programs.postgresBin.split('/').at(-2) ?? '', close }
+}
+
+/** The same with the operator, as `examples/operator` installs it. */
+export async function startOperatorLab(): Promise<OperatorLab> {
+  const started = await startImageLab()
+  const { lab, close } = started
   try {
     await defineKinds(lab.api)
     await kubectl(lab.api, ['apply', '--validate=false', '-f', 'examples/operator/operator.yaml'])
@@ -36,7 +43,7 @@ export async function startOperatorLab(): Promise<OperatorLab> {
     await close()
     throw error
   }
-  return { lab, programs, major: programs.postgresBin.split('/').at(-2) ?? '', close }
+  return started
 }
 
 /** Makes the kinds of the operator known to the API server. */

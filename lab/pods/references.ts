@@ -46,9 +46,8 @@ export class References {
    * @returns the folder
    */
   async volume(volume: Volume, own: string, claims: string): Promise<string> {
-    const { namespace } = this.#pod.metadata
     const claim = volume.persistentVolumeClaim?.claimName
-    const folder = claim === undefined ? join(own, volume.name) : join(claims, `${namespace}.${claim}`)
+    const folder = claim === undefined ? join(own, volume.name) : join(claims, await this.#claimFolder(claim))
     const { fsGroup } = this.#pod.spec.securityContext ?? {}
     const isNew = !existsSync(folder)
     mkdirSync(folder, { recursive: true })
@@ -62,6 +61,15 @@ export class References {
         replaceFile(join(folder, name), text, source.secret?.defaultMode, fsGroup)
     }
     return folder
+  }
+
+  /** A claim that is made again under the same name is empty. A name without a claim is a folder that pods can share. */
+  async #claimFolder(name: string): Promise<string> {
+    const { metadata } = this.#pod
+    const answer = await this.#api.ask('GET', pathOf('persistentvolumeclaims', { ...metadata, name }))
+    if (answer?.status === 404) return `${metadata.namespace}.${name}`
+    if (answer?.status !== 200) throw new Error(`the claim ${name} cannot be read`)
+    return `${metadata.namespace}.${name}.${(answer.json as Pick<PodObject, 'metadata'>).metadata.uid}`
   }
 
   async #files(source: VolumeSource): Promise<Readonly<Record<string, Buffer>>> {

@@ -1,6 +1,8 @@
 import { request as httpRequest } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
 import type {
+  BackupOrder,
+  Backups,
   ClusterTopology,
   DynamicConfig,
   DynamicConfigPatch,
@@ -150,6 +152,16 @@ export class MatriarchClient {
 
   reinitialize(request: ReinitializeRequest = {}, options?: CallOptions): Promise<Answer> {
     return this.#ask('POST', '/reinitialize', request, options)
+  }
+
+  /** Ask the leader. Refused with 404 where the cluster makes no backups. */
+  backups(options?: CallOptions): Promise<Backups> {
+    return this.#read('/backups', options)
+  }
+
+  /** Ends when the work has begun; for `archive`, when it is done. */
+  orderBackup(order: BackupOrder, options?: CallOptions): Promise<Answer> {
+    return this.#ask('POST', '/backups', order, options)
   }
 
   reload(options?: CallOptions): Promise<Answer> {

@@ -2,6 +2,8 @@ import { type JsonObject, parseJson } from '../cluster/json.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { type KubernetesApi, type Reference, referenceOf } from './api.ts'
+import { BackupController } from './backups/controller.ts'
+import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
 import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { durationMs, type Settings } from './core/settings.ts'
@@ -36,6 +38,7 @@ const ROUND_MS = 1000
 export class Controller {
   readonly #deps: Deps
   readonly #queue: WorkQueue<Reference>
+  readonly #backups: BackupController
   readonly #clusters = new Map<string, Reference>()
   /** Node and cluster by pod. */
   readonly #places = new Map<string, { readonly node: string; readonly cluster: string }>()
@@ -43,6 +46,7 @@ export class Controller {
 
   constructor(deps: Deps) {
     this.#deps = deps
+    this.#backups = new BackupController(deps)
     const { clock, log, reconciler, settings } = deps
     this.#queue = new WorkQueue({
       clock,
@@ -63,7 +67,18 @@ export class Controller {
       ...namespaces.flatMap((namespace) => [
         this.#follow(CLUSTERS, namespace, {}, (object, isGone) => this.#manifest(object, isGone), signal),
         this.#follow(PODS, namespace, settings.cluster_labels, (object, isGone) => this.#pod(object, isGone), signal),
+        ...[BACKUP, SCHEDULED_BACKUP].map((kind) =>
+          this.#follow(
+            kind,
+            namespace,
+            {},
+            (object, isGone) => this.#backups.notice(object, isGone),
+            signal,
+            () => this.#backups.forget(kind.kind, namespace),
+          ),
+        ),
       ]),
+      this.#backups.run(signal),
       this.#follow(NODES, '', {}, (object) => this.#node(object), signal),
     ])
   }
@@ -74,6 +89,7 @@ export class Controller {
     selector: Readonly<Record<string, string>>,
     tell: (object: JsonObject, isGone: boolean) => void,
     signal: AbortSignal,
+    beforeList?: () => void,
   ): Promise<void> {
     const { api, clock, log } = this.#deps
     let complaint = ''
@@ -86,6 +102,7 @@ export class Controller {
         continue
       }
       complaint = ''
+      beforeList?.()
       for (const item of listed.items) tell({ ...kind, ...item }, false)
       await api.watch(kind, { namespace, selector, revision: listed.revision }, tell, signal).catch(() => '')
       await clock.sleep(ROUND_MS, signal)
@@ -95,7 +112,9 @@ export class Controller {
   #manifest(object: JsonObject, isGone: boolean): void {
     const reference = { ...CLUSTERS, ...namesOf(object) }
     const key = keyOf(reference)
-    if (isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId) {
+    const isLost = isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId
+    this.#backups.noticeCluster(object, isLost)
+    if (isLost) {
       this.#clusters.delete(key)
       this.#seen.delete(`manifest ${key}`)
       this.#queue.remove(key)

@@ -15,7 +15,7 @@ import { exitAfterOutput } from '../system/exit.ts'
 import { systemRandom } from '../system/random.ts'
 import { KubernetesApi } from './api.ts'
 import { Controller } from './controller.ts'
-import { clusterDefinition } from './core/manifest/definition.ts'
+import { definitions } from './core/definitions.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { DEFAULT_SETTINGS, parseSettings, type Settings } from './core/settings.ts'
 import { Lease } from './lease.ts'
@@ -27,7 +27,7 @@ const USAGE = `usage: matriarch operator
 Makes clusters of PostgreSQL from objects of the kind "postgresql" (${API_VERSION}) on Kubernetes.
 
 commands:
-  definition            write the definition of that kind, for kubectl apply -f -
+  definition            write the definitions of all its kinds, for kubectl apply -f -
   settings              write all settings with their defaults
 
 environment:
@@ -44,7 +44,7 @@ const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
 /** The program `matriarch operator`. @returns the exit code */
 async function perform(args: readonly string[]): Promise<number> {
   if (args[0] === 'definition') {
-    process.stdout.write(`${JSON.stringify(clusterDefinition(), null, 2)}\n`)
+    process.stdout.write(`${JSON.stringify({ apiVersion: 'v1', kind: 'List', items: definitions() }, null, 2)}\n`)
     return 0
   }
   if (args[0] === 'settings') {

@@ -110,6 +110,7 @@ function readMember({ name, role, state, lag }: TopologyMember): Member {
   return {
     name,
     isLeader,
+    isStandbyLeader: role === 'standby_leader',
     isSynchronous: role === 'sync_standby' || role === 'quorum_standby',
     isHealthy: HEALTHY.has(state) && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,

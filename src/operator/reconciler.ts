@@ -13,12 +13,14 @@ import { clusterStatus, deletingStatus, failedStatus, invalidStatus, waitsFor } 
 import { nextStep, type RolloutStep } from './core/steps/rollout.ts'
 import { keepDatabases } from './databases.ts'
 import { observe } from './observation.ts'
+import { prepareOrigin } from './origin/origin.ts'
 import { configure } from './parts/configuration.ts'
 import type { Look } from './parts/look.ts'
 import { applyObjects } from './parts/objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Report } from './parts/report.ts'
+import { answerSwitchover } from './parts/requested-switchover.ts'
 import { keepStatefulSet } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
 import { keepFinalizer, remove } from './removal.ts'
@@ -88,6 +90,8 @@ async function make(look: Look, report: Report): Promise<number | null | string>
   const { api, manifest, settings, budget } = look
   const { namespace, name, spec } = manifest
   if (settings.docker_image === '' && spec.image === null) return NO_IMAGE
+  const lacking = await prepareOrigin({ api, namespace, budget }, manifest, settings)
+  if (lacking !== null) return lacking
   const [known, agents, certificates, pods] = await Promise.all([
     passwords(api, manifest, settings, budget),
     agentPassword(look),
@@ -107,6 +111,7 @@ async function make(look: Look, report: Report): Promise<number | null | string>
   const set = await keepStatefulSet(look, pods.items)
   if (typeof set === 'string') return set
   const seen = await observe(look, { pods: pods.items, revision: set.revision, password: agents.password })
+  if (await answerSwitchover(api, manifest, seen, budget)) return SOON_MS
   const configured = await configure(look, seen)
   const volumes = await growVolumes(look, seen.pods)
   const databases = await keepDatabases(look, seen, known)

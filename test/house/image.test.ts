@@ -6,6 +6,7 @@ import { parseYaml } from '../../src/config/yaml.ts'
 import { imageConfiguration } from '../../src/image/configuration.ts'
 import { parseManifest } from '../../src/operator/core/manifest/parse-manifest.ts'
 import { applianceConfiguration, podEnvironment } from '../../src/operator/core/objects/pod-environment.ts'
+import { restoreVariables } from '../../src/operator/core/origin/clone.ts'
 import { DEFAULT_SETTINGS } from '../../src/operator/core/settings.ts'
 
 test('the container image understands every variable that the operator gives its pods', () => {
@@ -15,7 +16,6 @@ test('the container image understands every variable that the operator gives its
       numberOfInstances: 2,
       postgresql: { version: '17', parameters: { shared_buffers: '1GB', work_mem: '8MB' } },
       volume: { size: '1Gi' },
-      clone: { cluster: 'older' },
       tls: { secretName: 'tls', caFile: 'ca.crt' },
     },
   })
@@ -35,7 +35,11 @@ test('the container image understands every variable that the operator gives its
     dataMajor: null,
     nowMs: 0,
   }
-  const made = imageConfiguration({ ...Object.fromEntries(entries), KUBERNETES_SERVICE_HOST: '192.0.2.1' }, facts)
+  const origin = restoreVariables({ SCOPE: 'older', WALG_FILE_PREFIX: '/backups' }, { label: '20261217-020000F' })
+  const made = imageConfiguration(
+    { ...origin, ...Object.fromEntries(entries), KUBERNETES_SERVICE_HOST: '192.0.2.1' },
+    facts,
+  )
   assert.ok(made.kind === 'files', JSON.stringify(made))
   assert.deepEqual(made.notes, [])
   const parsed = parseYaml(made.files[0]?.text ?? '')

@@ -90,6 +90,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     rooms: [...BORDER, 'system', 'client', 'dcs', 'postgres', 'operator/core'],
     packages: ['node:', 'pg'],
   },
+  'src/kubectl': { rooms: [...PURE, 'system', 'ctl', 'operator/core'], packages: ['node:'] },
   'src/image': { rooms: [...BORDER, 'backup', 'backup/core', 'system', 'dcs'], packages: ['node:'] },
   sim: { rooms: [...PURE, 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT], packages: ['node:'] },
   // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.

@@ -59,7 +59,9 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     majorVersion: facts.majorVersion ?? previous['majorVersion'] ?? null,
     volumeSize: facts.volumeSize ?? previous['volumeSize'] ?? null,
     conditions: [
-      condition('Writable', isWritable && !manifest.spec.standby, leader ? `${leader.name} is the leader` : reason),
+      leader?.isStandbyLeader
+        ? condition('Writable', false, `${leader.name} follows another cluster`)
+        : condition('Writable', isWritable, leader ? `${leader.name} is the leader` : reason),
       condition('Ready', isWhole, reason),
       condition('Reconciled', failures.length === 0, failures.join('; ') || 'nothing has failed'),
       condition('FieldsUnderstood', manifest.ignored.length === 0, ignoredText(manifest.ignored)),

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { clientTypes } from './client-types.ts'
 import { configurationReference } from './configuration-reference.ts'
+import { definitionsFile, installFile, rulesFile } from './installation.ts'
 import { rulesReference } from './rules-reference.ts'
 
 /** A committed file that is made, wholly or in part, from the sources. */
@@ -17,6 +18,9 @@ const RULES_MARK = '<!-- Made from the sources: `npm run generate`. -->\n'
 
 export const GENERATED_FILES: readonly GeneratedFile[] = [
   { path: 'src/client/rest-types.ts', make: clientTypes },
+  { path: 'examples/operator/install.yaml', make: installFile },
+  { path: 'examples/operator/chart/crds/definitions.yaml', make: definitionsFile },
+  { path: 'examples/operator/chart/files/rules.yaml', make: rulesFile },
   {
     path: 'docs/configuration.md',
     make: (current) => `${current.split(MARK)[0]}${MARK}\n${configurationReference()}`,

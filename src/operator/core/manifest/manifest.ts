@@ -1,4 +1,5 @@
 import type { Json, JsonObject } from '../../../cluster/json.ts'
+import type { CloneSpec } from '../origin/clone.ts'
 import type { FieldProblem } from './reader.ts'
 
 export const API_GROUP = 'acid.zalan.do'
@@ -45,8 +46,7 @@ export interface ClusterSpec {
   readonly pod: PodSpec
   readonly pooler: PoolerSpec | null
   readonly standby: StandbySpec | null
-  /** The base backup of another cluster in the same namespace becomes the data of this one. */
-  readonly cloneOf: string | null
+  readonly clone: CloneSpec | null
   readonly deletionProtection: boolean
 }
 

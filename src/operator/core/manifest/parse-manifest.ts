@@ -1,6 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textForm } from '../../../cluster/values.ts'
 import { textAt } from '../fields.ts'
+import { readClone } from '../origin/clone.ts'
 import { contradictions } from './contradictions.ts'
 import {
   CLUSTER_NAME,
@@ -83,7 +84,7 @@ function readSpec(spec: FieldReader): ClusterSpec | null {
     pod: readPod(spec),
     pooler: readPooler(spec),
     standby: readStandby(spec),
-    cloneOf: readClone(spec),
+    clone: readClone(spec),
     deletionProtection: spec.flag('deletionProtection') ?? false,
   }
   return instances === undefined || version === undefined || size === undefined ? null : read
@@ -275,14 +276,4 @@ function readStandby(spec: FieldReader): StandbySpec | null {
   }
   const port = Number(standby.text('standby_port', /^\d{1,5}$/, 'a port number') ?? POSTGRES_PORT)
   return { host, port, slot: standby.text('standby_primary_slot_name') ?? null }
-}
-
-function readClone(spec: FieldReader): string | null {
-  if (!spec.has('clone')) return null
-  const clone = spec.part('clone')
-  if (clone.has('timestamp')) {
-    clone.complain('timestamp', 'is not supported: a copy of the cluster as it is now needs none')
-    return null
-  }
-  return required(clone, 'cluster', clone.text('cluster', CLUSTER_NAME, 'the name of a cluster')) ?? null
 }

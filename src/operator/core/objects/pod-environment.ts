@@ -94,26 +94,21 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
     ['KUBERNETES_LABELS', JSON.stringify(settings.cluster_labels)],
     ['KUBERNETES_BOOTSTRAP_LABELS', '{"critical-operation":"true"}'],
     ['SPILO_CONFIGURATION', firstConfiguration],
-    ...cloneEntries(manifest, settings),
     ...tlsFiles(manifest).variables,
   ]
   const fixed = entries.map(([name, value]) => (isObject(value) ? { name, ...value } : { name, value }))
   const taken = new Set(entries.map(([name]) => name.toUpperCase()))
   const own = spec.pod.env.filter((entry) => isObject(entry) && !taken.has(textAt(entry, 'name').toUpperCase()))
-  return [...fixed, ...own]
+  const bucket = bucketEntries(manifest, settings).filter(
+    ({ name }) => !own.some((entry) => textAt(entry, 'name') === name),
+  )
+  return [...fixed, ...bucket, ...own]
 }
 
-function cloneEntries(manifest: Manifest, settings: Settings): readonly (readonly [string, Json])[] {
-  const source = manifest.spec.cloneOf
-  if (source === null) return []
-  const user = settings.replication_username
-  const name = secretOf({ name: source }, user, settings)
-  return [
-    ['CLONE_METHOD', 'CLONE_WITH_BASEBACKUP'],
-    ['CLONE_HOST', source],
-    ['CLONE_PORT', '5432'],
-    ['CLONE_SCOPE', source],
-    ['CLONE_USER', user],
-    ['CLONE_PASSWORD', { valueFrom: { secretKeyRef: { name, key: 'password' } } }],
-  ]
+/** The bucket that the settings name for all clusters. With its uid in the path a cluster never meets the backups of an earlier one. */
+function bucketEntries({ uid }: Manifest, settings: Settings): readonly { name: string; value: string }[] {
+  const named = Object.entries({ WAL_S3_BUCKET: settings.wal_s3_bucket, WAL_GS_BUCKET: settings.wal_gs_bucket })
+    .map(([name, value]) => ({ name, value }))
+    .filter(({ value }) => value !== '')
+  return named.length === 0 ? [] : [...named, { name: 'WAL_BUCKET_SCOPE_SUFFIX', value: `/${uid}` }]
 }

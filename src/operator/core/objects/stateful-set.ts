@@ -2,6 +2,7 @@ import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { listAt, textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
 import { accountOf, labelsOf, secretOf } from '../names.ts'
+import { originSecretOf } from '../origin/clone.ts'
 import { durationMs, type Settings } from '../settings.ts'
 import { podEnvironment } from './pod-environment.ts'
 import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
@@ -63,7 +64,7 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
       { name: 'postgresql', containerPort: 5432, protocol: 'TCP' },
     ],
     env: podEnvironment(manifest, settings, firstConfiguration),
-    ...(environmentSources(manifest, settings).length > 0 ? { envFrom: environmentSources(manifest, settings) } : {}),
+    envFrom: environmentSources(manifest, settings),
     resources: withDefaults(manifest.spec.resources, settings),
     volumeMounts: mounts,
     readinessProbe: {
@@ -104,11 +105,12 @@ function withSelector(constraint: Json, labels: JsonObject): Json {
   return isObject(constraint) ? { labelSelector: { matchLabels: labels }, ...constraint } : constraint
 }
 
-function environmentSources({ spec }: Manifest, settings: Settings): readonly Json[] {
+function environmentSources({ name, spec }: Manifest, settings: Settings): readonly Json[] {
   const { pod_environment_configmap: map, pod_environment_secret: secret } = settings
   return [
     ...(map === '' ? [] : [{ configMapRef: { name: map.split('/').at(-1) ?? map } }]),
     ...(secret === '' ? [] : [{ secretRef: { name: secret } }]),
+    { secretRef: { name: originSecretOf(name), optional: true } },
     // Where a name is there twice, the later one counts.
     ...spec.pod.envFrom,
   ]

@@ -19,6 +19,8 @@ export interface Pod {
 export interface Member {
   readonly name: string
   readonly isLeader: boolean
+  /** It leads a standby cluster, and takes no writes. */
+  readonly isStandbyLeader?: boolean
   readonly isSynchronous: boolean
   /** PostgreSQL runs; a replica streams. */
   readonly isHealthy: boolean

@@ -1,0 +1,21 @@
+# The image of the operator. Clusters get it too, unless settings.docker_image names another. docs/image.md says how to build it.
+image: ''
+imagePullSecrets: []
+
+# The operator looks after clusters in these namespaces, and has rights only there. Empty: in all.
+watchedNamespaces: []
+# Only clusters whose annotation acid.zalan.do/controller has this value. Empty: those without the annotation.
+controllerId: ''
+
+# `matriarch operator settings` prints all of them.
+settings:
+  pod_service_account_name: '{cluster}-postgres-pod'
+
+# One is enough: clusters go on and fail over without the operator.
+replicas: 1
+resources:
+  requests: {cpu: 50m, memory: 100Mi}
+  limits: {memory: 300Mi}
+podSecurityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
+nodeSelector: {}
+tolerations: []

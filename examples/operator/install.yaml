@@ -1,0 +1,641 @@
+# The operator with its kinds. Put in the name of your image: at docker_image and at image, near the end.
+# Made from examples/operator/operator.yaml and the sources: `npm run generate`.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: postgresqls.acid.zalan.do
+spec:
+  group: acid.zalan.do
+  scope: Namespaced
+  names:
+    kind: postgresql
+    listKind: postgresqlList
+    plural: postgresqls
+    singular: postgresql
+    shortNames:
+      - pg
+    categories:
+      - all
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Status
+          type: string
+          jsonPath: .status.PostgresClusterStatus
+        - name: Primary
+          type: string
+          jsonPath: .status.currentPrimary
+        - name: Ready
+          type: integer
+          jsonPath: .status.readyInstances
+        - name: Pods
+          type: integer
+          jsonPath: .spec.numberOfInstances
+        - name: Version
+          type: string
+          jsonPath: .spec.postgresql.version
+        - name: Volume
+          type: string
+          jsonPath: .spec.volume.size
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+        - name: Reason
+          type: string
+          jsonPath: .status.reason
+          priority: 1
+      schema:
+        openAPIV3Schema:
+          type: object
+          required:
+            - spec
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+              properties:
+                teamId:
+                  type: string
+                numberOfInstances:
+                  type: integer
+                  minimum: 0
+                  maximum: 100
+                dockerImage:
+                  type: string
+                postgresql:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    version:
+                      type: string
+                      maxLength: 32
+                      enum:
+                        - "12"
+                        - "13"
+                        - "14"
+                        - "15"
+                        - "16"
+                        - "17"
+                        - "18"
+                    parameters:
+                      type: object
+                      additionalProperties:
+                        type: string
+                  required:
+                    - version
+                volume:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    size:
+                      type: string
+                      maxLength: 32
+                      pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                    storageClass:
+                      type: string
+                  required:
+                    - size
+                resources:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    requests:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        cpu:
+                          type: string
+                          maxLength: 32
+                          pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                        memory:
+                          type: string
+                          maxLength: 32
+                          pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                    limits:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        cpu:
+                          type: string
+                          maxLength: 32
+                          pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                        memory:
+                          type: string
+                          maxLength: 32
+                          pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                patroni:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    initdb:
+                      type: object
+                      additionalProperties:
+                        type: string
+                    pg_hba:
+                      type: array
+                      items:
+                        type: string
+                    ttl:
+                      type: integer
+                      minimum: 0
+                    loop_wait:
+                      type: integer
+                      minimum: 0
+                    retry_timeout:
+                      type: integer
+                      minimum: 0
+                    maximum_lag_on_failover:
+                      type: integer
+                      minimum: 0
+                    synchronous_mode_strict:
+                      type: boolean
+                    synchronous_node_count:
+                      type: integer
+                      minimum: 0
+                    failsafe_mode:
+                      type: boolean
+                    slots:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    dynamicConfig:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                users:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    nullable: true
+                    items:
+                      type: string
+                databases:
+                  type: object
+                  additionalProperties:
+                    type: string
+                env:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                envFrom:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                sidecars:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                initContainers:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                additionalVolumes:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                tolerations:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                topologySpreadConstraints:
+                  type: array
+                  items:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                allowedSourceRanges:
+                  type: array
+                  items:
+                    type: string
+                  nullable: true
+                enableConnectionPooler:
+                  type: boolean
+                enableReplicaConnectionPooler:
+                  type: boolean
+                connectionPooler:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    numberOfInstances:
+                      type: integer
+                      minimum: 1
+                      maximum: 100
+                    mode:
+                      type: string
+                      enum:
+                        - session
+                        - transaction
+                    maxDBConnections:
+                      type: integer
+                      minimum: 1
+                    user:
+                      type: string
+                    schema:
+                      type: string
+                    resources:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        requests:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          properties:
+                            cpu:
+                              type: string
+                              maxLength: 32
+                              pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                            memory:
+                              type: string
+                              maxLength: 32
+                              pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                        limits:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          properties:
+                            cpu:
+                              type: string
+                              maxLength: 32
+                              pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                            memory:
+                              type: string
+                              maxLength: 32
+                              pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                tls:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    secretName:
+                      type: string
+                    certificateFile:
+                      type: string
+                    privateKeyFile:
+                      type: string
+                    caFile:
+                      type: string
+                    caSecretName:
+                      type: string
+                  required:
+                    - secretName
+                spiloRunAsUser:
+                  type: integer
+                  minimum: 1
+                podAnnotations:
+                  type: object
+                  additionalProperties:
+                    type: string
+                serviceAnnotations:
+                  type: object
+                  additionalProperties:
+                    type: string
+                deletionProtection:
+                  type: boolean
+              required:
+                - numberOfInstances
+                - postgresql
+                - volume
+              x-kubernetes-validations:
+                - rule: self.numberOfInstances == 0 || !has(self.patroni) || !has(self.patroni.synchronous_node_count) || self.patroni.synchronous_node_count <= 1 || self.numberOfInstances > self.patroni.synchronous_node_count
+                  message: "expected more members than spec.patroni.synchronous_node_count: the primary and its synchronous standbys"
+                  fieldPath: .numberOfInstances
+                - rule: self.numberOfInstances == 0 || !has(self.patroni) || !has(self.patroni.synchronous_mode_strict) || !self.patroni.synchronous_mode_strict || self.numberOfInstances > 1
+                  message: "expected at least 2 members: with spec.patroni.synchronous_mode_strict a primary without a standby takes no writes"
+                  fieldPath: .numberOfInstances
+            status:
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+              properties:
+                PostgresClusterStatus:
+                  type: string
+                  maxLength: 32
+                majorVersion:
+                  type: string
+                  maxLength: 32
+                volumeSize:
+                  type: string
+                  maxLength: 32
+          x-kubernetes-validations:
+            - rule: self.metadata.name.size() <= 58 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+              message: 'metadata.name: expected a letter, then lower-case letters, digits and "-", at most 58 characters'
+            - rule: (!isQuantity(oldSelf.spec.volume.size) || (isQuantity(self.spec.volume.size) && !quantity(self.spec.volume.size).isLessThan(quantity(oldSelf.spec.volume.size)))) || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && (!isQuantity(oldSelf.status.volumeSize) || (isQuantity(self.spec.volume.size) && !quantity(self.spec.volume.size).isLessThan(quantity(oldSelf.status.volumeSize)))))
+              message: a volume cannot shrink
+              fieldPath: .spec.volume.size
+              messageExpression: "'a volume cannot shrink from ' + oldSelf.spec.volume.size + ' to ' + self.spec.volume.size"
+            - rule: int(self.spec.postgresql.version) >= int(oldSelf.spec.postgresql.version) || (has(oldSelf.status) && has(oldSelf.status.majorVersion) && int(self.spec.postgresql.version) >= int(oldSelf.status.majorVersion)) || (has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])
+              message: PostgreSQL cannot go back to an older major version
+              fieldPath: .spec.postgresql.version
+              messageExpression: "'PostgreSQL cannot go back from ' + oldSelf.spec.postgresql.version + ' to ' + self.spec.postgresql.version"
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: backups.operator.matriarch
+spec:
+  group: operator.matriarch
+  scope: Namespaced
+  names:
+    kind: Backup
+    singular: backup
+    plural: backups
+    shortNames:
+      - pgbackup
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Cluster
+          type: string
+          jsonPath: .spec.cluster.name
+        - name: Type
+          type: string
+          jsonPath: .spec.type
+        - name: Phase
+          type: string
+          jsonPath: .status.phase
+        - name: Finished
+          type: string
+          jsonPath: .status.finishedAt
+        - name: Reason
+          type: string
+          jsonPath: .status.reason
+      schema:
+        openAPIV3Schema:
+          type: object
+          required:
+            - spec
+          properties:
+            metadata:
+              type: object
+              properties:
+                name:
+                  type: string
+                  maxLength: 200
+            spec:
+              type: object
+              required:
+                - cluster
+              properties:
+                cluster:
+                  description: A postgresql in the same namespace.
+                  type: object
+                  required:
+                    - name
+                  properties:
+                    name:
+                      type: string
+                      maxLength: 58
+                      pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                  x-kubernetes-validations:
+                    - rule: self == oldSelf
+                      message: cannot be changed
+                type:
+                  type: string
+                  enum:
+                    - full
+                    - incremental
+                  default: full
+              x-kubernetes-validations:
+                - rule: self == oldSelf
+                  message: cannot be changed
+            status:
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: scheduledbackups.operator.matriarch
+spec:
+  group: operator.matriarch
+  scope: Namespaced
+  names:
+    kind: ScheduledBackup
+    singular: scheduledbackup
+    plural: scheduledbackups
+    shortNames:
+      - pgschedule
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Cluster
+          type: string
+          jsonPath: .spec.cluster.name
+        - name: Type
+          type: string
+          jsonPath: .spec.type
+        - name: Schedule
+          type: string
+          jsonPath: .spec.schedule
+        - name: Last
+          type: string
+          jsonPath: .status.lastScheduleTime
+        - name: Next
+          type: string
+          jsonPath: .status.nextScheduleTime
+        - name: Reason
+          type: string
+          jsonPath: .status.reason
+      schema:
+        openAPIV3Schema:
+          type: object
+          required:
+            - spec
+          properties:
+            metadata:
+              type: object
+              properties:
+                name:
+                  type: string
+                  maxLength: 63
+            spec:
+              type: object
+              required:
+                - cluster
+                - schedule
+              properties:
+                cluster:
+                  description: A postgresql in the same namespace.
+                  type: object
+                  required:
+                    - name
+                  properties:
+                    name:
+                      type: string
+                      maxLength: 58
+                      pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                  x-kubernetes-validations:
+                    - rule: self == oldSelf
+                      message: cannot be changed
+                type:
+                  type: string
+                  enum:
+                    - full
+                    - incremental
+                  default: full
+                schedule:
+                  description: 'In UTC: "0 2 * * *", "daily 02:00" or "every 6 hours".'
+                  type: string
+                  maxLength: 200
+                immediate:
+                  description: The first backup is made at once.
+                  type: boolean
+                suspend:
+                  description: No more backups are made.
+                  type: boolean
+            status:
+              type: object
+              x-kubernetes-preserve-unknown-fields: true
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: postgres-operator
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: postgres-operator
+  namespace: postgres-operator
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: postgres-operator
+rules:
+  - apiGroups: [acid.zalan.do]
+    resources: [postgresqls, postgresqls/status]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [acid.zalan.do]
+    resources: [operatorconfigurations]
+    verbs: [get]
+  - apiGroups: [operator.matriarch]
+    resources: [backups]
+    verbs: [get, list, watch, create, delete]
+  - apiGroups: [operator.matriarch]
+    resources: [scheduledbackups]
+    verbs: [list, watch]
+  - apiGroups: [operator.matriarch]
+    resources: [backups/status, scheduledbackups/status]
+    verbs: [patch]
+  # What a cluster consists of.
+  - apiGroups: ['']
+    resources: [services, secrets, serviceaccounts]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: ['']
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, patch, delete]
+  - apiGroups: [apps]
+    resources: [statefulsets, deployments]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles, rolebindings]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: ['']
+    resources: [events]
+    verbs: [create]
+  # Pods are looked at, replaced, and created in a dry run.
+  # The rest is what the agents may do: the operator can only give rights that it has.
+  - apiGroups: ['']
+    resources: [pods]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: ['']
+    resources: [configmaps, endpoints]
+    verbs: [get, list, watch, create, patch, delete]
+  # Whether a node is being drained.
+  - apiGroups: ['']
+    resources: [nodes]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: postgres-operator
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: postgres-operator}
+subjects: [{kind: ServiceAccount, name: postgres-operator, namespace: postgres-operator}]
+---
+# Of several pods of the operator, the one with the Lease works.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: postgres-operator-lease
+  namespace: postgres-operator
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: postgres-operator-lease
+  namespace: postgres-operator
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: postgres-operator-lease}
+subjects: [{kind: ServiceAccount, name: postgres-operator, namespace: postgres-operator}]
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: postgres-operator
+  namespace: postgres-operator
+data:
+  # PostgreSQL with its agent: docs/image.md says how to build it.
+  docker_image: registry.example/matriarch:latest
+  # An account for each cluster: its pods cannot change another cluster in the same namespace.
+  pod_service_account_name: '{cluster}-postgres-pod'
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: postgres-operator
+  namespace: postgres-operator
+spec:
+  # One is enough: clusters go on and fail over without it.
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {name: postgres-operator}
+  template:
+    metadata:
+      labels: {name: postgres-operator}
+    spec:
+      serviceAccountName: postgres-operator
+      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
+      containers:
+        - name: operator
+          image: registry.example/matriarch:latest
+          command: [matriarch, operator]
+          env:
+            - {name: CONFIG_MAP_NAME, value: postgres-operator}
+            # All namespaces; without it the operator's own one.
+            - {name: WATCHED_NAMESPACE, value: '*'}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+          resources:
+            requests: {cpu: 50m, memory: 100Mi}
+            limits: {memory: 300Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}

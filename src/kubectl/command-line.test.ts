@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseCommandLine } from './command-line.ts'
+
+test('a pod may be named by its number, and the options of kubectl are handed on', () => {
+  assert.deepEqual(parseCommandLine('promote -n shop orders 1 --context east'.split(' ')), {
+    command: { kind: 'promote', pod: 'orders-1' },
+    cluster: 'orders',
+    flags: ['--namespace=shop', '--context=east'],
+    waitMs: 120_000,
+  })
+})
+
+test('a line that might mean something else is refused', () => {
+  for (const [line, complaint] of [
+    ['promote orders', /either a POD or --standby/],
+    ['promote orders 1 --standby', /either a POD or --standby/],
+    ['promote orders billing-1', /POD is billing-1/],
+    ['restart orders orders-1', /restart has no use for orders-1/],
+    ['restart -- --all', /CLUSTER is "--all"/],
+    ['restart orders --standby', /no option --standby/],
+    ['backup orders --timeout 5', /--timeout is 5/],
+    ['stop orders', /expected status, promote/],
+  ] as const)
+    assert.throws(() => parseCommandLine(line.split(' ')), complaint)
+})

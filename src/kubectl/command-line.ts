@@ -1,0 +1,106 @@
+import { parseArgs } from 'node:util'
+import { ordinalOf } from '../operator/core/names.ts'
+import { durationMs } from '../operator/core/settings.ts'
+
+export const USAGE = `usage: kubectl matriarch COMMAND CLUSTER [options]
+
+commands:
+  status CLUSTER              members, what the operator waits for, backups
+  promote CLUSTER POD         this member takes over from the leader
+  promote CLUSTER --standby   a standby cluster stops following its source, and takes writes
+  restart CLUSTER             replace all pods one by one, the leader last
+  backup CLUSTER              make a Backup: [--incremental] [--name NAME]
+  logs CLUSTER [POD]          what the agents have written: [-f] [--tail 50] [--since 1h] [--previous]
+
+POD is the name of a pod, or its number.
+
+options:
+  -n, --namespace NAME, --context NAME, --kubeconfig FILE     as for kubectl
+  --timeout 10m               how long to wait for the result: 2m for promote, else 1h
+  --no-wait                   do not wait for it
+`
+
+type Command =
+  | { readonly kind: 'status' | 'restart' | 'promote standby' }
+  | { readonly kind: 'promote'; readonly pod: string }
+  | { readonly kind: 'backup'; readonly type: 'full' | 'incremental'; readonly name: string | undefined }
+  | { readonly kind: 'logs'; readonly pod: string | undefined; readonly flags: readonly string[] }
+
+export interface CommandLine {
+  readonly command: Command
+  readonly cluster: string
+  /** For each call of kubectl. */
+  readonly flags: readonly string[]
+  /** `null`: the command does not wait. */
+  readonly waitMs: number | null
+}
+
+const text = { type: 'string' } as const
+const flag = { type: 'boolean' } as const
+const OPTIONS = {
+  namespace: { ...text, short: 'n' },
+  context: text,
+  kubeconfig: text,
+  timeout: text,
+  'no-wait': flag,
+  standby: flag,
+  incremental: flag,
+  name: text,
+  follow: { ...flag, short: 'f' },
+  tail: text,
+  since: text,
+  previous: flag,
+} as const
+
+const COMMON = ['namespace', 'context', 'kubeconfig']
+const WAITING = ['timeout', 'no-wait']
+const OF_LOGS = ['follow', 'tail', 'since', 'previous']
+const OWN_OPTIONS = new Map<string, readonly string[]>([
+  ['status', []],
+  ['promote', [...WAITING, 'standby']],
+  ['restart', WAITING],
+  ['backup', [...WAITING, 'incremental', 'name']],
+  ['logs', OF_LOGS],
+])
+const WAIT_MAX_MS = 168 * 3_600_000
+
+type Values = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values']
+
+/** @throws with what is wrong in it */
+export function parseCommandLine(args: readonly string[]): CommandLine {
+  const { values, positionals } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true })
+  const [word = '', cluster = '', ...rest] = positionals
+  const own = OWN_OPTIONS.get(word)
+  if (!own) throw new Error(`the command is "${word}": expected ${[...OWN_OPTIONS.keys()].join(', ')}`)
+  const stranger = Object.keys(values).find((name) => !COMMON.includes(name) && !own.includes(name))
+  if (stranger) throw new Error(`${word} has no option --${stranger}`)
+  if (!/^[a-z][-a-z0-9]*$/.test(cluster))
+    throw new Error(`CLUSTER is "${cluster}": expected a name that kubectl get postgresql shows`)
+  const pod = word === 'promote' || word === 'logs' ? rest.shift()?.replace(/^\d+$/, `${cluster}-$&`) : undefined
+  if (rest.length > 0) throw new Error(`${word} has no use for ${rest.join(' ')}`)
+  if (pod !== undefined && ordinalOf(pod, cluster) < 0)
+    throw new Error(`POD is ${pod}: expected a pod such as ${cluster}-0`)
+  const waitMs = durationMs(values.timeout ?? (word === 'promote' ? '2m' : '1h'))
+  if (waitMs === null || waitMs > WAIT_MAX_MS)
+    throw new Error(`--timeout is ${values.timeout}: expected a duration such as 10m, at most 168h`)
+  const waits = own.includes('timeout') && !values['no-wait']
+  return {
+    command: commandOf(word, pod, values),
+    cluster,
+    flags: flagsOf(values, COMMON),
+    waitMs: waits ? waitMs : null,
+  }
+}
+
+function commandOf(word: string, pod: string | undefined, values: Values): Command {
+  if (word === 'status' || word === 'restart') return { kind: word }
+  if (word === 'backup') return { kind: word, type: values.incremental ? 'incremental' : 'full', name: values.name }
+  if (word === 'logs')
+    return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, OF_LOGS) }
+  if ((pod === undefined) === (values.standby === undefined)) throw new Error('promote needs either a POD or --standby')
+  return pod === undefined ? { kind: 'promote standby' } : { kind: 'promote', pod }
+}
+
+function flagsOf(values: Values, names: readonly string[]): readonly string[] {
+  return Object.entries(values).flatMap(([name, value]) => (names.includes(name) ? `--${name}=${value}` : []))
+}

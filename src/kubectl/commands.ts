@@ -1,0 +1,155 @@
+import { isObject, type JsonObject } from '../cluster/json.ts'
+import { BACKUP } from '../operator/core/backups/kinds.ts'
+import { isOpen, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
+import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { printMoment } from '../operator/core/moments.ts'
+import { ordinalOf } from '../operator/core/names.ts'
+import {
+  parseSwitchoverAnswer,
+  SWITCHOVER_ANSWER,
+  SWITCHOVER_REQUEST,
+} from '../operator/core/steps/switchover-request.ts'
+import { BACKUPS, CLUSTERS, type Kubectl } from './kubectl.ts'
+import { isObserved, statusText } from './status.ts'
+
+/** What a command works with. A command that fails rejects with a sentence for the user. */
+export interface Invocation {
+  readonly kubectl: Kubectl
+  /** The name of the cluster. */
+  readonly name: string
+  readonly nowMs: number
+  readonly say: (line: string) => void
+  /** Ends the wait for the result; `null`: the command does not wait. */
+  readonly waiting: AbortSignal | null
+}
+
+export async function status({ kubectl, name, nowMs, say }: Invocation): Promise<void> {
+  const cluster = await kubectl.get(CLUSTERS, name)
+  // The rest is worth showing to a user who lacks the right to see one of these.
+  const items = (list: Promise<JsonObject>): Promise<readonly JsonObject[]> =>
+    list.then(
+      (found) => listAt(found, 'items').filter(isObject),
+      (error: Error) => {
+        say(error.message)
+        return []
+      },
+    )
+  const [pods, backups] = await Promise.all([
+    items(kubectl.get('pods', '--selector=statefulset.kubernetes.io/pod-name')),
+    items(kubectl.get(BACKUPS)),
+  ])
+  say(
+    statusText({
+      cluster,
+      pods: pods.filter((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), name) >= 0),
+      backups: oldestFirst(backups.filter((one) => textAt(one, 'spec', 'cluster', 'name') === name)),
+      nowMs,
+    }),
+  )
+}
+
+export async function promoteMember({ kubectl, name, say, waiting }: Invocation, to: string): Promise<void> {
+  const cluster = await kubectl.get(CLUSTERS, name)
+  const from = textAt(cluster, 'status', 'currentPrimary')
+  const members = listAt(cluster, 'status', 'instances').map((one) => textAt(one, 'name'))
+  if (from === '')
+    throw new Error(`${name} has no leader that could hand over. See why: kubectl exec ${to} -- matriarchctl status`)
+  if (!members.includes(to)) throw new Error(`${to} is no member of ${name}: expected one of ${members.join(', ')}`)
+  const ask = (request: string | null): Promise<JsonObject> =>
+    kubectl.patch(CLUSTERS, name, {
+      metadata: { annotations: { [SWITCHOVER_REQUEST]: request, [SWITCHOVER_ANSWER]: null } },
+    })
+  await ask(JSON.stringify({ from, to }))
+  say(`The operator is asked to make ${to} the leader`)
+  if (!waiting) return
+  try {
+    for await (const now of kubectl.follow(CLUSTERS, name, waiting)) {
+      const answer = parseSwitchoverAnswer(textAt(now, 'metadata', 'annotations', SWITCHOVER_ANSWER))
+      if (answer?.isDone) return say(answer.text)
+      if (answer) throw new Error(answer.text)
+    }
+  } finally {
+    // An operator that comes back tomorrow must not find it.
+    await ask(null)
+  }
+  throw new Error(
+    `the operator has not answered, and the request is withdrawn. Without the operator: kubectl exec -it ${to} -- matriarchctl switchover`,
+  )
+}
+
+export async function promoteStandby(invocation: Invocation): Promise<void> {
+  const { kubectl, name, say } = invocation
+  if (valueAt(await kubectl.get(CLUSTERS, name), 'spec', 'standby') === undefined)
+    throw new Error(`${name} is no standby cluster`)
+  await kubectl.patch(CLUSTERS, name, { spec: { standby: null } })
+  say(`spec.standby of ${name} is removed. Remove it from your own file too`)
+  await settle(invocation, 'Writable')
+}
+
+export async function restart(invocation: Invocation): Promise<void> {
+  const { kubectl, name, nowMs, say } = invocation
+  await kubectl.patch(CLUSTERS, name, {
+    spec: { podAnnotations: { 'kubectl.kubernetes.io/restartedAt': printMoment(nowMs) } },
+  })
+  say(`The pods of ${name} are replaced one by one, the leader last`)
+  await settle(invocation, 'Ready')
+}
+
+/** Tells what the operator does until a condition of the cluster holds. */
+async function settle({ kubectl, name, say, waiting }: Invocation, condition: 'Ready' | 'Writable'): Promise<void> {
+  if (!waiting) return
+  for await (const cluster of kubectl.follow(CLUSTERS, name, waiting)) {
+    const reason = textAt(cluster, 'status', 'reason')
+    if (textAt(cluster, 'status', 'PostgresClusterStatus') === 'Invalid')
+      throw new Error(`nothing happens until the manifest is corrected: ${reason}`)
+    const found = listAt(cluster, 'status', 'conditions').find((one) => textAt(one, 'type') === condition)
+    if (isObserved(cluster) && textAt(found, 'status') === 'True') return say(`Success: ${textAt(found, 'message')}`)
+    say(isObserved(cluster) ? reason : 'waits for the operator')
+  }
+  throw notDone(name)
+}
+
+export async function backup(
+  { kubectl, name, nowMs, say, waiting }: Invocation,
+  type: 'full' | 'incremental',
+  called?: string,
+): Promise<void> {
+  await kubectl.get(CLUSTERS, name)
+  const metadata = { name: called ?? `${name}-${printMoment(nowMs).replace(/\D/g, '')}` }
+  await kubectl.create({ ...BACKUP, metadata, spec: { cluster: { name }, type } })
+  say(`The Backup ${metadata.name} is created`)
+  if (!waiting) return
+  for await (const now of kubectl.follow(BACKUPS, metadata.name, waiting)) {
+    if (phaseOf(now) === 'Completed') return say(`Success: the repository has it as ${textAt(now, 'status', 'label')}`)
+    const told = [phaseOf(now), textAt(now, 'status', 'reason')].filter(Boolean).join(': ')
+    if (!isOpen(now)) throw new Error(told)
+    say(told)
+  }
+  throw notDone(name)
+}
+
+/** A cluster has at most so many pods. */
+const PODS_MAX = 100
+
+/** @param flags of `kubectl logs`. @returns its exit code */
+export async function logs(
+  { kubectl, name }: Invocation,
+  pod: string | undefined,
+  flags: readonly string[],
+): Promise<number> {
+  const command = ['logs', '--container=postgres', ...flags]
+  if (pod !== undefined) return kubectl.show([...command, pod])
+  const labels = mapAt(await kubectl.get('statefulsets', name), 'spec', 'selector', 'matchLabels')
+  const selector = Object.keys(labels).map((key) => `${key}=${textAt(labels, key)}`)
+  return kubectl.show([
+    ...command,
+    `--selector=${selector.join(',')}`,
+    '--prefix',
+    '--ignore-errors',
+    `--max-log-requests=${PODS_MAX}`,
+  ])
+}
+
+function notDone(name: string): Error {
+  return new Error(`it is not done yet, and goes on without this command: kubectl matriarch status ${name}`)
+}

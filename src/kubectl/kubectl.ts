@@ -1,0 +1,68 @@
+import { execFile, spawn } from 'node:child_process'
+import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
+import { systemClock } from '../system/clock.ts'
+
+export const CLUSTERS = 'postgresqls.acid.zalan.do'
+export const BACKUPS = 'backups.operator.matriarch'
+
+const CALL_MS = 60_000
+const POLL_MS = 1000
+const OUTPUT_MAX = 256 * 1024 * 1024
+
+/** The API of Kubernetes by way of `kubectl`, which knows every way to log in. Methods reject with what it has printed. */
+export class Kubectl {
+  readonly #flags: readonly string[]
+
+  /** @param flags for every call, such as `--namespace=shop` */
+  constructor(flags: readonly string[]) {
+    this.#flags = flags
+  }
+
+  /** @param name or a `--selector`; without one: the list of all */
+  get(resource: string, name?: string): Promise<JsonObject> {
+    return this.#object(['get', resource, ...(name === undefined ? [] : [name])])
+  }
+
+  patch(resource: string, name: string, changes: JsonObject): Promise<JsonObject> {
+    return this.#object(['patch', resource, name, '--type=merge', `--patch=${JSON.stringify(changes)}`])
+  }
+
+  create(object: JsonObject): Promise<JsonObject> {
+    return this.#object(['create', '--filename=-'], JSON.stringify(object))
+  }
+
+  /** The object as it is now, and again each second until the signal. */
+  async *follow(resource: string, name: string, signal: AbortSignal): AsyncGenerator<JsonObject> {
+    while (!signal.aborted) {
+      yield await this.get(resource, name)
+      await systemClock.sleep(POLL_MS, signal)
+    }
+  }
+
+  /** Runs it on our terminal. @returns its exit code */
+  show(args: readonly string[]): Promise<number> {
+    return new Promise((resolve, reject) => {
+      spawn('kubectl', [...this.#flags, ...args], { stdio: 'inherit' })
+        .once('error', reject)
+        .once('exit', (code) => resolve(code ?? 1))
+    })
+  }
+
+  #object(args: readonly string[], input = ''): Promise<JsonObject> {
+    return new Promise((resolve, reject) => {
+      const options = { timeout: CALL_MS, maxBuffer: OUTPUT_MAX }
+      const child = execFile(
+        'kubectl',
+        [...this.#flags, ...args, '--output=json'],
+        options,
+        (error, out, complaint) => {
+          const object = error ? null : parseJson(out)
+          if (isObject(object)) resolve(object)
+          else if (error?.code === 'ENOENT') reject(new Error('kubectl is not in the PATH'))
+          else reject(new Error(complaint.trim() || `kubectl ${args[0]} gave no answer`))
+        },
+      )
+      child.stdin?.on('error', () => undefined).end(input)
+    })
+  }
+}

@@ -1,0 +1,48 @@
+import { visible } from '../ctl/term/visible.ts'
+import { systemClock } from '../system/clock.ts'
+import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
+import { type CommandLine, parseCommandLine, USAGE } from './command-line.ts'
+import { backup, logs, promoteMember, promoteStandby, restart, status } from './commands.ts'
+import { Kubectl } from './kubectl.ts'
+
+/** The plugin `kubectl matriarch`. @returns the exit code: 1 where the command has failed, 2 where it was not understood */
+async function perform(args: readonly string[]): Promise<number> {
+  if (args.length === 0 || args[0] === 'help' || args.some((word) => word === '-h' || word === '--help')) {
+    process.stdout.write(USAGE)
+    return args.length === 0 ? 2 : 0
+  }
+  let line: CommandLine | null = null
+  try {
+    line = parseCommandLine(args)
+    return await run(line)
+  } catch (error) {
+    process.stderr.write(visible(`kubectl matriarch: ${error instanceof Error ? error.message : String(error)}\n`))
+    return line ? 1 : 2
+  }
+}
+
+async function run({ command, cluster, flags, waitMs }: CommandLine): Promise<number> {
+  let last = ''
+  const say = (line: string): void => {
+    if (line !== last) process.stdout.write(`${visible(line)}\n`)
+    last = line
+  }
+  const waiting = waitMs === null ? null : patience(waitMs)
+  const invocation = { kubectl: new Kubectl(flags), name: cluster, nowMs: systemClock.wallMs(), say, waiting }
+  if (command.kind === 'logs') return logs(invocation, command.pod, command.flags)
+  if (command.kind === 'promote') await promoteMember(invocation, command.pod)
+  else if (command.kind === 'backup') await backup(invocation, command.type, command.name)
+  else await { status, restart, 'promote standby': promoteStandby }[command.kind](invocation)
+  return 0
+}
+
+/** Ends after that time, or with Ctrl-C. */
+function patience(waitMs: number): AbortSignal {
+  const end = new AbortController()
+  setTimeout(() => end.abort(), waitMs)
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => end.abort())
+  return end.signal
+}
+
+endWithReaders()
+void perform(process.argv.slice(2)).then((code) => exitAfterOutput(code))

@@ -1,0 +1,110 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { budgetOf, type Clock } from '../../ports/clock.ts'
+import type { Log } from '../../ports/log.ts'
+import { type KubernetesApi, type Reference, referenceOf } from '../api.ts'
+import { BACKUP, SCHEDULED_BACKUP } from '../core/backups/kinds.ts'
+import { oldestFirst } from '../core/backups/progress.ts'
+import { mapAt, textAt } from '../core/fields.ts'
+import { API_VERSION } from '../core/manifest/manifest.ts'
+import type { Settings } from '../core/settings.ts'
+import { readObject } from '../origin/variables.ts'
+import { messageOf } from '../parts/look.ts'
+import { WorkQueue } from '../work-queue.ts'
+import { lookAtBackups } from './reconciler.ts'
+
+interface Deps {
+  readonly api: KubernetesApi
+  readonly clock: Clock
+  readonly log: Log
+  readonly settings: Settings
+}
+
+type ClusterName = Pick<Reference, 'namespace' | 'name'>
+
+const LOOK_MS = 60_000
+const RETRY_MS = 10_000
+const REST_MS = 1_800_000
+
+/** Decides when the backups of a cluster are looked at. It has workers of its own: a slow repository holds up no change of a cluster. */
+export class BackupController {
+  readonly #deps: Deps
+  readonly #queue: WorkQueue<ClusterName>
+  /** By cluster: its Backups and ScheduledBackups, by their uid. */
+  readonly #objects = new Map<string, Map<string, JsonObject>>()
+  /** By cluster: the part of its status that matters for backups. */
+  readonly #clusters = new Map<string, string>()
+
+  constructor(deps: Deps) {
+    this.#deps = deps
+    const { clock, log, settings } = deps
+    this.#queue = new WorkQueue({
+      clock,
+      workers: settings.workers,
+      restMs: REST_MS,
+      work: (cluster, signal) =>
+        this.#look(cluster, signal).catch((error: unknown) => {
+          log.warning(`Backups of ${keyOf(cluster)}: ${messageOf(error)}`)
+          return RETRY_MS
+        }),
+    })
+  }
+
+  run(signal: AbortSignal): Promise<void> {
+    return this.#queue.run(signal)
+  }
+
+  noticeCluster(object: JsonObject, isGone: boolean): void {
+    const cluster = referenceOf(object)
+    const { currentPrimary, observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
+    const seen = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus])
+    if (isGone) this.#clusters.delete(keyOf(cluster))
+    else if (this.#clusters.get(keyOf(cluster)) === seen) return
+    else this.#clusters.set(keyOf(cluster), seen)
+    this.#wake(cluster)
+  }
+
+  /** @param object a Backup or a ScheduledBackup */
+  notice(object: JsonObject, isGone: boolean): void {
+    const cluster = {
+      namespace: textAt(object, 'metadata', 'namespace'),
+      name: textAt(object, 'spec', 'cluster', 'name'),
+    }
+    const objects = this.#objects.get(keyOf(cluster)) ?? new Map<string, JsonObject>()
+    const { managedFields: _, ...metadata } = mapAt(object, 'metadata')
+    if (isGone) objects.delete(textAt(metadata, 'uid'))
+    else objects.set(textAt(metadata, 'uid'), { ...object, metadata })
+    if (objects.size === 0) this.#objects.delete(keyOf(cluster))
+    else this.#objects.set(keyOf(cluster), objects)
+    this.#wake(cluster)
+  }
+
+  /** Before a new list: no watch tells of what was deleted between two watches. @param namespace empty: all */
+  forget(kind: string, namespace: string): void {
+    for (const [key, objects] of this.#objects) {
+      if (namespace !== '' && !key.startsWith(`${namespace}/`)) continue
+      for (const [uid, object] of objects) if (object['kind'] === kind) objects.delete(uid)
+    }
+  }
+
+  #wake(cluster: ClusterName): void {
+    const key = keyOf(cluster)
+    if (this.#clusters.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster)
+    else this.#queue.remove(key)
+  }
+
+  async #look(named: ClusterName, signal: AbortSignal): Promise<number | null> {
+    const { api, clock, settings } = this.#deps
+    const scope = { api, namespace: named.namespace, budget: budgetOf(clock, LOOK_MS, signal) }
+    const cluster = await readObject(scope, { apiVersion: API_VERSION, kind: 'postgresql' }, named.name)
+    // It belongs to another operator.
+    if (cluster && !this.#clusters.has(keyOf(named))) return null
+    const objects = [...(this.#objects.get(keyOf(named))?.values() ?? [])]
+    const backups = oldestFirst(objects.filter(({ kind }) => kind === BACKUP.kind))
+    const schedules = objects.filter(({ kind }) => kind === SCHEDULED_BACKUP.kind)
+    return lookAtBackups(scope, { cluster, backups, schedules }, settings, clock.wallMs())
+  }
+}
+
+function keyOf({ namespace, name }: ClusterName): string {
+  return `${namespace}/${name}`
+}

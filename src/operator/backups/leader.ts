@@ -1,0 +1,54 @@
+import { type MatriarchClient, RefusedError } from '../../client/client.ts'
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { parseReport, type ReportOutcome } from '../core/backups/report.ts'
+import { mapAt, textAt, valueAt } from '../core/fields.ts'
+import { agentsSecret } from '../core/names.ts'
+import { hasAddress } from '../core/origin/place.ts'
+import type { Settings } from '../core/settings.ts'
+import { agentAt } from '../observation.ts'
+import { readData, readObject, readPlace, type Scope } from '../origin/variables.ts'
+
+export interface Leader {
+  readonly pod: JsonObject
+  readonly agent: MatriarchClient
+}
+
+/** The agent may read its repository first. */
+const REPORT_MS = 10_000
+const NO_PLACE = 'the cluster has no place for backups: name one in spec.env, such as WALG_S3_PREFIX'
+
+/** The member that the status of a cluster names as its leader. @throws when the API server does not answer */
+export async function findLeader(scope: Scope, cluster: JsonObject, settings: Settings): Promise<Leader | null> {
+  const name = textAt(cluster, 'status', 'currentPrimary')
+  const pod = name === '' ? null : await readObject(scope, { apiVersion: 'v1', kind: 'Pod' }, name)
+  const ip = textAt(pod, 'status', 'podIP')
+  const isMember =
+    textAt(pod, 'metadata', 'labels', settings.cluster_name_label) === textAt(cluster, 'metadata', 'name')
+  if (!pod || !isMember || ip === '') return null
+  const { password = '' } = await readData(scope, 'Secret', agentsSecret(textAt(cluster, 'metadata', 'name')))
+  return { pod, agent: agentAt(ip, password) }
+}
+
+/** @throws when the API server does not answer */
+export async function askForReport(scope: Scope, cluster: JsonObject, leader: Leader | null): Promise<ReportOutcome> {
+  if (valueAt(cluster, 'spec', 'standby') !== undefined)
+    return { kind: 'refused', reason: 'a standby cluster makes no backups: its source does' }
+  if (!leader) return { kind: 'unknown', reason: 'the cluster has no leader' }
+  try {
+    const answer: unknown = await leader.agent.backups({ signal: scope.budget.signal, timeoutMs: REPORT_MS })
+    return parseReport(isObject(answer) ? answer : null)
+  } catch (error) {
+    if (!(error instanceof RefusedError) || error.status !== 404)
+      return { kind: 'unknown', reason: `${textAt(leader.pod, 'metadata', 'name')} does not tell of its backups` }
+  }
+  // A place that was named a moment ago reaches the leader last.
+  const set = await readObject(
+    scope,
+    { apiVersion: 'apps/v1', kind: 'StatefulSet' },
+    textAt(cluster, 'metadata', 'name'),
+  )
+  const isSeen = valueAt(cluster, 'status', 'observedGeneration') === valueAt(cluster, 'metadata', 'generation')
+  return isSeen && !hasAddress(await readPlace(scope, mapAt(set, 'spec', 'template')))
+    ? { kind: 'refused', reason: NO_PLACE }
+    : { kind: 'unknown', reason: 'the leader makes no backups yet' }
+}

@@ -1,0 +1,129 @@
+import { createHash } from 'node:crypto'
+import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { type ApiOutcome, referenceOf } from '../api.ts'
+import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
+import { hasExpired, isOpen, nextBackupStep, phaseOf } from '../core/backups/progress.ts'
+import { backupSummary, type ReportOutcome } from '../core/backups/report.ts'
+import { judgeSchedule } from '../core/backups/schedule.ts'
+import { textAt, valueAt } from '../core/fields.ts'
+import { addressOf, type Variables } from '../core/origin/place.ts'
+import type { Settings } from '../core/settings.ts'
+import { readObject, readPlace, type Scope, writeSecret } from '../origin/variables.ts'
+import { askForReport, findLeader, type Leader } from './leader.ts'
+
+/** A cluster and the objects that name it. */
+export interface ClusterBackups {
+  /** `null`: there is none of that name. */
+  readonly cluster: JsonObject | null
+  /** Oldest first. */
+  readonly backups: readonly JsonObject[]
+  readonly schedules: readonly JsonObject[]
+}
+
+/** What the leader makes its backups of, and where. */
+interface Repository {
+  readonly place: Variables
+  readonly version: string
+  /** The same for all backups that one report lists. */
+  readonly series: string
+}
+
+const SOON_MS = 2000
+const UNSETTLED_MS = 15_000
+/** The agents make backups by their own schedule too. */
+const REPORT_EVERY_MS = 300_000
+
+/**
+ * One look at the backups of a cluster: its schedules, its Backups, and `status.backup`.
+ * @returns when to look again, in milliseconds; `null`: when something changes
+ * @throws when the API server or the leader stops answering half way
+ */
+export async function lookAtBackups(
+  scope: Scope,
+  objects: ClusterBackups,
+  settings: Settings,
+  nowMs: number,
+): Promise<number | null> {
+  const { cluster, backups, schedules } = objects
+  const waitsMs: number[] = []
+  for (const schedule of schedules) {
+    const { backup, status, obsolete, nextMs } = judgeSchedule(schedule, backups, nowMs)
+    if (backup) expectDone(await scope.api.create(backup, scope.budget))
+    await writeStatus(scope, schedule, status)
+    for (const old of obsolete)
+      await scope.api.delete(referenceOf(old), scope.budget, { uid: textAt(old, 'metadata', 'uid') })
+    if (nextMs !== null) waitsMs.push(Math.min(nextMs - nowMs, REPORT_EVERY_MS))
+  }
+  const leader = cluster && (await findLeader(scope, cluster, settings))
+  const report: ReportOutcome = cluster
+    ? await askForReport(scope, cluster, leader)
+    : { kind: 'unknown', reason: 'spec.cluster.name names no cluster in this namespace' }
+  if (cluster) await writeStatus(scope, cluster, { backup: backupSummary(report) })
+  if (backups.length > 0) await advance(scope, backups, { leader, report }, nowMs)
+  if (backups.some(isOpen)) waitsMs.push(leader ? SOON_MS : UNSETTLED_MS)
+  if (leader && report.kind !== 'refused')
+    waitsMs.push(
+      report.kind === 'report' && !report.isBusy && report.backups.length > 0 ? REPORT_EVERY_MS : UNSETTLED_MS,
+    )
+  return waitsMs.length === 0 ? null : Math.min(...waitsMs)
+}
+
+/** Backups are made one after the other. */
+async function advance(
+  scope: Scope,
+  backups: readonly JsonObject[],
+  { leader, report }: { readonly leader: Leader | null; readonly report: ReportOutcome },
+  nowMs: number,
+): Promise<void> {
+  const repository = leader && report.kind === 'report' ? await readRepository(scope, leader) : null
+  const first = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isOpen)
+  const name = textAt(first, 'metadata', 'name')
+  for (const other of backups) {
+    if (other !== first && isOpen(other))
+      await writeStatus(scope, other, { phase: phaseOf(other), reason: 'waits for an earlier Backup' })
+    if (repository && report.kind === 'report' && hasExpired(other, report, repository.series))
+      await writeStatus(scope, other, { phase: 'Expired', reason: 'the repository keeps only newer backups' })
+  }
+  // The watch may not have told of our last step yet.
+  const backup = first && (await readObject(scope, BACKUP, name))
+  if (!backup || !isOpen(backup) || textAt(backup, 'metadata', 'uid') !== textAt(first, 'metadata', 'uid')) return
+  const step = nextBackupStep(backup, report, nowMs)
+  if (step.kind === 'complete' && repository) {
+    const { place, ...facts } = repository
+    const ownerReferences = [{ ...BACKUP, name, uid: textAt(backup, 'metadata', 'uid') }]
+    await writeSecret(scope, { name: placeSecretOf(name), ownerReferences }, place)
+    return writeStatus(scope, backup, { ...step.status, ...facts })
+  }
+  await writeStatus(scope, backup, step.status)
+  const work = textAt(backup, 'spec', 'type') === 'incremental' ? 'incremental' : 'full'
+  if (step.kind === 'order') await leader?.agent.orderBackup({ work }, { signal: scope.budget.signal })
+}
+
+async function readRepository(scope: Scope, { pod, agent }: Leader): Promise<Repository> {
+  const place = await readPlace(scope, pod)
+  const { server_version: number, database_system_identifier: identifier } = await agent.status({
+    signal: scope.budget.signal,
+  })
+  if (typeof number !== 'number') throw new Error('PostgreSQL of the leader does not run')
+  const series = createHash('sha256')
+    .update(`${identifier}\n${addressOf(place)}`)
+    .digest('hex')
+    .slice(0, 16)
+  return { place, version: String(Math.floor(number / 10_000)), series }
+}
+
+/** @param changes a `null` removes a key */
+async function writeStatus({ api, budget }: Scope, object: JsonObject, changes: JsonObject): Promise<void> {
+  if (!isInForce(changes, object['status'] ?? {}))
+    expectDone(await api.merge(referenceOf(object), { status: changes }, budget, 'status'))
+}
+
+function isInForce(change: Json, value: Json | undefined): boolean {
+  return isObject(change)
+    ? Object.entries(change).every(([key, part]) => isInForce(part, valueAt(value, key)))
+    : change === (value ?? null)
+}
+
+function expectDone(outcome: ApiOutcome): void {
+  if (outcome.kind === 'refused' || outcome.kind === 'unknown') throw new Error(outcome.reason)
+}

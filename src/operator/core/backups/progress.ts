@@ -1,0 +1,97 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { textAt, valueAt } from '../fields.ts'
+import { momentMs, printMoment } from '../moments.ts'
+import type { Report, ReportOutcome } from './report.ts'
+
+const PHASES = ['Pending', 'Running', 'Completed', 'Failed', 'Expired'] as const
+type Phase = (typeof PHASES)[number]
+
+export function phaseOf(backup: JsonObject): Phase {
+  return PHASES.find((phase) => phase === textAt(backup, 'status', 'phase')) ?? 'Pending'
+}
+
+/** It has neither been made nor given up. */
+export function isOpen(backup: JsonObject): boolean {
+  return phaseOf(backup) === 'Pending' || phaseOf(backup) === 'Running'
+}
+
+export interface BackupStep {
+  /** `order`: the leader is asked for a backup, after the status is written. `complete`: its place is kept, before that. */
+  readonly kind: 'note' | 'order' | 'complete'
+  /** Changes to the status. */
+  readonly status: JsonObject
+}
+
+const ATTEMPTS_MAX = 3
+/** An agent that is reading its repository begins an order only in its next cycle. */
+const BEGIN_MS = 20_000
+/** So long a Backup waits for a leader that can read the repository. */
+const PATIENCE_MS = 3_600_000
+
+/**
+ * The next step of a Backup that is open. It is complete when the repository has a backup that began after it was ordered, so neither a
+ * failover nor a new operator loses track of it.
+ */
+export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs: number): BackupStep {
+  const phase = phaseOf(backup)
+  if (report.kind === 'refused') return note('Failed', report.reason)
+  if (report.kind === 'unknown') {
+    const sinceMs = momentMs(textAt(backup, 'status', 'waitingSince')) ?? nowMs
+    if (nowMs - sinceMs > PATIENCE_MS) return note('Failed', `given up after an hour: ${report.reason}`)
+    return { kind: 'note', status: { phase, reason: report.reason, waitingSince: printMoment(sinceMs) } }
+  }
+  const made = phase === 'Running' ? madeFor(backup, report) : undefined
+  if (made) {
+    const { hasErrors, ...facts } = made
+    if (hasErrors) return note('Failed', `the backup ${made.label} has pages with wrong checksums`)
+    return { kind: 'complete', status: { ...note('Completed', null).status, ...facts, order: null } }
+  }
+  if (report.isBusy) return note(phase, phase === 'Running' ? null : 'another backup or a test restore is under way')
+  return order(backup, report, nowMs)
+}
+
+function order(backup: JsonObject, report: Report, nowMs: number): BackupStep {
+  const attempts = Number(valueAt(backup, 'status', 'order', 'attempts') ?? 0)
+  const orderedMs = momentMs(textAt(backup, 'status', 'order', 'at'))
+  if (orderedMs !== null && nowMs - orderedMs < BEGIN_MS) return note('Running', report.failure)
+  if (attempts >= ATTEMPTS_MAX) return note('Failed', report.failure ?? `it was interrupted ${attempts} times`)
+  const given = {
+    at: printMoment(nowMs),
+    attempts: attempts + 1,
+    notBefore: report.readAt,
+    after: report.backups.at(-1)?.label ?? '',
+  }
+  return { kind: 'order', status: { ...note('Running', null).status, order: given } }
+}
+
+function madeFor(backup: JsonObject, { backups }: Report): Report['backups'][number] | undefined {
+  const given = valueAt(backup, 'status', 'order')
+  return backups.find(
+    ({ label, type, startedAt }) =>
+      startedAt >= textAt(given, 'notBefore') &&
+      label !== textAt(given, 'after') &&
+      (type === 'full' || type === textAt(backup, 'spec', 'type')),
+  )
+}
+
+function note(phase: Phase, reason: string | null): BackupStep {
+  return { kind: 'note', status: { phase, reason, waitingSince: null } }
+}
+
+/**
+ * Whether the repository has dropped a backup for its age.
+ * @param series what the report is about: it says nothing of the backups in another place, or of another major version
+ */
+export function hasExpired(backup: JsonObject, { restorableFrom }: Report, series: string): boolean {
+  return (
+    phaseOf(backup) === 'Completed' &&
+    textAt(backup, 'status', 'series') === series &&
+    textAt(backup, 'status', 'finishedAt') < restorableFrom
+  )
+}
+
+export function oldestFirst(backups: readonly JsonObject[]): readonly JsonObject[] {
+  const key = (backup: JsonObject): string =>
+    `${textAt(backup, 'metadata', 'creationTimestamp')} ${textAt(backup, 'metadata', 'name')}`
+  return [...backups].sort((a, b) => (key(a) < key(b) ? -1 : 1))
+}

@@ -1,0 +1,74 @@
+import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { inOneLine } from '../../../cluster/values.ts'
+import { listAt, textAt, valueAt } from '../fields.ts'
+
+/** What the agent of the leader says of its repository. Times are by its clock, as `printMoment` writes them; empty: there is none. */
+export interface Report {
+  readonly kind: 'report'
+  readonly readAt: string
+  readonly isBusy: boolean
+  readonly failure: string | null
+  readonly archiving: string
+  readonly restorableFrom: string
+  /** Oldest first. */
+  readonly backups: readonly StoredBackup[]
+}
+
+type StoredBackup = {
+  readonly label: string
+  readonly type: string
+  readonly startedAt: string
+  readonly finishedAt: string
+  readonly bytes: number
+  readonly hasErrors: boolean
+}
+
+export type ReportOutcome =
+  | Report
+  /** The cluster makes no backups, and waiting does not change that. */
+  | { readonly kind: 'refused'; readonly reason: string }
+  | { readonly kind: 'unknown'; readonly reason: string }
+
+const WORD_MAX = 100
+const REASON_MAX = 500
+
+/** Reads the answer to `GET /backups`. */
+export function parseReport(document: Json | undefined): ReportOutcome {
+  if (valueAt(document, 'makes_backups') !== true) return { kind: 'unknown', reason: 'the leader is changing' }
+  const word = (from: Json | undefined, ...path: string[]): string => inOneLine(textAt(from, ...path), WORD_MAX)
+  const failure = inOneLine(textAt(document, 'failure', 'reason'), REASON_MAX) || null
+  const readAt = word(document, 'asked_at')
+  if (readAt === '') return { kind: 'unknown', reason: failure ?? 'the leader has not read the repository yet' }
+  return {
+    kind: 'report',
+    readAt,
+    isBusy: isObject(valueAt(document, 'running')),
+    failure,
+    archiving: word(document, 'archiving', 'state'),
+    restorableFrom: word(document, 'restorable_from'),
+    backups: listAt(document, 'backups').map((one) => {
+      const size = valueAt(one, 'size')
+      return {
+        label: word(one, 'label'),
+        type: word(one, 'type'),
+        startedAt: word(one, 'started_at'),
+        finishedAt: word(one, 'finished_at'),
+        bytes: typeof size === 'number' ? size : 0,
+        hasErrors: valueAt(one, 'has_errors') === true,
+      }
+    }),
+  }
+}
+
+/** Changes to `status.backup` of the cluster. Without a report the last backup that was seen stays there. */
+export function backupSummary(report: ReportOutcome): JsonObject {
+  if (report.kind !== 'report') return { problem: report.reason }
+  const last = report.backups.findLast(({ hasErrors }) => !hasErrors)
+  const isArchiving = report.archiving === '' || report.archiving === 'working'
+  return {
+    last: last?.label ?? null,
+    lastFinishedAt: last?.finishedAt ?? null,
+    restorableFrom: report.restorableFrom || null,
+    problem: report.failure ?? (isArchiving ? null : `the archiving of WAL is ${report.archiving}`),
+  }
+}

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../../cluster/json.ts'
+import { textAt } from '../fields.ts'
+import { momentMs, printMoment } from '../moments.ts'
+import { SCHEDULE_LABEL } from './kinds.ts'
+import { judgeSchedule } from './schedule.ts'
+import { dueTimes } from './timetable.ts'
+
+/** A Thursday. */
+const NOW_MS = momentMs('2026-12-17T12:00:00Z') ?? 0
+
+test('lines of cron and schedules of the agents have a last and a next time', () => {
+  for (const [text, last, next] of [
+    ['0 2 * * *', '2026-12-17T02:00:00Z', '2026-12-18T02:00:00Z'],
+    ['30 0 2 * * 7', '2026-12-13T02:00:30Z', '2026-12-20T02:00:30Z'],
+    ['*/20 9-17 * * 1-5', '2026-12-17T12:00:00Z', '2026-12-17T12:20:00Z'],
+    ['0 0 1,16 * 6', '2026-12-16T00:00:00Z', '2026-12-19T00:00:00Z'],
+    ['0 0 29 2 *', '2024-02-29T00:00:00Z', '2028-02-29T00:00:00Z'],
+    ['sunday 02:00', '2026-12-13T02:00:00Z', '2026-12-20T02:00:00Z'],
+  ] as const) {
+    const times = dueTimes(text, NOW_MS)
+    assert.deepEqual(times && [times.lastMs, times.nextMs].map(printMoment), [last, next], text)
+  }
+  for (const text of ['', '* * * *', '60 * * * *', '*/0 * * * *', '5-1 * * * *', '0 0 30 2 *', '* * * * * *'])
+    assert.equal(dueTimes(text, NOW_MS), null, text)
+})
+
+function nightly(created: string, spec: JsonObject = {}, status: JsonObject = {}): JsonObject {
+  return { metadata: { name: 'nightly', creationTimestamp: created }, spec: { schedule: '0 2 * * *', ...spec }, status }
+}
+const [OLD, NEW] = ['2026-01-01T00:00:00Z', '2026-12-17T11:00:00Z']
+const made = (schedule: JsonObject, backups: JsonObject[] = []): string =>
+  textAt(judgeSchedule(schedule, backups, NOW_MS).backup, 'metadata', 'name')
+const backup = (name: string, phase: string, by = 'nightly'): JsonObject => ({
+  metadata: { name, labels: { [SCHEDULE_LABEL]: by } },
+  status: { phase },
+})
+
+test('a new schedule waits for its time, unless it is immediate', () => {
+  assert.equal(made(nightly(NEW)), '')
+  assert.equal(made(nightly(NEW, { immediate: true })), 'nightly-20261217110000')
+  assert.equal(made(nightly(NEW, { immediate: true }, { lastScheduleTime: NEW })), '')
+})
+
+test('of the times that were missed the last one is made up for, once', () => {
+  assert.equal(made(nightly(OLD)), 'nightly-20261217020000')
+  assert.equal(made(nightly(OLD, {}, judgeSchedule(nightly(OLD), [], NOW_MS).status)), '')
+})
+
+test('a schedule makes nothing while it is suspended or wrong, or its last backup is open', () => {
+  assert.equal(made(nightly(OLD, { suspend: true })), '')
+  assert.equal(made(nightly(OLD), [backup('a', 'Running')]), '')
+  assert.match(
+    textAt(judgeSchedule(nightly(OLD, { schedule: 'often' }), [], NOW_MS).status, 'reason'),
+    /^spec.schedule is .*often.*: expected/,
+  )
+})
+
+test('a schedule removes its own expired Backups and its older failures', () => {
+  const failures = ['d', 'e', 'f', 'g'].map((name) => backup(name, 'Failed'))
+  const all = [backup('a', 'Expired'), backup('b', 'Expired', 'other'), backup('c', 'Completed'), ...failures]
+  assert.deepEqual(judgeSchedule(nightly(OLD), all, NOW_MS).obsolete, [all[0], failures[0]])
+})

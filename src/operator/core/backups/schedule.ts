@@ -1,0 +1,59 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { shortForm } from '../../../cluster/values.ts'
+import { mapAt, textAt, valueAt } from '../fields.ts'
+import { momentMs, printMoment } from '../moments.ts'
+import { BACKUP, SCHEDULE_LABEL } from './kinds.ts'
+import { isOpen, phaseOf } from './progress.ts'
+import { dueTimes } from './timetable.ts'
+
+export interface ScheduleVerdict {
+  /** To be created before the status is written. Its name has its time, so a second attempt makes no second backup. */
+  readonly backup: JsonObject | null
+  readonly status: JsonObject
+  /** Since 1970; `null`: not before the object changes. */
+  readonly nextMs: number | null
+  /** Backups of this schedule that are of no use any more. */
+  readonly obsolete: readonly JsonObject[]
+}
+
+const FAILURES_KEPT = 3
+
+/**
+ * What a ScheduledBackup asks for now. Of the times that were missed only the last one is made up for.
+ * @param backups of its cluster, oldest first
+ */
+export function judgeSchedule(schedule: JsonObject, backups: readonly JsonObject[], nowMs: number): ScheduleVerdict {
+  const name = textAt(schedule, 'metadata', 'name')
+  const own = backups.filter((backup) => textAt(backup, 'metadata', 'labels', SCHEDULE_LABEL) === name)
+  const obsolete = [
+    ...own.filter((backup) => phaseOf(backup) === 'Expired'),
+    ...own.filter((backup) => phaseOf(backup) === 'Failed').slice(0, -FAILURES_KEPT),
+  ]
+  const idle = (reason: string | null, nextMs: number | null): ScheduleVerdict => {
+    const nextScheduleTime = nextMs === null ? null : printMoment(nextMs)
+    return { backup: null, status: { reason, nextScheduleTime }, nextMs, obsolete }
+  }
+  const text = textAt(schedule, 'spec', 'schedule')
+  const times = dueTimes(text, nowMs)
+  if (!times)
+    return idle(
+      `spec.schedule is ${shortForm(text)}: expected times such as "0 2 * * *", "daily 02:00" or "every 6 hours"`,
+      null,
+    )
+  if (valueAt(schedule, 'spec', 'suspend') === true) return idle('spec.suspend is true', null)
+  const createdMs = momentMs(textAt(schedule, 'metadata', 'creationTimestamp')) ?? nowMs
+  const doneMs = momentMs(textAt(schedule, 'status', 'lastScheduleTime'))
+  const isAtOnce = doneMs === null && valueAt(schedule, 'spec', 'immediate') === true
+  if (!isAtOnce && times.lastMs <= (doneMs ?? createdMs)) return idle(null, times.nextMs)
+  const open = own.find(isOpen)
+  if (open) return idle(`waits for the Backup ${textAt(open, 'metadata', 'name')}`, times.nextMs)
+  const at = printMoment(Math.max(createdMs, times.lastMs))
+  const metadata = {
+    name: `${name}-${at.replace(/\D/g, '')}`,
+    namespace: textAt(schedule, 'metadata', 'namespace'),
+    labels: { [SCHEDULE_LABEL]: name },
+  }
+  const spec = { cluster: mapAt(schedule, 'spec', 'cluster'), type: textAt(schedule, 'spec', 'type') }
+  const verdict = idle(null, times.nextMs)
+  return { ...verdict, backup: { ...BACKUP, metadata, spec }, status: { ...verdict.status, lastScheduleTime: at } }
+}

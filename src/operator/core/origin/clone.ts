@@ -1,0 +1,67 @@
+import type { FieldReader } from '../manifest/reader.ts'
+import { momentMs } from '../moments.ts'
+import { type Variables, withoutAddress } from './place.ts'
+
+/** Where the first data of a cluster come from. Clusters and Backups are those of the same namespace. */
+export type CloneSpec =
+  /** A copy of a running cluster. */
+  | { readonly kind: 'server'; readonly cluster: string }
+  /** @param given what the manifest itself says of the place of the backups */
+  | { readonly kind: 'archive'; readonly cluster: string; readonly timestamp: string; readonly given: Variables }
+  /** @param timestamp `null`: as of the end of the backup */
+  | { readonly kind: 'backup'; readonly backup: string; readonly timestamp: string | null }
+
+/**
+ * The Secret with the variables `CLONE_...`, which is there until the cluster has its data. Every pod names it as optional, so a section
+ * `clone` that is corrected or removed replaces no pod.
+ */
+export const originSecretOf = (cluster: string): string => `${cluster}.origin.operator.matriarch`
+
+const NAME = /^[a-z0-9][-.a-z0-9]{0,199}$/
+const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?(Z|[+-]\d\d(:\d\d)?)$/
+
+export function readClone(spec: FieldReader): CloneSpec | null {
+  if (Object.keys(spec.map('clone') ?? {}).length === 0) return null
+  const clone = spec.part('clone')
+  const cluster = clone.text('cluster', NAME, 'the name of a cluster')
+  const backup = clone.text('backup', NAME, 'the name of a Backup')
+  const timestamp = clone.text('timestamp', TIME, 'a time with its zone, such as 2026-12-17T17:21:30+00:00') ?? null
+  if (timestamp !== null && momentMs(timestamp) === null)
+    clone.complain('timestamp', `is ${timestamp}: there is no such time`)
+  if (clone.has('cluster') === clone.has('backup')) clone.complain('', 'needs either cluster or backup')
+  if (backup !== undefined) return { kind: 'backup', backup, timestamp }
+  if (cluster === undefined) return null
+  return timestamp === null
+    ? { kind: 'server', cluster }
+    : { kind: 'archive', cluster, timestamp, given: readPlace(clone) }
+}
+
+function readPlace(clone: FieldReader): Variables {
+  const uid = clone.text('uid', /^[-0-9a-f]{36}$/, 'the metadata.uid of the source')
+  const given = {
+    WAL_BUCKET_SCOPE_SUFFIX: uid && `/${uid}`,
+    WALG_S3_PREFIX: clone.text('s3_wal_path', /^s3:\/\/\S+$/, 's3://BUCKET/PATH'),
+    AWS_ENDPOINT: clone.text('s3_endpoint'),
+    AWS_ACCESS_KEY_ID: clone.text('s3_access_key_id'),
+    AWS_SECRET_ACCESS_KEY: clone.text('s3_secret_access_key'),
+    AWS_S3_FORCE_PATH_STYLE: clone.flag('s3_force_path_style')?.toString(),
+  }
+  return Object.fromEntries(Object.entries(given).flatMap(([name, value]) => (value ? [[name, value]] : [])))
+}
+
+/** The place that was found, with what the manifest says of it. */
+export function withGiven(found: Variables, given: Variables): Variables {
+  return { ...('WALG_S3_PREFIX' in given ? withoutAddress(found) : found), ...given }
+}
+
+/** What makes the image restore from a place: up to a time, or up to the end of one backup. */
+export function restoreVariables(
+  place: Variables,
+  target: { readonly timestamp: string } | { readonly label: string },
+): Variables {
+  return {
+    ...Object.fromEntries(Object.entries(place).map(([name, value]) => [`CLONE_${name}`, value])),
+    CLONE_METHOD: 'CLONE_WITH_WALE',
+    ...('label' in target ? { CLONE_BACKUP_NAME: target.label } : { CLONE_TARGET_TIME: target.timestamp }),
+  }
+}

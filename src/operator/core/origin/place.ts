@@ -1,0 +1,42 @@
+/** The environment of a container, by name. */
+export type Variables = Readonly<Record<string, string>>
+
+/** What the image reads to reach a repository (docs/image.md). */
+const OF_REPOSITORY =
+  /^(SCOPE$|USE_WALG|BACKUP_TOOL$|WAL[EG]?_|AWS_|AZURE_|GCS_|SSH_|GOOGLE_APPLICATION_CREDENTIALS$|PGBACKREST_)/
+const NAMES_PLACE =
+  /^(WAL_\w+_BUCKET|WAL[EG]_\w+_PREFIX|PGBACKREST_REPO1_(PATH|HOST|S3_BUCKET|GCS_BUCKET|AZURE_CONTAINER))$/
+const NAMES_FILE = ['WALG_FILE_PREFIX', 'GOOGLE_APPLICATION_CREDENTIALS', 'WALG_S3_CA_CERT_FILE']
+
+function only(variables: Variables, isKept: (name: string, value: string) => boolean): Variables {
+  return Object.fromEntries(Object.entries(variables).filter(([name, value]) => isKept(name, value)))
+}
+
+/** The variables that say where the backups of a cluster are, with the keys to them. */
+export function placeOf(variables: Variables): Variables {
+  return only(variables, (name) => OF_REPOSITORY.test(name))
+}
+
+export function hasAddress(place: Variables): boolean {
+  return Object.entries(place).some(([name, value]) => NAMES_PLACE.test(name) && value !== '')
+}
+
+/** The same for two places whose keys differ, and nothing else. */
+export function addressOf(place: Variables): string {
+  const named = only(place, (name) => NAMES_PLACE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))
+  return Object.entries(named)
+    .map(([name, value]) => `${name}=${value}`)
+    .sort()
+    .join('\n')
+}
+
+export function withoutAddress(place: Variables): Variables {
+  return only(place, (name) => !NAMES_PLACE.test(name))
+}
+
+/** A file or folder of the place that lies in none of these mounts. */
+export function unmountedPath(place: Variables, mounts: readonly string[]): string | undefined {
+  return NAMES_FILE.flatMap((name) => place[name] || []).find(
+    (path) => !mounts.some((mount) => `${path}/`.startsWith(mount.endsWith('/') ? mount : `${mount}/`)),
+  )
+}

@@ -1,0 +1,29 @@
+import { parseJson } from '../../../cluster/json.ts'
+import { textAt, valueAt } from '../fields.ts'
+
+/** Annotations of a manifest. The operator replaces the request by its answer. */
+export const SWITCHOVER_REQUEST = 'operator.matriarch/switchover'
+export const SWITCHOVER_ANSWER = 'operator.matriarch/switchover-answer'
+
+/** It names the old leader too: a request that is read late, or twice, moves no other leader. */
+export interface SwitchoverRequest {
+  readonly from: string
+  readonly to: string
+}
+
+export interface SwitchoverAnswer {
+  readonly isDone: boolean
+  readonly text: string
+}
+
+export function parseSwitchoverRequest(annotation: string): SwitchoverRequest | null {
+  const document = parseJson(annotation)
+  const [from, to] = [textAt(document, 'from'), textAt(document, 'to')]
+  return from === '' || to === '' ? null : { from, to }
+}
+
+export function parseSwitchoverAnswer(annotation: string): SwitchoverAnswer | null {
+  const document = parseJson(annotation)
+  const isDone = valueAt(document, 'isDone')
+  return typeof isDone === 'boolean' ? { isDone, text: textAt(document, 'text') } : null
+}

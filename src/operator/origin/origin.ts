@@ -1,0 +1,188 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { findLeader } from '../backups/leader.ts'
+import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
+import { phaseOf } from '../core/backups/progress.ts'
+import { listAt, mapAt, textAt } from '../core/fields.ts'
+import { API_VERSION, type Manifest } from '../core/manifest/manifest.ts'
+import { momentMs } from '../core/moments.ts'
+import { claimOf, labelsOf, secretOf } from '../core/names.ts'
+import { statefulSet } from '../core/objects/stateful-set.ts'
+import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
+import { hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
+import type { Settings } from '../core/settings.ts'
+import { usersOf } from '../core/steps/roles.ts'
+import { messageOf } from '../parts/look.ts'
+import { readData, readObject, readPlace, type Scope, writeSecret } from './variables.ts'
+
+const CLUSTER = { apiVersion: API_VERSION, kind: 'postgresql' }
+const SECRET = { apiVersion: 'v1', kind: 'Secret' }
+
+interface NewCluster {
+  readonly scope: Scope
+  readonly manifest: Manifest
+  readonly settings: Settings
+}
+
+/**
+ * Before the pods of a clone or a standby cluster are made: gives them what they need of their source. A cluster that has its data needs
+ * no source any more.
+ * @returns why the pods cannot be made yet
+ */
+export async function prepareOrigin(scope: Scope, manifest: Manifest, settings: Settings): Promise<string | null> {
+  const { clone, standby } = manifest.spec
+  const name = originSecretOf(manifest.name)
+  const cluster = { scope, manifest, settings }
+  try {
+    const isNew = (clone !== null || standby !== null) && !(await isInitialized(cluster))
+    if (isNew && standby) await sharePasswords(cluster, standby.host)
+    const before = await readData(scope, 'Secret', name)
+    if (!isNew || !clone) {
+      if ('CLONE_METHOD' in before)
+        await scope.api.delete({ ...SECRET, namespace: scope.namespace, name }, scope.budget)
+      return null
+    }
+    const claim = claimOf(manifest.name, 0)
+    if (
+      !('CLONE_METHOD' in before) &&
+      (await readObject(scope, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, claim))
+    )
+      return `spec.clone needs new volumes, and ${claim} is there already: remove the section to go on with its data, or clone under another name`
+    const variables = await cloneVariables(cluster, clone)
+    if (typeof variables === 'string') return variables
+    if (variables['CLONE_TARGET_TIME'] !== before['CLONE_TARGET_TIME'])
+      await archiveWal(cluster, variables['CLONE_SCOPE'] ?? '')
+    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, variables)
+    return null
+  } catch (error) {
+    return messageOf(error)
+  }
+}
+
+/** The first leader writes the identifier of its data into the store. */
+async function isInitialized({ scope, manifest, settings }: NewCluster): Promise<boolean> {
+  const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
+  const store = await readObject(scope, { apiVersion: 'v1', kind }, `${manifest.name}-config`)
+  return textAt(store, 'metadata', 'annotations', 'initialize') !== ''
+}
+
+/** A standby cluster has the roles of its source. Where that is a cluster of this namespace, it gets copies of their Secrets. */
+async function sharePasswords({ scope, manifest, settings }: NewCluster, host: string): Promise<void> {
+  const [source = '', namespace = scope.namespace] = host.split('.')
+  if (namespace !== scope.namespace || source === '' || !(await readObject(scope, CLUSTER, source))) return
+  const system = [settings.super_username, settings.replication_username]
+  for (const user of [...system, ...usersOf(manifest.spec).keys()]) {
+    const name = secretOf(manifest, user, settings)
+    if (await readObject(scope, SECRET, name)) continue
+    const data = await readData(scope, 'Secret', secretOf({ name: source }, user, settings))
+    if ('password' in data) await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, data)
+    else if (system.includes(user)) throw new Error(`spec.standby.standby_host is ${host}, which has no Secrets yet`)
+  }
+}
+
+/** The wanted time may be in WAL that the source has not archived yet. A source that is gone or broken must not hold up its recovery. */
+async function archiveWal({ scope, settings }: NewCluster, name: string): Promise<void> {
+  const source = await readObject(scope, CLUSTER, name)
+  const leader = source && (await findLeader(scope, source, settings))
+  await leader?.agent
+    .orderBackup({ work: 'archive' }, { signal: scope.budget.signal, timeoutMs: ARCHIVE_MS })
+    .catch(() => null)
+}
+
+const ARCHIVE_MS = 30_000
+
+/** @returns what stands in the way, as text */
+async function cloneVariables(cluster: NewCluster, clone: CloneSpec): Promise<Variables | string> {
+  if (clone.kind === 'backup') return fromBackup(cluster, clone)
+  const { scope, manifest } = cluster
+  const source = clone.cluster === manifest.name ? null : await readObject(scope, CLUSTER, clone.cluster)
+  return clone.kind === 'server' ? fromServer(cluster, clone.cluster, source) : fromArchive(cluster, clone, source)
+}
+
+async function fromServer(
+  { scope, manifest, settings }: NewCluster,
+  name: string,
+  source: JsonObject | null,
+): Promise<Variables | string> {
+  const user = settings.replication_username
+  const { password } = await readData(scope, 'Secret', secretOf({ name }, user, settings))
+  if (!source || password === undefined)
+    return `spec.clone.cluster is ${name}: expected another cluster that runs in this namespace`
+  return (
+    otherVersion(manifest, textAt(source, 'spec', 'postgresql', 'version')) ?? {
+      CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',
+      CLONE_SCOPE: name,
+      CLONE_HOST: name,
+      CLONE_USER: user,
+      CLONE_PASSWORD: password,
+    }
+  )
+}
+
+async function fromArchive(
+  { scope, manifest, settings }: NewCluster,
+  { cluster, timestamp, given }: Extract<CloneSpec, { kind: 'archive' }>,
+  source: JsonObject | null,
+): Promise<Variables | string> {
+  // A source that is gone had its backups where this cluster would have them under that name.
+  const set =
+    (source && (await readObject(scope, { apiVersion: 'apps/v1', kind: 'StatefulSet' }, cluster))) ??
+    wantedSet({ ...manifest, name: cluster }, settings)
+  const place = withGiven(await readPlace(scope, mapAt(set, 'spec', 'template')), given)
+  const isInEnvironment = manifest.spec.pod.env.some((entry) => textAt(entry, 'name').startsWith('CLONE_'))
+  if (!hasAddress(place) && !isInEnvironment)
+    return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
+  if (place['WAL_BUCKET_SCOPE_SUFFIX'] === `/${manifest.uid}` && !('WALG_S3_PREFIX' in place))
+    return `spec.clone.uid is missing: the path of the backups has the metadata.uid that ${cluster} had`
+  const known = Object.keys(given).length === 0 ? source : null
+  return (
+    otherVersion(manifest, textAt(known, 'spec', 'postgresql', 'version')) ??
+    tooEarly(timestamp, textAt(known, 'status', 'backup', 'restorableFrom')) ??
+    missingVolume(place, wantedSet(manifest, settings)) ??
+    restoreVariables(place, { timestamp })
+  )
+}
+
+async function fromBackup(
+  { scope, manifest, settings }: NewCluster,
+  { backup: name, timestamp }: Extract<CloneSpec, { kind: 'backup' }>,
+): Promise<Variables | string> {
+  const backup = await readObject(scope, BACKUP, name)
+  if (!backup) return `spec.clone.backup is ${name}: there is no such Backup in this namespace`
+  if (phaseOf(backup) !== 'Completed')
+    return `spec.clone.backup is ${name}, which is ${phaseOf(backup)}: expected a Backup that is Completed`
+  const place = await readData(scope, 'Secret', placeSecretOf(name))
+  if (!('SCOPE' in place)) return `spec.clone.backup is ${name}, and its Secret ${placeSecretOf(name)} is missing`
+  return (
+    otherVersion(manifest, textAt(backup, 'status', 'version')) ??
+    tooEarly(timestamp ?? '', textAt(backup, 'status', 'finishedAt')) ??
+    missingVolume(place, wantedSet(manifest, settings)) ??
+    restoreVariables(place, timestamp === null ? { label: textAt(backup, 'status', 'label') } : { timestamp })
+  )
+}
+
+function wantedSet(manifest: Manifest, settings: Settings): JsonObject {
+  return statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '' })
+}
+
+/** @param version of the source; empty: not known */
+function otherVersion({ spec }: Manifest, version: string): string | null {
+  if (version === '' || version === spec.version) return null
+  return `spec.postgresql.version is ${spec.version}: expected ${version}, the version of the data that are cloned`
+}
+
+function tooEarly(timestamp: string, first: string): string | null {
+  const [wantedMs, firstMs] = [momentMs(timestamp), momentMs(first)]
+  if (wantedMs === null || firstMs === null || wantedMs > firstMs) return null
+  return `spec.clone.timestamp is ${timestamp}: expected a time after ${first}, when the backup was finished`
+}
+
+function missingVolume(place: Variables, set: JsonObject): string | null {
+  const [container] = listAt(set, 'spec', 'template', 'spec', 'containers')
+  const path = unmountedPath(
+    place,
+    listAt(container, 'volumeMounts').map((mount) => textAt(mount, 'mountPath')),
+  )
+  return path === undefined
+    ? null
+    : `spec.additionalVolumes has no volume for ${path}, which is needed to read the backups`
+}

@@ -1,0 +1,54 @@
+import { RefusedError } from '../../client/client.ts'
+import { inOneLine } from '../../cluster/values.ts'
+import type { Budget } from '../../ports/clock.ts'
+import type { KubernetesApi } from '../api.ts'
+import { API_VERSION, type Manifest } from '../core/manifest/manifest.ts'
+import {
+  parseSwitchoverRequest,
+  SWITCHOVER_ANSWER,
+  SWITCHOVER_REQUEST,
+  type SwitchoverAnswer,
+} from '../core/steps/switchover-request.ts'
+import type { Observation } from '../observation.ts'
+
+const TEXT_MAX = 500
+
+/** Hands the request of `kubectl matriarch promote` to the agents, which judge it. @returns whether there was one: `seen` is old then */
+export async function answerSwitchover(
+  api: KubernetesApi,
+  manifest: Manifest,
+  seen: Observation,
+  budget: Budget,
+): Promise<boolean> {
+  const { namespace, name, annotations } = manifest
+  const asked = annotations[SWITCHOVER_REQUEST]
+  if (asked === undefined) return false
+  const { isDone, text } = await switchOver(asked, seen, budget)
+  const answer = JSON.stringify({ isDone, text: inOneLine(text, TEXT_MAX) })
+  const metadata = { annotations: { [SWITCHOVER_REQUEST]: null, [SWITCHOVER_ANSWER]: answer } }
+  await api.merge({ apiVersion: API_VERSION, kind: 'postgresql', namespace, name }, { metadata }, budget)
+  return true
+}
+
+async function switchOver(
+  asked: string,
+  { agent, members }: Observation,
+  { signal }: Budget,
+): Promise<SwitchoverAnswer> {
+  const request = parseSwitchoverRequest(asked)
+  if (!request)
+    return { isDone: false, text: `${SWITCHOVER_REQUEST} is ${asked}: expected {"from": "POD", "to": "POD"}` }
+  const { from, to } = request
+  if (members?.some(({ name, isLeader }) => name === to && isLeader))
+    return { isDone: true, text: `${to} is the leader` }
+  if (!agent) return { isDone: false, text: 'no agent answers' }
+  try {
+    return { isDone: true, text: (await agent.switchover({ leader: from, candidate: to }, { signal })).text }
+  } catch (error) {
+    return {
+      isDone: false,
+      text:
+        error instanceof RefusedError ? error.body : `${from} gave no answer, and may have handed over all the same`,
+    }
+  }
+}

@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict'
+import { answers, applyCluster, ask, run, running, statusSays, story, WITH_BACKUPS } from './site.ts'
+
+const NOTES = "SELECT string_agg(word, ' ' ORDER BY word) FROM notes"
+const { additionalVolumes } = WITH_BACKUPS
+const uids = async (cluster: string): Promise<string[]> =>
+  (await run(`kubectl get pods -l cluster-name=${cluster} -o jsonpath='{.items[*].metadata.uid}'`)).split(' ')
+
+async function note(cluster: string, word: string): Promise<void> {
+  assert.equal(await ask(await running(cluster), `INSERT INTO notes VALUES ('${word}')`), 'INSERT 0 1')
+}
+
+story('one manifest installs the operator, and the status of a cluster names its first backup', async () => {
+  await run('kubectl apply -f examples/operator/install.yaml && kubectl wait --for=condition=Established crd --all')
+  await applyCluster('orders', { ...WITH_BACKUPS, numberOfInstances: 2 })
+  await ask(await running('orders'), "CREATE TABLE notes AS SELECT 'a'::text AS word")
+  await statusSays('orders', 'backup.last', /^\d+-\d+F$/)
+})
+
+story('a Backup and a ScheduledBackup get a backup each', async () => {
+  await run('kubectl apply -f examples/operator/backups.yaml')
+  await run("kubectl wait --timeout=4m --for=jsonpath='{.status.lastScheduleTime}' pgschedule/orders-hourly")
+  await run('kubectl delete pgschedule/orders-hourly')
+  await run("kubectl wait --timeout=4m --for=jsonpath='{.status.phase}'=Completed pgbackup --all")
+  assert.match(await run("kubectl get pgbackup -o jsonpath='{.items[*].status.label}'"), /^\S+F \S+I/)
+  await assert.rejects(
+    run(`kubectl patch pgbackup before-release --type=merge -p '{"spec":{"type":"incremental"}}'`),
+    /cannot be changed/,
+  )
+})
+
+story('the plugin moves the leader, and shows the cluster and its logs', async () => {
+  const next = (await running('orders')) === 'orders-0' ? 'orders-1' : 'orders-0'
+  await assert.rejects(run('kubectl matriarch promote orders 7'), /orders-7 is no member of orders/)
+  await run(`kubectl matriarch promote orders ${next}`)
+  await statusSays('orders', 'currentPrimary', new RegExp(next))
+  await note('orders', 'b')
+  assert.match(await run('kubectl matriarch backup orders --incremental'), /Success: the repository has it as \S+I/)
+  const screen = await run('kubectl matriarch status orders')
+  assert.match(screen, new RegExp(`${next} +\\| primary .*Last backup: \\d.*before-release +\\| Completed`, 's'))
+  assert.match(await run('kubectl matriarch logs orders --tail 1'), /^(\[pod\/orders-[01]\/postgres\] .*\n){2}$/)
+})
+
+story(
+  'a clone as of a moment ago has nothing later; until its manifest is right, the status says what is wrong',
+  async () => {
+    await note('orders', 'c')
+    const timestamp = await ask(await running('orders'), 'SELECT now()')
+    await note('orders', 'd')
+    await applyCluster('earlier', { clone: { cluster: 'orders', timestamp: '2020-01-01T00:00:00Z' } })
+    await statusSays('earlier', 'reason', /^spec.clone.timestamp is 2020.*expected a time after/)
+    await applyCluster('earlier', { clone: { cluster: 'orders', timestamp } })
+    await statusSays('earlier', 'reason', /^spec.additionalVolumes has no volume for \/backups\/orders/)
+    await applyCluster('earlier', { clone: { cluster: 'orders', timestamp }, additionalVolumes })
+    assert.equal(await ask(await running('earlier'), NOTES), 'a b c')
+  },
+)
+
+story('a clone does not keep the keys to its source, and its pods stay when the section is removed', async () => {
+  await run('kubectl wait --timeout=1m --for=delete secret/earlier.origin.operator.matriarch')
+  const before = await uids('earlier')
+  await applyCluster('earlier', { additionalVolumes })
+  await running('earlier')
+  assert.deepEqual(await uids('earlier'), before)
+  await assert.rejects(run('kubectl matriarch backup earlier'), /Failed: the cluster has no place for backups/)
+  await run('kubectl delete pg earlier --wait=false')
+})
+
+story('a clone of a running cluster is restarted by the plugin', async () => {
+  await applyCluster('copy', { clone: { cluster: 'orders' }, numberOfInstances: 2 })
+  await running('copy')
+  const before = await uids('copy')
+  await run('kubectl matriarch restart copy')
+  assert.deepEqual(
+    (await uids('copy')).filter((uid) => before.includes(uid)),
+    [],
+  )
+  assert.equal(await ask(await running('copy'), NOTES), 'a b c d')
+  await run('kubectl delete pg copy --wait=false')
+})
+
+story('a standby cluster follows its source; promoted, it takes writes and makes backups', async () => {
+  await applyCluster('reserve', { ...WITH_BACKUPS, standby: { standby_host: 'orders' }, numberOfInstances: 2 })
+  const leader = await running('reserve')
+  await note('orders', 'e')
+  for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e')
+  assert.match(await run('kubectl matriarch status reserve'), /Not Writable: reserve-\d follows another cluster/)
+  await run('kubectl delete pg orders')
+  await run('kubectl matriarch promote reserve --standby')
+  assert.equal(await ask(leader, "INSERT INTO notes VALUES ('f')"), 'INSERT 0 1')
+  for (const pod of ['reserve-0', 'reserve-1']) await answers(pod, NOTES, 'a b c d e f')
+  await run('kubectl matriarch backup reserve')
+  await run('kubectl delete pg reserve --wait=false')
+})
+
+story('a deleted cluster comes back under its name from a Backup, and makes backups again', async () => {
+  await applyCluster('orders', { ...WITH_BACKUPS, clone: { backup: 'before-release' }, numberOfInstances: 2 })
+  await note('orders', 'z')
+  for (const pod of ['orders-0', 'orders-1']) await answers(pod, NOTES, 'a z')
+  await run('kubectl matriarch backup orders')
+})

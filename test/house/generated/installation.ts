@@ -1,0 +1,29 @@
+import { readFileSync } from 'node:fs'
+import { parseAllDocuments, stringify } from 'yaml'
+import { definitions } from '../../../src/operator/core/definitions.ts'
+
+const SOURCE = 'examples/operator/operator.yaml'
+const MARK = `# Made from ${SOURCE} and the sources: \`npm run generate\`.\n`
+
+export function definitionsFile(): string {
+  return (
+    MARK +
+    definitions()
+      .map((one) => stringify(one, { aliasDuplicateObjects: false, lineWidth: 0, version: '1.1' }))
+      .join('---\n')
+  )
+}
+
+/** For the chart: the rights of the operator, by the kind of role that has them. */
+export function rulesFile(): string {
+  const objects = parseAllDocuments(readFileSync(SOURCE, 'utf8')).map(
+    (one) => one.toJS() as { kind: string; rules?: unknown },
+  )
+  return MARK + stringify(Object.fromEntries(objects.map(({ kind, rules }) => [kind, rules])))
+}
+
+/** Everything for one `kubectl apply`. */
+export function installFile(): string {
+  const operator = readFileSync(SOURCE, 'utf8').replace(/^(#.*\n)+/, '')
+  return `# The operator with its kinds. Put in the name of your image: at docker_image and at image, near the end.\n${definitionsFile()}---\n${operator}`
+}
