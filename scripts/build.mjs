@@ -31,6 +31,7 @@ const PROGRAMS = [
   { entry: 'bench/switchovers/main.ts', file: '.build/tools/switchovers.cjs' },
   { entry: 'bench/upgrades/main.ts', file: '.build/tools/upgrades.cjs' },
   { entry: 'bench/requests/main.ts', file: '.build/tools/store-requests.cjs' },
+  { entry: 'bench/operator/main.ts', file: '.build/tools/operator-campaign.cjs' },
   { entry: 'chaos/main.ts', file: '.build/tools/chaos.cjs' },
   { entry: 'siege/main.ts', file: '.build/tools/siege.cjs' },
   { entry: 'packaging/manual/main.ts', file: '.build/tools/manual.cjs' },

@@ -1,0 +1,25 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { type Kubernetes, NAMESPACE } from '../../lab/kubernetes.ts'
+
+/** Writes the settings that `startOperator` reads. */
+export async function nameImage(api: Kubernetes): Promise<void> {
+  await api.call('POST', `${NAMESPACE}/configmaps`, { metadata: { name: 'settings' }, data: { docker_image: 'first' } })
+}
+
+/** The operator as a process of this machine, for all namespaces. */
+export function startOperator(kubeconfig: string, onLog: (text: string) => void = () => {}): ChildProcess {
+  const env = { KUBECONFIG: kubeconfig, WATCHED_NAMESPACE: '*', CONFIG_MAP_NAME: 'settings' }
+  const child = spawn(process.execPath, ['dist/operator.cjs'], { env, stdio: ['ignore', 'ignore', 'pipe'] })
+  child.stderr.setEncoding('utf8').on('data', onLog)
+  return child
+}
+
+const TICK_MS = 10
+
+/** Processor time so far, and resident memory now. */
+export function costOf({ pid }: ChildProcess): { readonly cpuMs: number; readonly megabytes: number } {
+  const [user, system] = readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ').slice(13, 15)
+  const kilobytes = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
+  return { cpuMs: (Number(user) + Number(system)) * TICK_MS, megabytes: Math.ceil(kilobytes / 1024) }
+}

@@ -1,0 +1,82 @@
+import { once } from 'node:events'
+import { createServer, type IncomingMessage } from 'node:http'
+import { json } from 'node:stream/consumers'
+import type { Kubernetes } from '../../lab/kubernetes.ts'
+import { type ClusterObject, isSettled, SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
+import { sleep, until } from '../../lab/wait.ts'
+import { manifestOf } from './campaign.ts'
+
+/** A cluster of one member that is only a pod object and a REST server. This class also stands in for the controllers of Kubernetes. */
+export class SimulatedCluster {
+  readonly #api: Kubernetes
+  readonly #name: string
+  readonly #place: string
+  readonly #address: string
+  /** What a real member begins with for this manifest. */
+  #configuration: object = { failsafe_mode: true, synchronous_mode: false, synchronous_mode_strict: false }
+
+  constructor(api: Kubernetes, namespace: string, index: number) {
+    this.#api = api
+    this.#name = `db${index}`
+    this.#place = `namespaces/${namespace}`
+    this.#address = `127.77.${Math.floor(index / 250)}.${1 + (index % 250)}`
+  }
+
+  /** Ends when the operator calls it `Running`. */
+  async create(): Promise<void> {
+    const name = this.#name
+    const server = createServer(
+      (request, response) => void this.#answer(request).then((body) => response.end(JSON.stringify(body))),
+    )
+    await once(server.listen(8008, this.#address).unref(), 'listening')
+    const pods = `/api/v1/${this.#place}/pods`
+    const labels = { application: 'spilo', 'cluster-name': name, 'controller-revision-hash': 'first' }
+    await this.#send('POST', pods, {
+      metadata: { name: `${name}-0`, labels },
+      spec: { containers: [{ name: 'postgres', image: 'none' }] },
+    })
+    await this.#send('PATCH', `${pods}/${name}-0/status`, {
+      status: { podIP: this.#address, conditions: [{ type: 'Ready', status: 'True' }] },
+    })
+    await this.#send('POST', this.#clusters, manifestOf(name, '17', {}))
+    await this.#send('PATCH', `/apis/apps/v1/${this.#place}/statefulsets/${name}/status`, {
+      status: { observedGeneration: 1, updateRevision: 'first' },
+    })
+    await until(`${name} runs`, SETTLE_MS, async () => {
+      await sleep(1000)
+      return isSettled((await this.#api.call('GET', `${this.#clusters}/${name}`)) as ClusterObject)
+    })
+  }
+
+  /** Changes a parameter in the manifest. @returns the milliseconds until the agent has it */
+  async change(value: string): Promise<number> {
+    const begun = performance.now()
+    await this.#send('PATCH', `${this.#clusters}/${this.#name}`, {
+      spec: { postgresql: { parameters: { work_mem: value } } },
+    })
+    await until('the change arrives', SETTLE_MS, () => JSON.stringify(this.#configuration).includes(`"${value}"`))
+    return performance.now() - begun
+  }
+
+  get #clusters(): string {
+    return `/apis/acid.zalan.do/v1/${this.#place}/postgresqls`
+  }
+
+  /** Until it is done: the object may not be there yet, and a busy server may answer too late. */
+  async #send(method: 'POST' | 'PATCH', path: string, body: object): Promise<void> {
+    await until(`${method} ${path}`, SETTLE_MS, async () => {
+      const answer = await this.#api.ask(method, path, body)
+      if (answer && (answer.status < 300 || (method === 'POST' && answer.status === 409))) return true
+      await sleep(1000)
+      throw new Error(answer?.text ?? 'no answer')
+    })
+  }
+
+  async #answer(request: IncomingMessage): Promise<object> {
+    if (request.method === 'PATCH')
+      this.#configuration = { ...this.#configuration, ...((await json(request)) as object) }
+    if (request.url === '/config') return this.#configuration
+    if (request.url === '/cluster') return { members: [{ name: `${this.#name}-0`, role: 'leader', state: 'running' }] }
+    return { state: 'running', server_version: 170_000 }
+  }
+}
