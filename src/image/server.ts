@@ -63,6 +63,8 @@ export function serverSection(
     data_dir: places.data,
     bin_dir: binDir(major),
     pgpass: `${places.run}/pgpass-agent`,
+    // Else a new member waits for a spread checkpoint: minutes, even for a database that was just created.
+    basebackup: [{ checkpoint: 'fast' }],
     use_unix_socket: true,
     use_unix_socket_repl: true,
     authentication: {
