@@ -239,7 +239,8 @@ class PooledHttpClient implements HttpClient {
       keepAlive: true,
       keepAliveMsecs: this.#options.probeAfterMs ?? PROBE_AFTER_MS,
       scheduling: 'lifo',
-      maxFreeSockets: 4,
+      // The operator has many requests under way at once. Each socket that is not kept costs a TLS handshake.
+      maxFreeSockets: 64,
       autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS,
       ...(lookup ? { lookup } : {}),
     }

@@ -1,8 +1,11 @@
 import { Client } from 'pg'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
+import { poolerLookup } from './core/databases/pooler-lookup.ts'
+import { preparedProvisions } from './core/databases/prepared-provisions.ts'
+import { type Provision, quoted } from './core/databases/provision.ts'
+import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
+import { isLoginOf, loginProvisions } from './core/databases/rotation.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
-import { poolerLookup } from './core/steps/pooler-lookup.ts'
-import { quoted, roleSteps, type ServerFacts, usersOf } from './core/steps/roles.ts'
 import type { Observation } from './observation.ts'
 import { type Look, messageOf } from './parts/look.ts'
 
@@ -33,7 +36,7 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
 
 /** Users and databases follow the manifest, as soon as there is a primary. @returns what went wrong */
 export async function keepDatabases(
-  { manifest, settings, log, recent }: Pick<Look, 'manifest' | 'settings' | 'log' | 'recent'>,
+  { manifest, settings, log, recent, clock }: Pick<Look, 'clock' | 'manifest' | 'settings' | 'log' | 'recent'>,
   { leaderIp, members }: Pick<Observation, 'leaderIp' | 'members'>,
   passwords: ReadonlyMap<string, string>,
 ): Promise<string | null> {
@@ -43,7 +46,7 @@ export async function keepDatabases(
   return recent.unlessDone(`${manifest.uid} databases`, [manifest.generation, leaderIp, ...passwords], async () => {
     try {
       const changed = await syncDatabases(
-        manifest,
+        { manifest, settings, clock },
         { host: leaderIp, user, password: passwords.get(user) ?? '' },
         passwords,
       )
@@ -61,15 +64,14 @@ export async function keepDatabases(
  * @returns how much was changed
  */
 async function syncDatabases(
-  manifest: Manifest,
+  { manifest, settings, clock }: Pick<Look, 'manifest' | 'settings' | 'clock'>,
   access: Access,
   passwords: ReadonlyMap<string, string>,
 ): Promise<number> {
-  if (usersOf(manifest.spec).size === 0 && manifest.spec.databases.size === 0) return 0
-  const client = await connect(access)
-  try {
+  const users = usersOf(manifest.spec)
+  if (users.size === 0) return 0
+  return inDatabase(access, 'postgres', async (client) => {
     const { rows } = await client.query<Role>('SELECT * FROM pg_catalog.pg_authid')
-    const secrets = new Map(rows.map(({ rolname, rolpassword }) => [rolname, rolpassword ?? '']))
     let changed = 0
     for (const step of roleSteps(manifest, await serverFacts(client, rows))) {
       if (step.kind === 'sql') {
@@ -77,42 +79,66 @@ async function syncDatabases(
         changed += 1
         continue
       }
-      const password = passwords.get(step.user) ?? ''
-      if (password === '' || isPasswordOf(secrets.get(step.user) ?? '', password)) continue
+      const rotated = [...passwords.keys()].find((name) => isLoginOf(step.user, name) && !users.has(name))
+      if (rotated) changed += await provide(client, loginProvisions(step.user, rotated, settings, clock.wallMs()))
+      const login = rotated ?? step.user
+      const password = passwords.get(login) ?? ''
+      const stored = rows.find(({ rolname }) => rolname === login)?.rolpassword ?? ''
+      if (password === '' || isPasswordOf(stored, password)) continue
       // What the server stores, rather than the password: a statement may stand in its log.
       const secret = scramSecret(password)
       if (secret === null) throw new Error(`the Secret of ${step.user} has a password with characters outside of ASCII`)
-      await client.query(`ALTER ROLE ${quoted(step.user)} PASSWORD '${secret}'`)
+      await client.query(`ALTER ROLE ${quoted(login)} PASSWORD '${secret}'`)
       changed += 1
     }
-    return changed + (await installLookup(manifest, access, client))
+    return changed + (await furnishDatabases(manifest, access, client))
+  })
+}
+
+/** What belongs inside of the databases. The pooler comes first: its clients must not wait for an extension that is missing. */
+async function furnishDatabases(
+  { spec: { pooler, prepared } }: Manifest,
+  access: Access,
+  client: Client,
+): Promise<number> {
+  // -2 marks a database whose DROP was interrupted.
+  const { rows } = await client.query<{ datname: string }>(
+    'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2',
+  )
+  const work = [
+    ...(pooler ? rows.map(({ datname }) => [datname, [poolerLookup(pooler)]] as const) : []),
+    ...prepared.map((database) => [database.name, preparedProvisions(database)] as const),
+  ]
+  let changed = 0
+  for (const [name, provisions] of work)
+    changed += await inDatabase(access, name, (inside) => provide(inside, provisions))
+  return changed
+}
+
+/** @returns how many were missing */
+async function provide(client: Client, provisions: readonly Provision[]): Promise<number> {
+  let made = 0
+  for (const { isThere, make } of provisions) {
+    if ((await client.query(isThere)).rows.length > 0) continue
+    await client.query(make)
+    made += 1
+  }
+  return made
+}
+
+async function inDatabase<T>(access: Access, database: string, work: (client: Client) => Promise<T>): Promise<T> {
+  const client = await connect(access, database)
+  try {
+    return await work(client)
   } finally {
     await client.end().catch(() => undefined)
   }
 }
 
-async function installLookup({ spec: { pooler } }: Manifest, access: Access, client: Client): Promise<number> {
-  if (!pooler) return 0
-  const { isThere, make } = poolerLookup(pooler)
-  const { rows } = await client.query<{ datname: string }>('SELECT datname FROM pg_database WHERE datallowconn')
-  let changed = 0
-  for (const { datname } of rows) {
-    const inside = await connect(access, datname)
-    try {
-      if ((await inside.query(isThere)).rows.length > 0) continue
-      await inside.query(make)
-      changed += 1
-    } finally {
-      await inside.end().catch(() => undefined)
-    }
-  }
-  return changed
-}
-
 const NO_TLS = 'The server does not support SSL connections'
 
 /** Encrypted where the server can. Its certificate may be its own: the password is proved (SCRAM) without being sent. */
-async function connect(access: Access, database = 'postgres'): Promise<Client> {
+async function connect(access: Access, database: string): Promise<Client> {
   const attempt = async (ssl: false | { rejectUnauthorized: false }): Promise<Client> => {
     const client = new Client({
       ...access,

@@ -5,6 +5,7 @@ import { stepEvent } from './core/events.ts'
 import { textAt, valueAt } from './core/fields.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { withinPolicy } from './core/manifest/policy.ts'
+import { isInWindow } from './core/manifest/windows.ts'
 import { labelsOf, podCount } from './core/names.ts'
 import { access } from './core/objects/access.ts'
 import { budgets } from './core/objects/budgets.ts'
@@ -21,6 +22,7 @@ import { keepPoolers } from './parts/poolers.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Report } from './parts/report.ts'
 import { answerSwitchover } from './parts/requested-switchover.ts'
+import { rotatePasswords } from './parts/rotation.ts'
 import { keepStatefulSet } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
 import { keepFinalizer, remove } from './removal.ts'
@@ -125,11 +127,16 @@ async function make(look: Look, report: Report): Promise<number | null | string>
           wanted: spec.instances,
           replicas: set.replicas,
           isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
+          isInWindow: isInWindow(spec.windows, look.clock.wallMs()),
           isSpreading: typeof configured === 'string' || configured.isSpreading,
         })
   const facts = { ...seen, manifest, step, failures, poolers, volumeSize: volumes.size }
   // Before the step: a switchover is answered when it is over.
   await report.tell((previous, now) => clusterStatus({ ...facts, previous }, now), stepEvent(step))
   const failure = await perform(look, step, seen)
-  return failure ?? (failures.length > 0 ? RETRY_MS : waitsFor(facts) === null ? null : SOON_MS)
+  if (failure !== null || failures.length > 0) return failure ?? RETRY_MS
+  if (waitsFor(facts) !== null) return SOON_MS
+  // Only in a cluster that is well, so that a new password works at once.
+  const rotated = await rotatePasswords(look)
+  return typeof rotated === 'string' ? rotated : rotated ? 0 : null
 }

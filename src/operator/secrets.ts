@@ -2,11 +2,12 @@ import { randomInt } from 'node:crypto'
 import type { JsonObject } from '../cluster/json.ts'
 import type { Budget } from '../ports/clock.ts'
 import { type KubernetesApi, type Reference, troubleOf } from './api.ts'
+import { rightsOf, usersOf } from './core/databases/roles.ts'
+import { isLoginOf } from './core/databases/rotation.ts'
 import { mapAt, textAt } from './core/fields.ts'
 import type { Manifest } from './core/manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, labelsOf, secretOf } from './core/names.ts'
 import type { Settings } from './core/settings.ts'
-import { rightsOf, usersOf } from './core/steps/roles.ts'
 import type { Look } from './parts/look.ts'
 
 type Scope = Pick<Look, 'api' | 'manifest' | 'settings' | 'budget'>
@@ -18,7 +19,7 @@ const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
 const LENGTH = 64
 
 /**
- * The passwords of all who can log in, by user. Each has a Secret; one that is there already counts, so that a cluster can be made
+ * The passwords of all who can log in, by the name with which they do. Each has a Secret; one that is there already counts, so that a cluster can be made
  * with known passwords.
  * @returns why they are not known, as text
  */
@@ -41,7 +42,8 @@ export async function passwords(
     }))
     if (typeof data === 'string') return data
     if (!data['password']) return `Secret ${name} has no password`
-    known.set(user, data['password'])
+    const login = data['username'] ?? ''
+    known.set(isLoginOf(user, login) && !system.includes(user) ? login : user, data['password'])
   }
   return known
 }
@@ -91,6 +93,6 @@ export function secretData(secret: JsonObject): SecretData {
   return Object.fromEntries(entries.map(([key, value]) => [key, Buffer.from(textAt(value), 'base64').toString('utf8')]))
 }
 
-function newPassword(): string {
+export function newPassword(): string {
   return Array.from({ length: LENGTH }, () => LETTERS[randomInt(LETTERS.length)]).join('')
 }

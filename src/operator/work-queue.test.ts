@@ -67,3 +67,22 @@ test('a look that comes early does not replace the one that was due', async () =
   await queue.run(end.signal)
   assert.equal(count, 3)
 })
+
+test('what is urgent goes first, and a thing that always changes does not starve the others', async () => {
+  const end = new AbortController()
+  const worked: string[] = []
+  const queue: WorkQueue<string> = new WorkQueue({
+    clock: systemClock,
+    workers: 1,
+    restMs: 60_000,
+    work: async (item) => {
+      await new Promise(setImmediate)
+      if (worked.push(item) === 3) end.abort()
+      queue.add('restless', 'restless')
+      return null
+    },
+  })
+  for (const name of ['restless', 'calm', 'urgent']) queue.add(name, name, name === 'urgent')
+  await queue.run(end.signal)
+  assert.deepEqual(worked, ['urgent', 'restless', 'calm'])
+})

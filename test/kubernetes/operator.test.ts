@@ -137,6 +137,32 @@ story('a cluster shrinks to the pods that stay, whoever led before', async () =>
   assert.equal(await orders.ask('orders-0', 'SELECT count(*) FROM pgbench_accounts', 'orders'), '100000')
 })
 
+story('in a prepared database the owner makes tables, the writer fills them, and the reader only reads', async () => {
+  const bar = { defaultUsers: true, schemas: { data: { defaultUsers: true } }, extensions: { pgcrypto: 'data' } }
+  await orders.change({ preparedDatabases: { bar } })
+  await orders.settled()
+  const as = (role: string, text: string): Promise<string> => clients('orders', `bar_${role}_user`, 'bar').ask(text)
+  await as('owner', 'CREATE TABLE notes (id serial, salt text)')
+  await as('data_writer', "INSERT INTO notes (salt) VALUES (gen_salt('md5'))")
+  assert.equal(await as('reader', 'SELECT id FROM data.notes'), '1')
+  await assert.rejects(as('reader', 'DELETE FROM notes'), /permission denied/)
+  await assert.rejects(as('writer', 'CREATE TABLE more ()'), /permission denied/)
+})
+
+story('a password is rotated: the new login acts as the user, and one past its time is closed', async () => {
+  const path = `${NAMESPACE}/secrets/app.orders.credentials.postgresql.acid.zalan.do`
+  await place.lab.api.call('PATCH', path, { stringData: { nextRotation: '2020-01-01T00:00:00Z' } })
+  await orders.ask('orders-0', 'CREATE ROLE app200101 LOGIN IN ROLE app; CREATE ROLE app991231 LOGIN IN ROLE app')
+  await orders.change({ usersWithSecretRotation: ['app'] })
+  await until('the new login works', SETTLE_MS, async () =>
+    /^app\d{6}\|app$/.test(await clients('orders').ask('SELECT session_user, current_user')),
+  )
+  assert.equal(
+    await orders.ask('orders-0', "SELECT rolname FROM pg_roles WHERE rolname ~ '^app' AND NOT rolcanlogin"),
+    'app200101',
+  )
+})
+
 story('what cannot be done is refused on apply, with the name of its field', async () => {
   const refused = [
     [{ volume: { size: '9Gi' } }, /spec.volume.size.*cannot shrink from 10Gi to 9Gi/],

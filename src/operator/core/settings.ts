@@ -46,6 +46,16 @@ const DEFAULTS = {
   custom_service_annotations: {},
   custom_pod_annotations: {},
   cluster_domain: 'cluster.local',
+  enable_password_rotation: false,
+  password_rotation_interval: 90,
+  password_rotation_user_retention: 180,
+  enable_maintenance_windows: true,
+  external_traffic_policy: 'Cluster',
+  pod_priority_class_name: '',
+  min_cpu_limit: '',
+  min_memory_limit: '',
+  max_cpu_request: '',
+  max_memory_request: '',
   min_instances: -1,
   max_instances: -1,
   default_cpu_request: '',
@@ -54,7 +64,7 @@ const DEFAULTS = {
   default_memory_limit: '',
   resync_period: '30m',
   repair_period: '5m',
-  workers: 16,
+  workers: 8,
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }

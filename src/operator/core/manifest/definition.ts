@@ -2,6 +2,7 @@ import type { JsonObject } from '../../../cluster/json.ts'
 import { API_GROUP } from './manifest.ts'
 import { CPU, MEMORY } from './reader.ts'
 import { OBJECT_RULES, SPEC_RULES } from './rules.ts'
+import { WINDOW } from './windows.ts'
 
 const text = { type: 'string' } as const
 /** Rules can only use texts whose length has a limit. */
@@ -53,6 +54,7 @@ const SPEC = map(
     }),
     users: { type: 'object', additionalProperties: { type: 'array', nullable: true, items: text } },
     databases: textMap,
+    maintenanceWindows: { type: 'array', items: matching(WINDOW) },
     env: list,
     envFrom: list,
     sidecars: list,

@@ -1,6 +1,9 @@
 import type { Json, JsonObject } from '../../../cluster/json.ts'
 import type { CloneSpec } from '../origin/clone.ts'
+import type { PreparedDatabase } from '../databases/prepared.ts'
+import type { RotationWay } from '../databases/rotation.ts'
 import type { FieldProblem } from './reader.ts'
+import type { Window } from './windows.ts'
 
 export const API_GROUP = 'acid.zalan.do'
 export const API_VERSION = `${API_GROUP}/v1`
@@ -42,6 +45,10 @@ export interface ClusterSpec {
   readonly users: ReadonlyMap<string, readonly RoleFlag[]>
   /** Owner by database. */
   readonly databases: ReadonlyMap<string, string>
+  readonly prepared: readonly PreparedDatabase[]
+  /** By user; for the others the settings decide. */
+  readonly rotation: ReadonlyMap<string, RotationWay>
+  readonly windows: readonly Window[]
   readonly services: ServicesSpec
   readonly pod: PodSpec
   readonly pooler: PoolerSpec | null
@@ -55,6 +62,8 @@ export interface VolumeSpec {
   readonly storageClass: string | null
   readonly selector: Json | null
   readonly subPath: string | null
+  /** Kubernetes puts variables into `subPath`. */
+  readonly isSubPathExpr: boolean
 }
 
 /** Keys of the section `patroni` that become dynamic configuration, in their own spelling, and those for the first start. */

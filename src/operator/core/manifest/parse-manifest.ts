@@ -1,5 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textForm } from '../../../cluster/values.ts'
+import { readPreparedDatabases } from '../databases/prepared.ts'
+import { ROTATED_NAME_MAX, type RotationWay } from '../databases/rotation.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
 import { contradictions } from './contradictions.ts'
@@ -20,6 +22,7 @@ import {
   type TlsSpec,
 } from './manifest.ts'
 import { CPU, type FieldProblem, FieldReader, MEMORY } from './reader.ts'
+import { readWindows } from './windows.ts'
 
 const USER_NAME = /^[a-z0-9]([-_a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-_a-z0-9]*[a-z0-9])?)*$/
 const DATABASE_NAME = /^[a-zA-Z_][a-zA-Z0-9_]*$/
@@ -37,7 +40,7 @@ export function parseManifest(object: JsonObject): ManifestOutcome {
   if (!CLUSTER_NAME.test(name) || name.length > NAME_MAX) {
     metadata.complain('name', `is ${name}: expected lower-case letters, digits and "-", at most ${NAME_MAX} characters`)
   }
-  const understood = readSpec(spec)
+  const understood = readSpec(spec, name)
   if (understood) problems.push(...contradictions(name, understood))
   if (problems.length > 0 || understood === null) return { kind: 'invalid', problems }
   return {
@@ -57,7 +60,7 @@ export function parseManifest(object: JsonObject): ManifestOutcome {
   }
 }
 
-function readSpec(spec: FieldReader): ClusterSpec | null {
+function readSpec(spec: FieldReader, name: string): ClusterSpec | null {
   const postgresql = spec.part('postgresql')
   const volume = spec.part('volume')
   const instances = required(spec, 'numberOfInstances', spec.number('numberOfInstances', 0, 100))
@@ -74,12 +77,16 @@ function readSpec(spec: FieldReader): ClusterSpec | null {
       size: size ?? '',
       storageClass: volume.text('storageClass') ?? null,
       selector: volume.any('selector') ?? null,
+      isSubPathExpr: volume.flag('isSubPathExpr') ?? false,
       subPath: volume.text('subPath') ?? null,
     },
     resources: readResources(spec.part('resources')),
     patroni: readHa(spec.part('patroni')),
     users,
     databases: readDatabases(spec, users),
+    prepared: readPreparedDatabases(spec, name),
+    rotation: readRotation(spec),
+    windows: readWindows(spec),
     services: readServices(spec),
     pod: readPod(spec),
     pooler: readPooler(spec),
@@ -156,6 +163,25 @@ function readUsers(spec: FieldReader): ClusterSpec['users'] {
     } else users.set(name, flags as readonly RoleFlag[])
   }
   return users
+}
+
+/** A later list wins over an earlier one. */
+const ROTATION_LISTS = {
+  usersWithSecretRotation: 'new login',
+  usersWithInPlaceSecretRotation: 'in place',
+  usersIgnoringSecretRotation: 'never',
+} as const
+
+function readRotation(spec: FieldReader): ClusterSpec['rotation'] {
+  const ways = new Map<string, RotationWay>()
+  for (const [key, way] of Object.entries(ROTATION_LISTS)) {
+    for (const user of spec.texts(key) ?? []) {
+      if (way === 'new login' && user.length > ROTATED_NAME_MAX)
+        spec.complain(key, `has ${user}: expected at most ${ROTATED_NAME_MAX} characters`)
+      ways.set(user, way)
+    }
+  }
+  return ways
 }
 
 function readDatabases(spec: FieldReader, users: ClusterSpec['users']): ClusterSpec['databases'] {

@@ -1,5 +1,10 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { usersOf } from '../databases/roles.ts'
+import { rotationWay } from '../databases/rotation.ts'
+import { mapAt, textAt } from '../fields.ts'
 import type { Settings } from '../settings.ts'
-import type { Manifest, ManifestOutcome } from './manifest.ts'
+import type { ClusterSpec, Manifest, ManifestOutcome } from './manifest.ts'
+import { amountOf } from './quantity.ts'
 import type { FieldProblem } from './reader.ts'
 
 /** The manifest within the limits that the settings of the operator put on all clusters. */
@@ -7,7 +12,7 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
   const { spec } = manifest
   const system = [settings.super_username, settings.replication_username]
   const problems: FieldProblem[] = []
-  if (spec.pooler && (system.includes(spec.pooler.user) || spec.users.has(spec.pooler.user))) {
+  if (spec.pooler && (system.includes(spec.pooler.user) || usersOf({ ...spec, pooler: null }).has(spec.pooler.user))) {
     const message = `is ${spec.pooler.user}: expected a user for the pooler alone, since it may read the passwords of others`
     problems.push({ key: 'spec.connectionPooler.user', message })
   }
@@ -15,6 +20,56 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
   const most = settings.max_instances < 0 ? Number.POSITIVE_INFINITY : settings.max_instances
   const instances = Math.min(most, Math.max(settings.min_instances, spec.instances))
   const limited = `spec.numberOfInstances (min_instances and max_instances of the operator make it ${instances})`
-  const ignored = instances === spec.instances ? manifest.ignored : [...manifest.ignored, limited]
-  return { kind: 'manifest', manifest: { ...manifest, ignored, spec: { ...spec, instances } } }
+  const { resources, notes } = boundResources(spec.resources, settings)
+  const ignored = [
+    ...manifest.ignored,
+    ...(instances === spec.instances ? [] : [limited]),
+    ...notes,
+    ...withoutEffect(spec, settings),
+  ]
+  const pod = { ...spec.pod, priorityClass: spec.pod.priorityClass ?? (settings.pod_priority_class_name || null) }
+  const windows = settings.enable_maintenance_windows ? spec.windows : []
+  return { kind: 'manifest', manifest: { ...manifest, ignored, spec: { ...spec, instances, resources, pod, windows } } }
+}
+
+const BOUNDS = [
+  ['limits', 'cpu', 'min_cpu_limit'],
+  ['limits', 'memory', 'min_memory_limit'],
+  ['requests', 'cpu', 'max_cpu_request'],
+  ['requests', 'memory', 'max_memory_request'],
+] as const
+
+/** Limits are raised, and requests are cut. */
+function boundResources(given: JsonObject, settings: Settings): { resources: JsonObject; notes: readonly string[] } {
+  let resources = given
+  const notes: string[] = []
+  for (const [part, name, key] of BOUNDS) {
+    const [value, bound] = [textAt(given, part, name), settings[key]]
+    const isBeyond = part === 'limits' ? amountOf(value) < amountOf(bound) : amountOf(value) > amountOf(bound)
+    if (value === '' || !(amountOf(bound) > 0) || !isBeyond) continue
+    resources = { ...resources, [part]: { ...mapAt(resources, part), [name]: bound } }
+    notes.push(`spec.resources.${part}.${name} (${key} of the operator makes it ${bound})`)
+  }
+  return { resources, notes }
+}
+
+/** Agents take their default in place of a smaller value. */
+const LEAST = {
+  max_connections: 25,
+  max_wal_senders: 3,
+  max_replication_slots: 4,
+  max_locks_per_transaction: 32,
+  max_worker_processes: 2,
+}
+
+function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[] {
+  const small = Object.entries(LEAST).filter(([name, least]) => Number(spec.parameters[name]) < least)
+  const users = usersOf(spec)
+  const unrotated = [...spec.rotation].filter(
+    ([user, way]) => way !== 'never' && (!users.has(user) || rotationWay(user, spec, settings) === 'never'),
+  )
+  return [
+    ...small.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
+    ...unrotated.map(([user]) => `the rotation of ${user} (expected a user of the application)`),
+  ]
 }

@@ -65,6 +65,7 @@ export function clientService(
         ...(type === 'NodePort' && nodePort !== null ? { nodePort } : {}),
       },
     ],
+    ...(type === 'LoadBalancer' ? { externalTrafficPolicy: settings.external_traffic_policy } : {}),
     // A load balancer is open to everybody unless it is told otherwise.
     ...(type === 'LoadBalancer' ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NOBODY] } : {}),
     ...(selector ? { selector } : {}),

@@ -164,7 +164,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
   const data = {
     name: 'pgdata',
     mountPath: DATA_MOUNT,
-    ...(volume.subPath === null ? {} : { subPath: volume.subPath }),
+    ...(volume.subPath === null ? {} : { [volume.isSubPathExpr ? 'subPathExpr' : 'subPath']: volume.subPath }),
   }
   const tls = tlsFiles(manifest)
   const targets = (added: JsonObject): readonly string[] => {
@@ -174,10 +174,10 @@ function additions(manifest: Manifest, settings: Settings): Additions {
   const mountsFor = (container: string): readonly Json[] =>
     pod.volumes
       .filter((added) => targets(added).some((target) => target === container || target === 'all'))
-      .map(({ name, mountPath, subPath }) => ({
+      .map(({ name, mountPath, subPath, isSubPathExpr }) => ({
         name: name as Json,
         mountPath: mountPath as Json,
-        ...(typeof subPath === 'string' ? { subPath } : {}),
+        ...(typeof subPath === 'string' ? { [isSubPathExpr ? 'subPathExpr' : 'subPath']: subPath } : {}),
       }))
   const mounts = [
     data,

@@ -32,6 +32,7 @@ const facts = (changes: Partial<RolloutFacts> = {}): RolloutFacts => ({
   restarts: [],
   isSpreading: false,
   isPaused: false,
+  isInWindow: true,
   ...changes,
 })
 
@@ -153,4 +154,11 @@ test('the leader leaves a drained node although another pod finds no room', () =
 test('a cluster shrinks in stages where the leader and its synchronous standby both go', () => {
   const members = [member(0, { isLeader: false }), member(1, { isLeader: true }), member(2, { isSynchronous: true })]
   assert.deepEqual(nextStep(facts({ wanted: 1, isSynchronous: true, members })), { kind: 'scale', to: 2 })
+})
+
+test('the leader leaves a drained node only in a window for maintenance', () => {
+  assert.match(
+    step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)], isInWindow: false }),
+    /^wait.*maintenanceWindows/,
+  )
 })

@@ -43,6 +43,8 @@ export interface RolloutFacts {
   readonly isSpreading: boolean
   /** In pause an agent does not start PostgreSQL in a new pod. */
   readonly isPaused: boolean
+  /** Outside of the windows for maintenance the leader stays on a node that is drained. */
+  readonly isInWindow: boolean
 }
 
 /** The next thing to do to the pods. One at a time: after it everything is looked at again. */
@@ -70,7 +72,7 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
   const leaderPod = pods.find(({ name }) => name === leader?.name)
   // A drain waits for this alone, and it takes no copy away. Replicas are left to the eviction: a node that is only cordoned keeps them.
   const away = leaderPod?.mustMove && !leaderPod.isEnding ? handOver(facts, leaderPod, pods, DRAINED) : null
-  if (away?.kind === 'switchover' && !facts.isPaused) return away
+  if (away?.kind === 'switchover' && !facts.isPaused && facts.isInWindow) return away
   const ending = pods.find(({ isEnding, ordinal }) => isEnding || ordinal >= kept)
   if (ending) return { kind: 'wait', reason: `pod ${ending.name} is ending` }
   if (wanted > kept) return { kind: 'scale', to: wanted }
@@ -100,6 +102,8 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
   if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)
+  if (leaderPod.isCurrent && !facts.isInWindow)
+    return { kind: 'wait', reason: `${leaderPod.name} leaves its drained node in the next of spec.maintenanceWindows` }
   const reason = leaderPod.mustMove ? DRAINED : OUTDATED
   if (pods.length === 1) return { kind: 'replace', pod: leaderPod, reason: `${reason}, and there is no other member` }
   return handOver(facts, leaderPod, pods, reason)

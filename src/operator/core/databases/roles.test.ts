@@ -5,7 +5,7 @@ import { roleSteps, type ServerFacts } from './roles.ts'
 
 const manifest = (users: Record<string, readonly RoleFlag[]>, databases: Record<string, string> = {}) =>
   ({
-    spec: { users: new Map(Object.entries(users)), databases: new Map(Object.entries(databases)) },
+    spec: { prepared: [], users: new Map(Object.entries(users)), databases: new Map(Object.entries(databases)) },
   }) as unknown as Manifest
 
 const server = (roles: Record<string, readonly RoleFlag[]>, databases: Record<string, string> = {}): ServerFacts => ({

@@ -1,14 +1,11 @@
 import type { PoolerSpec } from '../manifest/manifest.ts'
-import { quoted } from './roles.ts'
+import { type Provision, quoted } from './provision.ts'
 
 /**
  * The function by which PgBouncer learns the password of a client. It is in every database: before version 1.19 PgBouncer asks in
  * that of the client.
  */
-export function poolerLookup(pooler: Pick<PoolerSpec, 'schema' | 'user'>): {
-  readonly isThere: string
-  readonly make: string
-} {
+export function poolerLookup(pooler: Pick<PoolerSpec, 'schema' | 'user'>): Provision {
   const [schema, user] = [quoted(pooler.schema), quoted(pooler.user)]
   const lookup = `${schema}.user_lookup`
   return {

@@ -1,4 +1,6 @@
 import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
+import { preparedRoles } from './prepared.ts'
+import { quoted } from './provision.ts'
 
 /** What a server has. Roles without rights to log in count as well. */
 export interface ServerFacts {
@@ -38,7 +40,8 @@ export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts):
     else if (missing.length > 0) steps.push({ kind: 'sql', text: `ALTER ROLE ${quoted(user)} ${options}` })
     if (flags.includes('login')) steps.push({ kind: 'password', user })
   }
-  for (const [database, owner] of spec.databases) {
+  const prepared = spec.prepared.map(({ name }) => [name, `${name}_owner`] as const)
+  for (const [database, owner] of new Map([...prepared, ...spec.databases])) {
     const current = facts.databases.get(database)
     if (current === undefined)
       steps.push({ kind: 'sql', text: `CREATE DATABASE ${quoted(database)} OWNER ${quoted(owner)}` })
@@ -49,17 +52,16 @@ export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts):
   return steps
 }
 
-/** Those that the manifest names, and the one of the pooler. */
-export function usersOf({ users, pooler }: Manifest['spec']): Manifest['spec']['users'] {
-  return pooler ? new Map([...users, [pooler.user, []]]) : users
+/** Those that the manifest names, those of its prepared databases, and the one of the pooler. */
+export function usersOf({ users, pooler, prepared }: Manifest['spec']): Manifest['spec']['users'] {
+  const roles = prepared
+    .flatMap(preparedRoles)
+    .map(({ name, isUser }) => [name, [isUser ? 'login' : 'nologin']] as const)
+  return new Map<string, readonly RoleFlag[]>([...roles, ...users, ...(pooler ? [[pooler.user, []] as const] : [])])
 }
 
 /** Who is not said to be unable to log in, can. */
 export function rightsOf(flags: readonly RoleFlag[]): readonly RoleFlag[] {
   const isUser = !flags.includes('nologin')
   return RIGHTS.filter((right) => flags.includes(right) || (right === 'login' && isUser) || right === 'inherit')
-}
-
-export function quoted(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`
 }

@@ -1,0 +1,73 @@
+import { type PreparedDatabase, type PreparedRole, preparedRoles } from './prepared.ts'
+import { type Provision, quoted, roleOid } from './provision.ts'
+
+/** What is done inside of a prepared database, once it and its roles exist. Nothing is dropped. */
+export function preparedProvisions(database: PreparedDatabase): readonly Provision[] {
+  const { name, schemas, extensions } = database
+  const owners = (prefix: string, hasUsers: boolean): readonly string[] => [
+    `${prefix}_owner`,
+    ...(hasUsers ? [`${prefix}_owner_user`] : []),
+  ]
+  const ofDatabase = owners(name, database.hasUsers)
+  const inSchemas = schemas.flatMap((schema) => {
+    const own = `${name}_${schema.name}`
+    const families = schema.hasRoles ? [name, own] : [name]
+    const creators = [...ofDatabase, ...(schema.hasRoles ? owners(own, schema.hasUsers) : [])]
+    return [
+      schemaOf(schema.name, `${families.at(-1)}_owner`),
+      ...creators.flatMap((creator) => families.map((family) => privileges(creator, family, schema.name))),
+    ]
+  })
+  return [
+    ...preparedRoles(database).flatMap(ofRole),
+    ...ofDatabase.map((creator) => privileges(creator, name, null)),
+    ...inSchemas,
+    ...Object.entries(extensions).map(([extension, schema]) => ({
+      isThere: `SELECT FROM pg_extension WHERE extname = '${extension}'`,
+      make: `CREATE EXTENSION ${quoted(extension)} SCHEMA ${quoted(schema)}`,
+    })),
+  ]
+}
+
+function ofRole({ name, memberOf, searchPath }: PreparedRole): readonly Provision[] {
+  const path = ['$user', ...searchPath]
+  return [
+    ...memberOf.map((group) => ({
+      isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(name)} AND roleid = ${roleOid(group)}`,
+      make: `GRANT ${quoted(group)} TO ${quoted(name)}`,
+    })),
+    {
+      isThere: `SELECT FROM pg_roles, unnest(rolconfig) setting
+        WHERE rolname = '${name}' AND replace(setting, '"', '') = 'search_path=${path.join(', ')}'`,
+      make: `ALTER ROLE ${quoted(name)} SET search_path = ${path.map(quoted).join(', ')}`,
+    },
+  ]
+}
+
+function schemaOf(name: string, owner: string): Provision {
+  return {
+    isThere: `SELECT FROM pg_namespace WHERE nspname = '${name}'`,
+    make: `CREATE SCHEMA ${quoted(name)} AUTHORIZATION ${quoted(owner)}`,
+  }
+}
+
+/** The reader and the writer of a family may use what `creator` makes from now on. @param schema `null`: anywhere */
+function privileges(creator: string, family: string, schema: string | null): Provision {
+  const [reader, writer] = [quoted(`${family}_reader`), quoted(`${family}_writer`)]
+  const grant = `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoted(creator)} ${schema === null ? '' : `IN SCHEMA ${quoted(schema)}`} GRANT`
+  return {
+    isThere: `SELECT FROM pg_default_acl, aclexplode(defaclacl) WHERE defaclrole = ${roleOid(creator)}
+      AND defaclnamespace = ${schema === null ? '0' : `'${quoted(schema)}'::regnamespace`} AND grantee = ${roleOid(`${family}_writer`)}`,
+    make: [
+      schema === null
+        ? `${grant} USAGE ON SCHEMAS TO ${reader}`
+        : `GRANT USAGE ON SCHEMA ${quoted(schema)} TO ${reader}`,
+      ...['SELECT ON TABLES', 'SELECT ON SEQUENCES', 'EXECUTE ON FUNCTIONS', 'USAGE ON TYPES'].map(
+        (what) => `${grant} ${what} TO ${reader}`,
+      ),
+      ...['INSERT, UPDATE, DELETE ON TABLES', 'USAGE, UPDATE ON SEQUENCES'].map(
+        (what) => `${grant} ${what} TO ${writer}`,
+      ),
+    ].join(';\n'),
+  }
+}

@@ -1,0 +1,87 @@
+import type { FieldReader } from '../manifest/reader.ts'
+
+/** A database with schemas, and with roles for those who own, write and read it (spec appliance-and-operator.md 3.8). */
+export interface PreparedDatabase {
+  readonly name: string
+  /** Each role has a user that can log in. */
+  readonly hasUsers: boolean
+  readonly schemas: readonly { readonly name: string; readonly hasRoles: boolean; readonly hasUsers: boolean }[]
+  /** Schema by extension. */
+  readonly extensions: Readonly<Record<string, string>>
+}
+
+export interface PreparedRole {
+  readonly name: string
+  readonly isUser: boolean
+  readonly memberOf: readonly string[]
+  readonly searchPath: readonly string[]
+}
+
+/** They become parts of the names of Secrets. */
+const NAME = /^[a-z][a-z0-9_]*$/
+const EXTENSION = /^[\w-]{1,63}$/
+const IDENTIFIER_MAX = 63
+
+/** An empty section means one database with the name of the cluster. */
+export function readPreparedDatabases(spec: FieldReader, cluster: string): readonly PreparedDatabase[] {
+  if (!spec.has('preparedDatabases')) return []
+  return entries(spec, 'preparedDatabases', cluster.replaceAll('-', '_')).map(([name, fields]) => {
+    const database = {
+      name,
+      hasUsers: fields.flag('defaultUsers') ?? false,
+      schemas: entries(fields, 'schemas', 'data').map(([name, schema]) => ({
+        name,
+        hasRoles: schema.flag('defaultRoles') ?? true,
+        hasUsers: schema.flag('defaultUsers') ?? false,
+      })),
+      extensions: fields.textMap('extensions') ?? {},
+    }
+    for (const [extension, schema] of Object.entries(database.extensions)) {
+      if (EXTENSION.test(extension) && NAME.test(schema)) continue
+      fields.complain(
+        `extensions.${extension}`,
+        `is ${schema}: expected the name of an extension with that of a schema`,
+      )
+    }
+    const long = preparedRoles(database).find((role) => role.name.length > IDENTIFIER_MAX)
+    if (long) fields.complain('', `needs the role ${long.name}: expected at most ${IDENTIFIER_MAX} characters`)
+    return database
+  })
+}
+
+function entries(reader: FieldReader, key: string, otherwise: string): readonly (readonly [string, FieldReader])[] {
+  const names = Object.keys(reader.map(key) ?? {})
+  const section = reader.part(key)
+  for (const name of names)
+    if (!NAME.test(name)) section.complain(name, 'is no name: expected lower-case letters, digits and "_"')
+  return (names.length === 0 ? [otherwise] : names).map((name) => [name, section.part(name)])
+}
+
+/** Three roles for the database, three for each schema, and their users. */
+export function preparedRoles({ name, hasUsers, schemas }: PreparedDatabase): readonly PreparedRole[] {
+  const withRoles = schemas.filter(({ hasRoles }) => hasRoles)
+  const owned = withRoles.map((schema) => `${name}_${schema.name}_owner`)
+  return [
+    ...family(
+      name,
+      hasUsers,
+      schemas.map((schema) => schema.name),
+      owned,
+    ),
+    ...withRoles.flatMap((schema) => family(`${name}_${schema.name}`, schema.hasUsers, [schema.name], [])),
+  ]
+}
+
+function family(
+  prefix: string,
+  hasUsers: boolean,
+  searchPath: readonly string[],
+  owned: readonly string[],
+): readonly PreparedRole[] {
+  const groups = { reader: [], writer: [`${prefix}_reader`], owner: [`${prefix}_writer`, ...owned] }
+  return Object.entries(groups).flatMap(([kind, memberOf]) => {
+    const name = `${prefix}_${kind}`
+    const user = { name: `${name}_user`, isUser: true, memberOf: [name], searchPath }
+    return [{ name, isUser: false, memberOf, searchPath }, ...(hasUsers ? [user] : [])]
+  })
+}

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DEFAULT_SETTINGS } from '../settings.ts'
+import { isLoginOf, type RotationWay, rotationOf } from './rotation.ts'
+
+const at = (way: RotationWay, nextRotation: string) =>
+  rotationOf({ user: 'app', way, secret: { nextRotation } }, DEFAULT_SETTINGS, Date.parse('2030-01-01'))
+const nextRotation = '2030-04-01T00:00:00.000Z'
+
+test('a password that gets its first date stays until then', () => {
+  assert.deepEqual(at('new login', ''), { nextRotation })
+  assert.equal(at('new login', '2030-01-02T00:00:00Z'), null)
+})
+
+test('a password that is due changes in the way that the manifest names', () => {
+  const due = '2029-12-31T00:00:00Z'
+  assert.deepEqual(at('new login', due), { nextRotation, username: 'app300101' })
+  assert.deepEqual(at('in place', due), { nextRotation, username: 'app' })
+  assert.equal(at('never', due), null)
+})
+
+test('a Secret cannot name another role than a login of its user', () => {
+  assert.deepEqual(
+    ['app300101', 'postgres', "app300101'"].map((login) => isLoginOf('app', login)),
+    [true, false, false],
+  )
+})

@@ -1,0 +1,71 @@
+import type { ClusterSpec } from '../manifest/manifest.ts'
+import type { Settings } from '../settings.ts'
+import { type Provision, quoted, roleOid } from './provision.ts'
+
+/** `new login`: a role with the day in its name, while the one before goes on working. `in place`: the old password ends at once. */
+export type RotationWay = 'new login' | 'in place' | 'never'
+
+const DAY_MS = 86_400_000
+/** Six digits have to fit into the 63 characters of a role's name. */
+export const ROTATED_NAME_MAX = 57
+
+/** Members and poolers read their passwords only when they start: theirs are never rotated. */
+export function rotationWay(user: string, spec: ClusterSpec, settings: Settings): RotationWay {
+  if ([settings.super_username, settings.replication_username, spec.pooler?.user].includes(user)) return 'never'
+  const way = spec.rotation.get(user) ?? (settings.enable_password_rotation ? 'new login' : 'never')
+  return way === 'new login' && user.length > ROTATED_NAME_MAX ? 'never' : way
+}
+
+/** Whether `login` is one of the roles that rotation makes for `user`. */
+export function isLoginOf(user: string, login: string): boolean {
+  return login.startsWith(user) && /^\d{6}$/.test(login.slice(user.length))
+}
+
+export interface SecretChange {
+  readonly nextRotation: string
+  /** With it comes a new password. */
+  readonly username?: string
+}
+
+/** What has to change in the Secret of a user now; `null`: nothing. */
+export function rotationOf(
+  { user, way, secret }: { user: string; way: RotationWay; secret: Readonly<Record<string, string>> },
+  settings: Settings,
+  nowMs: number,
+): SecretChange | null {
+  if (way === 'never') return null
+  const nextRotation = new Date(nowMs + intervalDays(settings) * DAY_MS).toISOString()
+  const dueMs = Date.parse(secret['nextRotation'] ?? '')
+  if (Number.isNaN(dueMs)) return { nextRotation }
+  return dueMs > nowMs ? null : { nextRotation, username: way === 'in place' ? user : user + dayOf(nowMs) }
+}
+
+/** The login that a Secret names acts as its user, and so owns nothing. Logins past their time are closed, the user's own too. */
+export function loginProvisions(user: string, login: string, settings: Settings, nowMs: number): readonly Provision[] {
+  const keptDays = Math.max(settings.password_rotation_user_retention, 2 * intervalDays(settings))
+  const expired = `SELECT rolname FROM pg_roles r JOIN pg_auth_members ON member = r.oid
+    WHERE roleid = ${roleOid(user)} AND rolcanlogin AND rolname <> '${login}' AND left(rolname, -6) = '${user}'
+      AND rolname ~ '[0-9]{6}$' AND right(rolname, 6) < '${dayOf(nowMs - keptDays * DAY_MS)}'`
+  return [
+    {
+      isThere: `SELECT FROM pg_roles WHERE rolname = '${login}'`,
+      make: `CREATE ROLE ${quoted(login)} LOGIN IN ROLE ${quoted(user)}; ALTER ROLE ${quoted(login)} SET role = ${quoted(user)}`,
+    },
+    {
+      isThere: `SELECT WHERE NOT EXISTS (${expired})`,
+      make: `ALTER ROLE ${quoted(user)} PASSWORD NULL;
+        DO $do$ DECLARE expired name; BEGIN
+          FOR expired IN ${expired} LOOP EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', expired); END LOOP;
+        END $do$`,
+    },
+  ]
+}
+
+function intervalDays(settings: Settings): number {
+  return Math.max(1, settings.password_rotation_interval)
+}
+
+/** YYMMDD, in UTC. */
+function dayOf(ms: number): string {
+  return new Date(ms).toISOString().slice(2, 10).replaceAll('-', '')
+}

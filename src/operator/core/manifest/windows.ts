@@ -1,0 +1,40 @@
+import type { FieldReader } from './reader.ts'
+
+/** A time for maintenance that comes each day or each week. */
+export interface Window {
+  readonly periodMs: number
+  /** Since the beginning of the period, in UTC. */
+  readonly beginMs: number
+  readonly lengthMs: number
+}
+
+const MINUTE_MS = 60_000
+const DAY_MS = 1440 * MINUTE_MS
+/** The epoch began on a Thursday. */
+const DAYS = ['Thu', 'Fri', 'Sat', 'Sun', 'Mon', 'Tue', 'Wed']
+const TIME = '((?:[01]?[0-9]|2[0-3]):[0-5][0-9])'
+export const WINDOW = new RegExp(`^(?:(${DAYS.join('|')}):)?${TIME}-${TIME}$`)
+
+/** A window includes its last minute, and may go past midnight. */
+export function readWindows(spec: FieldReader): readonly Window[] {
+  const msOf = (time: string): number => (Number(time.slice(0, -3)) * 60 + Number(time.slice(-2))) * MINUTE_MS
+  return (spec.texts('maintenanceWindows') ?? []).flatMap((text) => {
+    const [, day, from, to] = WINDOW.exec(text) ?? []
+    if (!from || !to) {
+      spec.complain('maintenanceWindows', `has ${text}: expected 01:00-06:00 or Sat:22:00-04:00, in UTC`)
+      return []
+    }
+    return {
+      periodMs: day ? 7 * DAY_MS : DAY_MS,
+      beginMs: (day ? DAYS.indexOf(day) * DAY_MS : 0) + msOf(from),
+      lengthMs: ((msOf(to) - msOf(from) + DAY_MS) % DAY_MS) + MINUTE_MS,
+    }
+  })
+}
+
+/** Without windows it is always time. */
+export function isInWindow(windows: readonly Window[], nowMs: number): boolean {
+  return (
+    windows.length === 0 || windows.some(({ periodMs, beginMs, lengthMs }) => (nowMs - beginMs) % periodMs < lengthMs)
+  )
+}

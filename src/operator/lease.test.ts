@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../cluster/json.ts'
+import type { Instant } from '../cluster/time.ts'
+import { systemClock } from '../system/clock.ts'
+import type { ApiOutcome } from './api.ts'
+import { mapAt, textAt } from './core/fields.ts'
+import { Lease } from './lease.ts'
+
+const quiet = (): void => {}
+const log = { debug: quiet, info: quiet, warning: quiet, error: quiet, critical: quiet }
+
+test('one operator works; when it is cut off, it stops before another one begins', async () => {
+  let nowMs = 0
+  let sleepers: { atMs: number; wake: () => void }[] = []
+  const sleep = (ms: number): Promise<void> => new Promise((wake) => sleepers.push({ atMs: nowMs + ms, wake }))
+  const clock = { ...systemClock, now: () => nowMs as Instant, sleep }
+  const pass = async (seconds: number): Promise<void> => {
+    for (let left = seconds; left > 0; left -= 1) {
+      nowMs += 1000
+      for (const { atMs, wake } of sleepers) if (atMs <= nowMs) wake()
+      sleepers = sleepers.filter(({ atMs }) => atMs > nowMs)
+      await new Promise(setImmediate)
+    }
+  }
+  let stored = { metadata: { resourceVersion: 'v' }, spec: {} }
+  let cutOff = ''
+  const story: string[] = []
+  for (const identity of ['a', 'b']) {
+    const get = async (): Promise<ApiOutcome> =>
+      cutOff === identity ? { kind: 'unknown', reason: 'cut off' } : { kind: 'done', object: stored }
+    const merge = async (_: unknown, changes: JsonObject): Promise<ApiOutcome> => {
+      const version = textAt(changes, 'metadata', 'resourceVersion')
+      if (version !== stored.metadata.resourceVersion) return { kind: 'refused', status: 409, reason: 'conflict' }
+      stored = { metadata: { resourceVersion: `${version}+` }, spec: mapAt(changes, 'spec') }
+      return get()
+    }
+    const lease = new Lease({ api: { get, create: get, merge }, clock, log, identity }, { namespace: 'n', name: 'l' })
+    void lease.whileHeld(async (held) => {
+      story.push(`${identity} works`)
+      held.addEventListener('abort', () => story.push(`${identity} stops`))
+    }, new AbortController().signal)
+  }
+  await pass(100)
+  assert.deepEqual(story, ['a works'])
+  cutOff = 'a'
+  await pass(40)
+  cutOff = ''
+  await pass(100)
+  assert.deepEqual(story, ['a works', 'a stops', 'b works'])
+})
