@@ -63,7 +63,7 @@ async function perform(args: readonly string[]): Promise<number> {
   const own = process.env['OPERATOR_NAMESPACE'] || process.env['POD_NAMESPACE'] || 'default'
   const settings = await readSettings(api, own, log, end.signal)
   if (settings === null) return 1
-  const watched = process.env['WATCHED_NAMESPACE'] || own
+  const watched = process.env['WATCHED_NAMESPACE'] || settings.watched_namespace || own
   const namespaces = watched === '*' ? [''] : watched.split(/[\s,]+/).filter(Boolean)
   const controllerId = process.env['CONTROLLER_ID'] ?? ''
   const common = { api, clock: systemClock, log, settings }

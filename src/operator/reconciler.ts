@@ -69,7 +69,7 @@ export class Reconciler {
       await report.tell(() => deletingStatus(obstacle))
       return SOON_MS
     }
-    const read = parseManifest(object)
+    const read = parseManifest(object, settings)
     const parsed = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
     const generation = Number(valueAt(object, 'metadata', 'generation'))
     if (parsed.kind === 'invalid') {

@@ -10,6 +10,12 @@ export function labelsOf({ name }: Pick<Manifest, 'name'>, settings: Settings): 
   return { ...settings.cluster_labels, [settings.cluster_name_label]: name }
 }
 
+/** Those of the manifest that the settings hand on to pods and Services. They are in no selector. */
+export function inherited(manifest: Manifest, settings: Settings, kind: 'labels' | 'annotations'): Labels {
+  const keys = settings[`inherited_${kind}`].split(/\s*,\s*/)
+  return Object.fromEntries(Object.entries(manifest[kind]).filter(([key]) => keys.includes(key)))
+}
+
 /** The label with which an agent marks its pod; Services and budgets look for it. */
 export const ROLE = { primary: 'master', replica: 'replica' } as const
 export type Role = keyof typeof ROLE

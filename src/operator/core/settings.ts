@@ -44,6 +44,15 @@ const DEFAULTS = {
   enable_master_pooler_load_balancer: false,
   enable_replica_pooler_load_balancer: false,
   custom_service_annotations: {},
+  watched_namespace: '',
+  inherited_labels: '',
+  inherited_annotations: '',
+  spilo_runasuser: 0,
+  spilo_runasgroup: -1,
+  spilo_fsgroup: -1,
+  connection_pooler_number_of_instances: 2,
+  connection_pooler_mode: 'transaction',
+  connection_pooler_max_db_connections: 60,
   custom_pod_annotations: {},
   cluster_domain: 'cluster.local',
   enable_password_rotation: false,
@@ -128,6 +137,7 @@ function like(value: Value, given: Json, key: string): Value | { readonly expect
   if (typeof value === 'number') return parseInteger(given) ?? { expected: 'a whole number' }
   if (typeof value === 'object')
     return mapOf(given) ?? { expected: 'a map, or a text such as application:spilo,team:a' }
+  if (Array.isArray(given) && key.startsWith('inherited_')) return given.map(plainText).join(',')
   if (typeof given === 'object') return { expected: 'a text' }
   const text = plainText(given)
   const isDuration = durationMs(value) !== null && !key.includes('name')

@@ -180,6 +180,12 @@ spec:
                   type: object
                   additionalProperties:
                     type: string
+                maintenanceWindows:
+                  type: array
+                  items:
+                    type: string
+                    maxLength: 32
+                    pattern: ^(?:(Thu|Fri|Sat|Sun|Mon|Tue|Wed):)?((?:[01]?[0-9]|2[0-3]):[0-5][0-9])-((?:[01]?[0-9]|2[0-3]):[0-5][0-9])$
                 env:
                   type: array
                   items:
@@ -503,3 +509,24 @@ spec:
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: operatorconfigurations.acid.zalan.do
+spec:
+  group: acid.zalan.do
+  scope: Namespaced
+  names:
+    kind: OperatorConfiguration
+    plural: operatorconfigurations
+    shortNames:
+      - opconfig
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      schema:
+        openAPIV3Schema:
+          type: object
+          x-kubernetes-preserve-unknown-fields: true

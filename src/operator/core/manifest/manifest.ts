@@ -1,7 +1,7 @@
 import type { Json, JsonObject } from '../../../cluster/json.ts'
-import type { CloneSpec } from '../origin/clone.ts'
 import type { PreparedDatabase } from '../databases/prepared.ts'
 import type { RotationWay } from '../databases/rotation.ts'
+import type { CloneSpec } from '../origin/clone.ts'
 import type { FieldProblem } from './reader.ts'
 import type { Window } from './windows.ts'
 

@@ -4,6 +4,7 @@ import { readPreparedDatabases } from '../databases/prepared.ts'
 import { ROTATED_NAME_MAX, type RotationWay } from '../databases/rotation.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
+import { DEFAULT_SETTINGS, type Settings } from '../settings.ts'
 import { contradictions } from './contradictions.ts'
 import {
   CLUSTER_NAME,
@@ -32,7 +33,7 @@ const VERSIONS = /^1[2-8]$/
 const POSTGRES_PORT = 5432
 
 /** Reads an object of the kind `postgresql`. An unsuitable value is named with its key and what was expected; nothing is guessed. */
-export function parseManifest(object: JsonObject): ManifestOutcome {
+export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): ManifestOutcome {
   const problems: FieldProblem[] = []
   const metadata = new FieldReader(isObject(object['metadata']) ? object['metadata'] : {}, 'metadata', problems)
   const spec = new FieldReader(isObject(object['spec']) ? object['spec'] : {}, 'spec', problems)
@@ -40,7 +41,7 @@ export function parseManifest(object: JsonObject): ManifestOutcome {
   if (!CLUSTER_NAME.test(name) || name.length > NAME_MAX) {
     metadata.complain('name', `is ${name}: expected lower-case letters, digits and "-", at most ${NAME_MAX} characters`)
   }
-  const understood = readSpec(spec, name)
+  const understood = readSpec(spec, name, settings)
   if (understood) problems.push(...contradictions(name, understood))
   if (problems.length > 0 || understood === null) return { kind: 'invalid', problems }
   return {
@@ -60,7 +61,7 @@ export function parseManifest(object: JsonObject): ManifestOutcome {
   }
 }
 
-function readSpec(spec: FieldReader, name: string): ClusterSpec | null {
+function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterSpec | null {
   const postgresql = spec.part('postgresql')
   const volume = spec.part('volume')
   const instances = required(spec, 'numberOfInstances', spec.number('numberOfInstances', 0, 100))
@@ -89,7 +90,7 @@ function readSpec(spec: FieldReader, name: string): ClusterSpec | null {
     windows: readWindows(spec),
     services: readServices(spec),
     pod: readPod(spec),
-    pooler: readPooler(spec),
+    pooler: readPooler(spec, settings),
     standby: readStandby(spec),
     clone: readClone(spec),
     deletionProtection: spec.flag('deletionProtection') ?? false,
@@ -268,22 +269,24 @@ function readTls(spec: FieldReader): TlsSpec | null {
 const POOLER_MODES = /^(session|transaction)$/
 const POOLER_NAME = /^(?!public$|pg_)[a-z][a-z0-9_]{0,61}[a-z0-9]$/
 const POOLER_NAME_FORM = 'a name for the pooler alone, of lower-case letters, digits and "_"'
-const POOLER_INSTANCES = 2
-const POOLER_CONNECTIONS = 60
 
 /** Not said whether there is a pooler: there is one where the section is. */
-function readPooler(spec: FieldReader): PoolerSpec | null {
+function readPooler(spec: FieldReader, settings: Settings): PoolerSpec | null {
   const isWanted = spec.flag('enableConnectionPooler') ?? spec.has('connectionPooler')
   const isForReplicas = spec.flag('enableReplicaConnectionPooler') ?? false
   const [primary, replica] = [readService(spec, 'master', 'Pooler'), readService(spec, 'replica', 'Pooler')]
   const pooler = spec.part('connectionPooler')
   const read: PoolerSpec = {
-    instances: pooler.number('numberOfInstances', 1, 100) ?? POOLER_INSTANCES,
-    mode: pooler.text('mode', POOLER_MODES, 'session or transaction') === 'session' ? 'session' : 'transaction',
+    instances:
+      pooler.number('numberOfInstances', 1, 100) ?? Math.max(1, settings.connection_pooler_number_of_instances),
+    mode:
+      (pooler.text('mode', POOLER_MODES, 'session or transaction') ?? settings.connection_pooler_mode) === 'session'
+        ? 'session'
+        : 'transaction',
     services: { primary: isWanted ? primary : null, replica: isForReplicas ? replica : null },
     user: pooler.text('user', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
     schema: pooler.text('schema', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
-    maxConnections: pooler.number('maxDBConnections', 1) ?? POOLER_CONNECTIONS,
+    maxConnections: pooler.number('maxDBConnections', 1) ?? settings.connection_pooler_max_db_connections,
     resources: readResources(pooler.part('resources')),
   }
   return isWanted || isForReplicas ? read : null

@@ -27,7 +27,13 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
     ...notes,
     ...withoutEffect(spec, settings),
   ]
-  const pod = { ...spec.pod, priorityClass: spec.pod.priorityClass ?? (settings.pod_priority_class_name || null) }
+  const pod = {
+    ...spec.pod,
+    runAsUser: spec.pod.runAsUser ?? (settings.spilo_runasuser > 0 ? settings.spilo_runasuser : null),
+    runAsGroup: spec.pod.runAsGroup ?? (settings.spilo_runasgroup < 0 ? null : settings.spilo_runasgroup),
+    fsGroup: spec.pod.fsGroup ?? (settings.spilo_fsgroup < 0 ? null : settings.spilo_fsgroup),
+    priorityClass: spec.pod.priorityClass ?? (settings.pod_priority_class_name || null),
+  }
   const windows = settings.enable_maintenance_windows ? spec.windows : []
   return { kind: 'manifest', manifest: { ...manifest, ignored, spec: { ...spec, instances, resources, pod, windows } } }
 }

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../../cluster/json.ts'
 import { valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { secretOf } from '../names.ts'
-import { DEFAULT_SETTINGS } from '../settings.ts'
+import { DEFAULT_SETTINGS, parseSettings } from '../settings.ts'
 import { budgets } from './budgets.ts'
 import { applianceConfiguration, podEnvironment } from './pod-environment.ts'
 import { services } from './services.ts'
@@ -61,4 +61,13 @@ test('nobody may evict the leader, unless the cluster is stopped', () => {
     return valueAt(budget, 'spec', 'minAvailable')
   }
   assert.deepEqual([limit(2), limit(0)], [1, 0])
+})
+
+test('pods inherit the labels that the settings name, and keep those by which they are found', () => {
+  const { settings } = parseSettings({ kubernetes: { inherited_labels: ['stage', 'application'] } })
+  const labels = { stage: 'test', application: 'shop', other: 'x' }
+  const made = statefulSet({ ...manifest(), labels }, settings, { replicas: 2, firstConfiguration: '{}' })
+  const found = { application: 'spilo', 'cluster-name': 'orders' }
+  assert.deepEqual(valueAt(made, 'spec', 'template', 'metadata', 'labels'), { ...found, stage: 'test' })
+  assert.deepEqual(valueAt(made, 'spec', 'selector', 'matchLabels'), found)
 })

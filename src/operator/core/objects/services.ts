@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../../cluster/json.ts'
 import type { Manifest, ServiceSpec } from '../manifest/manifest.ts'
-import { labelsOf, podsService, replicaService, roleLabels } from '../names.ts'
+import { inherited, labelsOf, podsService, replicaService, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
 const NOBODY = '127.0.0.1/32'
@@ -52,7 +52,11 @@ export function clientService(
 ): JsonObject {
   const { nodePort } = service
   const type = service.type ?? (isBalanced ? 'LoadBalancer' : 'ClusterIP')
-  const annotations = { ...settings.custom_service_annotations, ...service.annotations }
+  const annotations = {
+    ...inherited(manifest, settings, 'annotations'),
+    ...settings.custom_service_annotations,
+    ...service.annotations,
+  }
   const { sources } = manifest.spec.services
   return object(manifest, settings, name, annotations, {
     type,
@@ -82,7 +86,12 @@ function object(
   return {
     apiVersion: 'v1',
     kind: 'Service',
-    metadata: { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings), annotations },
+    metadata: {
+      name,
+      namespace: manifest.namespace,
+      labels: { ...inherited(manifest, settings, 'labels'), ...labelsOf(manifest, settings) },
+      annotations,
+    },
     spec,
   }
 }

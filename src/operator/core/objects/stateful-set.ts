@@ -1,7 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { listAt, textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
-import { accountOf, labelsOf, secretOf } from '../names.ts'
+import { accountOf, inherited, labelsOf, secretOf } from '../names.ts'
 import { originSecretOf } from '../origin/clone.ts'
 import { durationMs, type Settings } from '../settings.ts'
 import { podEnvironment } from './pod-environment.ts'
@@ -53,7 +53,11 @@ function claimTemplate({ spec: { volume } }: Manifest): JsonObject {
 
 function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration: string): JsonObject {
   const { pod, team } = manifest.spec
-  const labels = { ...labelsOf(manifest, settings), ...(team ? { team } : {}) }
+  const labels = {
+    ...inherited(manifest, settings, 'labels'),
+    ...labelsOf(manifest, settings),
+    ...(team ? { team } : {}),
+  }
   const { containers: sidecars, volumes, mounts } = additions(manifest, settings)
   const postgres: JsonObject = {
     name: 'postgres',
@@ -79,7 +83,11 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
   return {
     metadata: {
       labels,
-      annotations: { ...settings.custom_pod_annotations, ...pod.annotations },
+      annotations: {
+        ...inherited(manifest, settings, 'annotations'),
+        ...settings.custom_pod_annotations,
+        ...pod.annotations,
+      },
     },
     spec: {
       serviceAccountName: accountOf(manifest.name, settings),
