@@ -20,7 +20,12 @@ export interface PrimaryReasons {
 export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise<CycleResult> {
   const { memory, settings, postgres, lifecycle, log, fence, coordinator } = c
   const primary = await isPrimary(c)
-  if (!settings.paused && !fence.isRunning && !(await fence.activate(memory.lease.until, memory.lease.termMs))) {
+  const wasFenced = fence.isRunning
+  // A standby that is not promoted now may lose the lock. No demotion follows, and the fence would end it, or reset its host.
+  const staysStandby = async (): Promise<void> => {
+    if (!wasFenced && !primary && postgres.role !== 'primary' && postgres.role !== 'promoted') await fence.disable()
+  }
+  if (!settings.paused && !wasFenced && !(await fence.activate(memory.lease.until, memory.lease.termMs))) {
     if (await isPrimaryOrPromoting(c)) {
       await demote(c, 'immediate', c.signal)
       return result('demote-fence')
@@ -30,6 +35,7 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   if (!settings.paused && memory.promotion.prePromote === 'failed') {
     log.warning('Releasing the leader key voluntarily because the pre-promote script failed')
+    await staysStandby()
     await stepAside(c, 'promotion')
     forgetPrePromote(memory)
     return result('pre-promote-failed')
@@ -47,17 +53,22 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   const objection = memory.lease.taken ? null : await whyNotPromoteOnInheritedLock(c)
   if (objection !== null) {
+    await staysStandby()
     await releaseLock(c, c.signal)
     return result('lock-released-found', objection)
   }
   // A number that is taken is used up, and a promotion passes over a limited number of them. A script that says no every time
   // would use them up in some hours.
-  if (lifecycle.hasPrePromoteScript() && memory.promotion.prePromote !== 'passed')
+  if (lifecycle.hasPrePromoteScript() && memory.promotion.prePromote !== 'passed') {
+    await staysStandby()
     return beginPrePromote(c, reasons.promoting)
+  }
   // In this order: whoever is the leader of the sync key has taken a number above every timeline of before.
   const begins = await reserveTimeline(c)
-  if (begins === null) return result('promotion-postponed-timeline')
-  if ((await prepareSyncForPromotion(c)) === 'refused') return result('promotion-postponed-sync')
+  if (begins === null || (await prepareSyncForPromotion(c)) === 'refused') {
+    await staysStandby()
+    return result(begins === null ? 'promotion-postponed-timeline' : 'promotion-postponed-sync')
+  }
   forgetFailsafe(c)
   forgetTimeline(memory)
   return beginPromotion(c, begins, reasons.promoting)

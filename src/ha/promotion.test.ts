@@ -58,3 +58,35 @@ test('9 a promotion that is postponed because the sync key cannot be written tak
   for (let i = 0; i < 3; i++) assert.match((await s.cycle()).rule, /^promotion-postponed-sync$/)
   assert.deepEqual(taken, [2])
 })
+
+const UNKNOWN = async () => ({ kind: 'unknown', reason: 'timed out' })
+const NOT_PROMOTED: Readonly<Record<string, (s: Scene) => unknown>> = {
+  'its timeline cannot be reserved': (s) => Object.assign(s.ha.dcs, { writeStatus: UNKNOWN }),
+  'the sync key cannot be written': (s) => {
+    s.config({ synchronous_mode: true }).keys.set('sync', '{"leader":"b","sync_standby":"a"}')
+    Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'another member wrote it' }) })
+  },
+  'the pre_promote script says no': (s) => Object.assign(s.server, { prePromoteScript: 'fails' }),
+}
+
+for (const [because, arrange] of Object.entries(NOT_PROMOTED)) {
+  test(`the fence does not end a standby that had the lock and was not promoted: ${because}`, async () => {
+    const s = new Scene().leader(null)
+    arrange(s)
+    await s.cycle()
+    await s.cycle()
+    s.leader('b')
+    await s.cycle()
+    assert.ok(!s.did('promote'))
+    assert.equal(s.ha.fence.isRunning, false)
+  })
+}
+
+test('the fence is on for the promotion that follows a pre_promote script', async () => {
+  const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'passes'
+  await s.cycle()
+  await s.cycle()
+  assert.ok(s.did('promote'))
+  assert.equal(s.ha.fence.isRunning, true)
+})
