@@ -166,3 +166,12 @@ test('a library that is not installed is left out until it is: it would let nobo
   assert.equal(await member.lifecycle.restart({ timeoutMs: null, callback: false }, never), 'running')
   assert.equal(await member.ask('SHOW shared_preload_libraries'), `auto_explain, ${missing}`)
 })
+
+test('a setting that is gone from the files and needs a restart, as after a promotion, is no mistake', async () => {
+  const member = await herd.primary('node-1', { parameters: { max_files_per_process: '900' } })
+  await look(member)
+  member.change({ parameters: {} })
+  await member.configuration.apply({ force: true }, never)
+  assert.match(String(await member.ask('SELECT max(error) FROM pg_file_settings')), /without restarting/)
+  assert.deepEqual(problems(member), [])
+})

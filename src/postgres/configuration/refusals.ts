@@ -24,11 +24,11 @@ WHERE f.error IS NOT NULL AND f.sourcefile = $1 AND NOT s.pending_restart AND s.
 
 /**
  * What stands in other files: ours include the operator's. After one unknown name or one syntax error anywhere PostgreSQL uses
- * nothing of what it has just read.
+ * nothing of what it has just read. A removed setting that waits for a restart, as after each promotion, has a row too: its text is never translated.
  */
 const BROKEN_LINES = `SELECT f.sourcefile, f.sourceline, f.name, f.error
 FROM pg_catalog.pg_file_settings f LEFT JOIN pg_catalog.pg_settings s ON pg_catalog.lower(s.name) = pg_catalog.lower(f.name)
-WHERE f.error IS NOT NULL
+WHERE f.error IS NOT NULL AND (f.sourcefile IS NOT NULL OR f.error NOT LIKE '%without restarting the server')
   AND (s.name IS NULL OR f.sourcefile <> $1 AND NOT s.pending_restart AND s.context <> 'internal')
 ORDER BY f.seqno LIMIT 3`
 
