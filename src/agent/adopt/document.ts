@@ -100,10 +100,13 @@ export function managesAccess({ hbaFile, configFile, running }: FoundServer): bo
 /** For the users of the agents. They come first in the file: the first rule that fits decides. */
 export function accessRulesFor(document: JsonObject, network: string): readonly string[] {
   const networks = network === 'samenet' ? [network] : ['samehost', network]
-  return networks.flatMap((from) => [
+  const remote = networks.flatMap((from) => [
     `host all ${userOf(document, 'superuser')} ${from} scram-sha-256`,
     `host replication ${userOf(document, 'replication')} ${from} scram-sha-256`,
   ])
+  // pgBackRest logs in by the socket only, where the usual rule (`peer`) refuses a role that is no user of the host. Other roles
+  // than our own keep their way in.
+  return userOf(document, 'superuser') === 'matriarch' ? [...remote, 'local all matriarch scram-sha-256'] : remote
 }
 
 export function userOf(document: JsonObject, kind: 'superuser' | 'replication'): string {

@@ -179,6 +179,7 @@ test('the file is that of the server: its folder, its rules for all hosts, its s
   assert.deepEqual(at(dcs, 'postgresql')['pg_hba'], [
     'host all matriarch samenet scram-sha-256',
     'host replication matriarch_replication samenet scram-sha-256',
+    'local all matriarch scram-sha-256',
     'local all all peer',
   ])
   assert.deepEqual(dcs['ignore_slots'], [{ name: 'cdc', type: 'logical' }])
