@@ -12,6 +12,7 @@ import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, inspectDataDirectory } from '../files.ts'
 import { commandWords } from '../shell-words.ts'
 import { askOnce, failureText } from '../sql.ts'
+import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
@@ -142,7 +143,7 @@ export class ReplicaCopies implements Copies {
       this.#progress.begin()
       const onErrorLine = (line: string): boolean => {
         if (this.#progress.read(line)) return true
-        if (line.trim() !== '') lastWord = line.trim()
+        lastWord = complaintOf(lastWord, line)
         return false
       }
       const { code, failure } = await commands

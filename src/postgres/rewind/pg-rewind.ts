@@ -9,6 +9,7 @@ import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { walDirectory } from '../data-directory.ts'
 import { commandWords } from '../shell-words.ts'
+import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { substituted } from './archive.ts'
@@ -105,7 +106,7 @@ function withoutProgress(text: string): string {
 
 /** The last thing that a program said about its failure; `null`: nothing. */
 export function lastLine({ stderr }: Pick<RunResult, 'stderr'>): string | null {
-  return withoutProgress(stderr).split('\n').at(-1)?.trim() || null
+  return withoutProgress(stderr).split('\n').reduce(complaintOf, '') || null
 }
 
 /** The segment without which pg_rewind could not follow the local history back. */
