@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { checkSettings } from './check.ts'
+import { checkFiles, checkSettings } from './check.ts'
 
 const GOOD = {
   server_login_retry: '0.1',
@@ -33,4 +36,24 @@ test('the defaults of PgBouncer have some, the one that costs most first', () =>
     'warning max_client_conn',
     'warning pidfile',
   ])
+})
+
+test('a set-up that is half done is told before the primary moves', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-ini-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const [main, include, other] = [join(folder, 'main.ini'), join(folder, 'ours.ini'), join(folder, 'other.ini')]
+  const told = async (ini: string, name = '*'): Promise<string> => {
+    writeFileSync(main, `${ini}\n[pgbouncer]\npool_mode = transaction\n`)
+    const found = await checkFiles(main, { include, databases: { [name]: null }, readers: {} })
+    return found.map(({ severity, text }) => `${severity}: ${text}`).join('\n')
+  }
+  assert.match(await told(''), /^error: the router has not written/)
+  writeFileSync(include, '[databases]\n* = host=db1\n')
+  assert.match(await told(`;%include ${include}`), /^error: .* lacks "%include/)
+  assert.equal(await told(`%include ${include}\n;shop = host=db1`), '')
+  writeFileSync(other, `%include ${include}\nshop = host=db1\n`)
+  assert.match(await told(`%include ${other}`), /^warning: .*other.ini has its own entry for the database shop,.*$/)
+  assert.match(await told(`%include ${other}`, 'shop'), /^error: /)
+  assert.equal(await told(`%include ${other}`, 'orders'), '')
+  assert.equal(await told(`%include ${main}`), '')
 })

@@ -1,5 +1,7 @@
+import { existsSync } from 'node:fs'
 import type { Target } from '../core/route.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
+import { readIniFiles } from './ini-files.ts'
 import { type PoolerConfig, placesOfWriters, textOf } from './pooler.ts'
 
 export interface CheckFinding {
@@ -69,6 +71,28 @@ export function checkSettings(rows: readonly ConsoleRow[]): readonly CheckFindin
   })
 }
 
+/** Mistakes that clients notice only when the primary moves. @param main the path of `pgbouncer.ini` */
+export async function checkFiles(
+  main: string,
+  { include, databases, readers }: Omit<PoolerConfig, 'socket'>,
+): Promise<readonly CheckFinding[]> {
+  if (!existsSync(include))
+    return [
+      { severity: 'error', text: `the router has not written ${include}: start it, or see its log for the reason` },
+    ]
+  const files = await readIniFiles(main, include)
+  if (!files) return []
+  if (!files.includesOurs)
+    return [{ severity: 'error', text: `clients will not follow the primary: ${main} lacks "%include ${include}"` }]
+  const led = Object.keys({ ...databases, ...readers })
+  return files.databases
+    .filter(({ name }) => led.includes(name) || led.includes('*'))
+    .map(({ name, file }) => ({
+      severity: led.includes(name) ? 'error' : 'warning',
+      text: `${file} has its own entry for the database ${name}, which does not follow the primary: remove it`,
+    }))
+}
+
 /** Asks one pooler for its configuration. @param primary as the members say; `null`: there is none */
 export async function checkPooler(
   pooler: PoolerConfig,
@@ -78,7 +102,8 @@ export async function checkPooler(
     const console = await Console.open(pooler.socket)
     try {
       const places = await placesOfWriters(console, pooler)
-      const settings = checkSettings(await console.ask('SHOW CONFIG'))
+      const rows = await console.ask('SHOW CONFIG')
+      const settings = [...(await checkFiles(setting(rows, 'conffile') ?? '', pooler)), ...checkSettings(rows)]
       if (!primary || places.length === 0 || places.includes(`${primary.host}:${primary.port}`)) return settings
       const text = `clients are led to ${places.join(', ')}, but ${primary.member} (${primary.host}:${primary.port}) is the primary: does the router run?`
       return [{ severity: 'error', text }, ...settings]

@@ -1,0 +1,42 @@
+import { readFile, realpath } from 'node:fs/promises'
+import { isAbsolute } from 'node:path'
+
+/** What the operator's files of a PgBouncer say, without the file that the router writes. */
+export interface IniFiles {
+  readonly includesOurs: boolean
+  /** Entries of the section `[databases]`. Only their names: the values may hold passwords. */
+  readonly databases: readonly { readonly name: string; readonly file: string }[]
+}
+
+const FILES_MAX = 100
+
+/**
+ * Reads `pgbouncer.ini` and what it includes. The console does not tell from which file an entry comes.
+ * @returns `null`: a file cannot be read, or its path is relative to the working directory of PgBouncer
+ */
+export async function readIniFiles(main: string, ours: string): Promise<IniFiles | null> {
+  const resolved = (path: string): Promise<string> => realpath(path).catch(() => path)
+  const databases: { name: string; file: string }[] = []
+  let includesOurs = false
+  let section = ''
+  let count = 0
+  const read = async (file: string): Promise<void> => {
+    if (!isAbsolute(file) || ++count > FILES_MAX) throw new Error(`${file} is not followed`)
+    if ((await resolved(file)) === (await resolved(ours))) {
+      includesOurs = true
+      section = 'databases'
+      return
+    }
+    for (const line of (await readFile(file, 'utf8')).split('\n').map((one) => one.trim())) {
+      const included = /^%include\s+(.+)/.exec(line)?.[1]
+      if (included !== undefined) await read(included)
+      section = /^\[(\w+)\]/.exec(line)?.[1] ?? section
+      const name = /^"?([\w.*-]+)"?\s*=/.exec(line)?.[1]
+      if (section === 'databases' && name !== undefined) databases.push({ name, file })
+    }
+  }
+  return read(main).then(
+    () => ({ includesOurs, databases }),
+    () => null,
+  )
+}
