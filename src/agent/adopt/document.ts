@@ -106,7 +106,7 @@ export function accessRulesFor(document: JsonObject, network: string): readonly 
   ])
   // pgBackRest logs in by the socket only, where the usual rule (`peer`) refuses a role that is no user of the host. Other roles
   // than our own keep their way in.
-  return userOf(document, 'superuser') === 'matriarch' ? [...remote, 'local all matriarch scram-sha-256'] : remote
+  return userOf(document, 'superuser') === SUPERUSER ? [...remote, `local all ${SUPERUSER} scram-sha-256`] : remote
 }
 
 export function userOf(document: JsonObject, kind: 'superuser' | 'replication'): string {

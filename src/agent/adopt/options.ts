@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { UNREACHABLE_FROM_ELSEWHERE } from '../../config/validation/network.ts'
 
 export interface AdoptOptions {
   readonly cluster: string | null
@@ -16,7 +17,7 @@ export interface AdoptOptions {
 export const ADOPT_USAGE = `usage: matriarch adopt --cluster NAME [options]      on the primary
        matriarch adopt --join FILE [options]         on each further host
 
-Takes a running PostgreSQL over, without a restart. It says what it will do, and asks. Root.
+Takes a running PostgreSQL over, without a restart. It says what it will do, and asks. Run it as root.
 On a further host it takes over the standby that runs there, or copies the leader.
 
 options:
@@ -58,6 +59,8 @@ export function readOptions(argv: readonly string[]): AdoptOptions | string | nu
     if (values.help) return null
     if (values.join !== undefined && values.cluster !== undefined)
       return '--cluster is for the first host; a further one has it from the file of --join'
+    if (UNREACHABLE_FROM_ELSEWHERE.includes(values.address ?? ''))
+      return `--address ${values.address}: expected an address at which the other hosts reach this one`
     const { network = 'samenet' } = values
     if (network !== 'samenet' && !/^[\da-f.:]+\/\d+$/i.test(network))
       return `--network ${network}: expected a network such as 192.0.2.0/24`

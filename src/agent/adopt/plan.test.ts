@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
 import { at, firstConfiguration, joiningConfiguration } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
+import { readOptions } from './options.ts'
 import { planAdoption, type Step } from './plan.ts'
 import { planText, withoutSecrets } from './print.ts'
 
@@ -225,4 +226,11 @@ test('where the old slot of a standby is not dropped, after an interruption or w
     return verdict.kind === 'plan' && verdict.notes.some((note) => note.includes('may be left on the leader'))
   }
   assert.deepEqual([{}, { agentRuns: true }, { hasService: false }].map(isSaid), [false, true, true])
+})
+
+test('an address that the configuration may not have is refused before a file is written', () => {
+  assert.equal(
+    readOptions(['--cluster', 'orders', '--address', 'localhost']),
+    '--address localhost: expected an address at which the other hosts reach this one',
+  )
 })

@@ -19,7 +19,7 @@ const TEXT = { type: 'string' }
 const TEXT_OR_LIST = { type: ['array', 'string'], items: TEXT }
 const NOT_A_STRING = (value: Json): Issue[] => [issue(value, 'is not a string', 'type')]
 const WRONG = 'contains a wrong value'
-const UNREACHABLE_FROM_ELSEWHERE = ['127.0.0.1', '0.0.0.0', '*', '::1', 'localhost']
+export const UNREACHABLE_FROM_ELSEWHERE = ['127.0.0.1', '0.0.0.0', '*', '::1', 'localhost']
 
 /** An address that other members are told: it must lead here from elsewhere. */
 export const address: Check = described((value: Json) => {
