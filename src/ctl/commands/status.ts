@@ -59,7 +59,10 @@ function exitCode(state: ClusterState | null): number {
 function unknownText(scope: string, failed: readonly string[], asJson: boolean): string {
   if (asJson) return `${JSON.stringify({ scope, verdict: { code: 'not-known' }, failed }, null, 2)}\n`
   const lines = [`${scope}: NOT KNOWN. No agent of this cluster could be asked:`, ...failed.map((one) => `  ${one}`)]
-  return `${lines.join('\n')}\nRun this on the host of a member, or name its configuration file with -c.\n`
+  return `${lines.join('\n')}
+PostgreSQL may run without its agent. On the host of a member: systemctl status matriarch
+To ask another member, run this on its host, or name its configuration file with -c.
+`
 }
 
 async function lastStory(session: Session, { members, at }: ClusterState): Promise<Story | null> {

@@ -86,6 +86,7 @@ test('where nobody answers it says so, and how to get an answer', async () => {
   const { code, out } = await world.run('status')
   assert.equal(code, 3)
   assert.match(out, /^orders: NOT KNOWN\. No agent of this cluster could be asked:\n {2}\S.*ECONNREFUSED/)
+  assert.match(out, /systemctl status matriarch/)
 })
 
 test('the status of one group of a Citus formation is not asked of an agent of another group', async () => {

@@ -84,6 +84,20 @@ function factsOf({ members, keys = {}, config = {}, facts = {}, fit = ['n2', 'n3
   }
 }
 
+test('no takeover is promised without the store, and no winner among equals', () => {
+  const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
+  assert.equal(
+    stateOf(factsOf({ members: { n2: cutOff, n3: cutOff } })).ifLeaderIsLost,
+    'If n1 were lost now: n2 could not take over until it reaches the store again.',
+  )
+  assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
+})
+
+test('a leader that has demoted itself is a replica, whatever the store showed last', () => {
+  const { members } = stateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
+  assert.equal(members[0]?.role, 'replica')
+})
+
 const NOBODY = { leader: '' }
 const STARTED = leader({ state: 'starting', xlog: null, role: 'primary' })
 
@@ -96,6 +110,12 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'the server of the leader does not run yet, or no longer': [
     { members: { n1: STARTED } },
     'not-writable: n1 has the lock, and its PostgreSQL is not up: starting.',
+  ],
+  'the server of the leader refuses its agent': [
+    {
+      members: { n1: leader({ state: 'unknown', xlog: null, problems: [{ code: 'cannot_log_in', text: 'refused' }] }) },
+    },
+    'not-known: n1 has the lock. Its PostgreSQL runs and does not let its agent in; clients may still write.',
   ],
   'the server of the leader does not answer': [
     { members: { n1: leader({ state: 'unknown', xlog: null }) } },

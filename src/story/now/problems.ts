@@ -1,6 +1,6 @@
-import { bytesText, spanText } from '../../cluster/quantities.ts'
+import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
 import { type SyncMode, syncMode } from '../../cluster/settings.ts'
-import { isNofailover } from '../../cluster/tags.ts'
+import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import { verdictWords } from '../past/step-words.ts'
 import { type ClusterFacts, type HeardMember, hearsStore, leaderOf, successors } from './facts.ts'
@@ -204,8 +204,15 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   if (leader === null || next === undefined) return null
   const { settings, members } = facts
   if (settings.paused) return `If ${leader.name} were lost now: nobody takes over by itself, for the cluster is paused.`
+  const heardMsAgo = members.find(({ name }) => name === next)?.report?.storeHeardMsAgo ?? facts.storeHeardMsAgo
+  if (!hearsStore({ ...facts, storeHeardMsAgo: heardMsAgo }))
+    return `If ${leader.name} were lost now: ${next} could not take over until it reaches the store again.`
   const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
-  return `If ${leader.name} were lost now: ${next} takes over, within about ${spanText(settings.ttlMs)}; ${lossText(syncMode(settings), leader, theirs)}.`
+  const rank = (name: string): string =>
+    `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})}`
+  // Among equals the faster one wins.
+  const equals = successors(facts).filter((name) => rank(name) === rank(next))
+  return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, within about ${spanText(settings.ttlMs)}; ${lossText(syncMode(settings), leader, theirs)}.`
 }
 
 function lossText(mode: SyncMode, { report }: HeardMember, theirs: number | null): string {

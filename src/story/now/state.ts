@@ -109,7 +109,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     version: report?.version ?? member?.data.agentVersion ?? null,
     hasPage: report?.hasPage ?? false,
     isLeader,
-    role: roleWord(facts, name, isLeader),
+    role: roleWord(facts, seen, isLeader),
     state: report === null ? 'silent' : (report.action ?? (report.isStreaming ? 'streaming' : report.state)),
     answers: report !== null,
     silentForMs: report === null ? silentForMs : null,
@@ -135,10 +135,11 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
 }
 
 /** Its own word counts more than what the store showed last. */
-function roleWord(facts: ClusterFacts, name: string, isLeader: boolean): string {
+function roleWord(facts: ClusterFacts, { name, report }: SeenMember, isLeader: boolean): string {
   if (isLeader) return facts.settings.standbyCluster ? 'standby leader' : 'leader'
   const role = rowRole(name, facts.view, facts.settings)
-  const isFormer = (role === 'leader' || role === 'standby_leader') && leaderOf(facts) !== null
+  const isDemoted = report?.holdsLock === false && report.inRecovery === true
+  const isFormer = (role === 'leader' || role === 'standby_leader') && (isDemoted || leaderOf(facts) !== null)
   return isFormer ? 'replica' : role.replace('_', ' ')
 }
 

@@ -69,6 +69,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? null
       : say('not-writable', `${name} has the lock, and its PostgreSQL is not up: ${report.action ?? report.state}.`),
   ),
+  ofLeader('the server of the leader refuses its agent', ({ name, report }) =>
+    report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_log_in')
+      ? say(
+          'not-known',
+          `${name} has the lock. Its PostgreSQL runs and does not let its agent in; clients may still write.`,
+        )
+      : null,
+  ),
   ofLeader('the server of the leader does not answer', ({ name, report }) =>
     report.inRecovery === null || report.state === 'unknown'
       ? say('not-writable', `${name} has the lock, and its PostgreSQL does not answer its agent.`)

@@ -22,10 +22,13 @@ export function reasonWords(story: Story): string {
   )
 }
 
-/** A server that was adopted: nothing has failed, and nobody led before. */
+/** A server that was adopted, or whose agent was exchanged or moved to another store: nothing has failed. */
 export function isTakenOverRunning(story: Story): boolean {
-  const { kind, leaders } = story
-  return kind === 'failover' && leaders?.before === null && decidingRule(story)?.rule === 'acquired-lock'
+  const { kind, leaders, events } = story
+  if (kind !== 'failover' || !leaders || decidingRule(story)?.rule !== 'acquired-lock') return false
+  return (
+    leaders.before === null || (leaders.before === leaders.after && ofMember(leaders.after, events, story) === null)
+  )
 }
 
 /** What the member whose part changed says itself. */
