@@ -71,7 +71,10 @@ async function ask(session: Session, target: Target): Promise<JsonObject | strin
     limitMs: QUICK_MS,
   })
   if (answer.kind !== 'answered') return answer.reason
-  const document = answer.status === 200 ? parseJson(answer.body) : undefined
+  // Patroni answers every path that it does not know with its status.
+  const body = parseJson(answer.body)
+  if (isObject(body) && 'server_version' in body) return 'it is run by Patroni, which makes no backups'
+  const document = answer.status === 200 ? body : undefined
   return isObject(document) ? document : inOneLine(answer.body.trim() || `status ${answer.status}`, 200)
 }
 

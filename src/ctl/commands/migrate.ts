@@ -5,7 +5,7 @@ import { choice, flag, integer, optional, withDefault } from '../cli/options.ts'
 import { CtlError } from '../errors.ts'
 import { migratingMembers } from '../migration/members.ts'
 import { DESTINATIONS, type MigrationFacts, nextStep } from '../migration/plan.ts'
-import { membersText, stepText } from '../migration/print.ts'
+import { lossesText, membersText, stepText } from '../migration/print.ts'
 import { takeStep } from '../migration/take-step.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
 
@@ -36,6 +36,7 @@ export default defineCommand({
     }
     const next = nextStep(facts, to)
     terminal.write(membersText(cluster, facts.members))
+    if (to === 'patroni') terminal.write(lossesText(view.config?.document ?? {}))
     if (next.kind === 'exchange' && step) {
       await takeStep(session, { cluster, group }, next.member, { to, force })
       return

@@ -53,7 +53,7 @@ export default defineCommand({
     terminal.write(`Now: ${now.words}\n`)
     for (const { member, reason } of now.saysWhoIsSilent ? [] : silent)
       terminal.write(`${member} tells nothing: ${reason}\n`)
-    if (unanswered.some(({ member }) => member === now.leader))
+    if (unanswered.some(({ member, answers }) => member === now.leader && !answers))
       terminal.write(
         `${now.leader} is the leader, and its agent does not answer. If it is gone, another member takes over when its lease ends.\n`,
       )

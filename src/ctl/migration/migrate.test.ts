@@ -122,3 +122,19 @@ test('--step pauses, waits for the other agent, and resumes; when it does not co
     if (!comes) assert.match(err, /The cluster stays paused\. To go back: start patroni on db2 \(10\.20\.0\.12\) again/)
   }
 })
+
+test('the way back warns that backups end', async () => {
+  const told = async (config: JsonObject, to: string) =>
+    (await world(keys([OURS, OURS, PATRONI], { config })).run('migrate', '--to', to)).out
+  const backup = { full: 'sunday 02:00' }
+  assert.match(await told({ backup }, 'patroni'), /^Warning: Patroni makes NO BACKUPS/m)
+  assert.doesNotMatch(await told({ backup }, 'matriarch'), /Warning/)
+  assert.doesNotMatch(await told({ ttl: 30 }, 'patroni'), /Warning/)
+})
+
+test('status, why and backups do not take a healthy Patroni for an agent that is down', async () => {
+  const found = world(keys([PATRONI, PATRONI, PATRONI]))
+  assert.match((await found.run('status')).out, /If it is Patroni, use matriarchctl list/)
+  assert.doesNotMatch((await found.run('why')).out, /does not answer/)
+  assert.match((await found.run('backups')).err, /run by Patroni, which makes no backups/)
+})

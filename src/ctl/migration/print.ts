@@ -1,3 +1,4 @@
+import type { JsonObject } from '../../cluster/json.ts'
 import type { Session } from '../session.ts'
 import { prettyTable } from '../table/pretty.ts'
 import type { MigratingMember } from './members.ts'
@@ -56,4 +57,19 @@ export function stepText({ program }: Session, cluster: string, step: NextStep, 
         `Back, at any time: ${planBack}`,
       ].join('\n')}\n`
   }
+}
+
+/** Sections of the dynamic configuration that Patroni ignores, and what an operator has to do about it. */
+const LOSSES = {
+  backup:
+    'Patroni makes NO BACKUPS: they end when it runs the primary. Set up a job of your own first (docs/backups.md).',
+  routing:
+    'Patroni ignores the section routing. Clients wait for a switchover only with before_stop (docs/routing.md).',
+}
+
+/** What stops working on the way back to Patroni, a line each. */
+export function lossesText(config: JsonObject): string {
+  return Object.entries(LOSSES)
+    .map(([section, text]) => (config[section] == null ? '' : `Warning: ${text}\n`))
+    .join('')
 }

@@ -41,7 +41,10 @@ export async function askAgents(session: Session, cluster: string, group: number
       if (isEnough(told)) decide()
       await Promise.all(state.members.flatMap(({ answers, apiUrl }) => (answers && apiUrl ? [ask(apiUrl)] : [])))
     } else if (answer.kind !== 'answered') failed.push(answer.reason)
-    else failed.push(`${origin}: ${state ? `it belongs to ${state.scope}` : 'its agent does not know this question'}`)
+    else
+      failed.push(
+        `${origin}: ${state ? `it belongs to ${state.scope}` : 'its agent does not know this question. If it is Patroni, use matriarchctl list'}`,
+      )
   }
   const all = Promise.all([
     ...ownAgents(session, cluster, group).map(ask),

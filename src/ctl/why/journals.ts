@@ -15,6 +15,8 @@ export interface MemberAddress {
 export interface Unanswered {
   readonly member: string
   readonly reason: string
+  /** Its agent is there, but has no journal. */
+  readonly answers?: true
 }
 
 /** A story may have begun so long before the time that was asked for. */
@@ -54,7 +56,7 @@ async function journalOf(
     if (answer.kind !== 'answered') return records.length > 0 ? { member, records } : { member, reason: answer.reason }
     const document = parseJson(answer.body)
     if (!isObject(document) || !Array.isArray(document['records']))
-      return { member, reason: 'it keeps no journal (another agent?)' }
+      return { member, reason: 'it keeps no journal (another agent?)', answers: true }
     const earlier = (document['records'] as readonly Json[]).map(parseRecord).filter((record) => record !== null)
     records.unshift(...earlier)
     if (document['earlier'] !== true || earlier.length === 0) break

@@ -520,7 +520,10 @@ test('what happened to a member before it led is another story than what ended i
 test('a primary that takes the lock again in another store has had no failover', () => {
   const taken = (at: number) =>
     cycle(at + 20, 'acquired-lock', 'acquired', step(at, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 }))
-  const story = told({ member: 'n1', records: [taken(100), cycle(10_000, 'no-action-leader', 'no action'), taken(500_000)] }).at(-1)
+  const story = told({
+    member: 'n1',
+    records: [taken(100), cycle(10_000, 'no-action-leader', 'no action'), taken(500_000)],
+  }).at(-1)
   assert.match(storyText(story as Story), /^Leader key taken by a running primary at .*: n1 -> n1 again/)
 })
 
