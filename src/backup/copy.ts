@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { bytesText } from '../cluster/quantities.ts'
 import { inOneLine } from '../cluster/values.ts'
 import type { Clock } from '../ports/clock.ts'
+import { ensureAccessRule } from './copy-access.ts'
 import { printSettings } from './core/recovery-settings.ts'
 import type { Backup } from './core/repository.ts'
 import { runTool } from './tool.ts'
@@ -123,7 +124,7 @@ async function writeSettings(place: CopyPlace): Promise<void> {
     `\n# This is a copy, made from a backup.\n${printSettings(copySettings(place))}`,
   )
   await writeFile(join(dataDir, 'pg_ident.conf'), '', { flag: 'a' })
-  if (accessFile === null) await writeFile(join(dataDir, 'pg_hba.conf'), '', { flag: 'a' })
+  if (accessFile === null) await ensureAccessRule(dataDir)
 }
 
 async function lastWords(logFile: string): Promise<string | null> {

@@ -70,7 +70,7 @@ export default defineCommand({
     )
     if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
     if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-    terminal.write(`Success: it runs. psql -h ${dataDir} -p ${port} -U ${user}\n`)
+    terminal.write(`Success: it runs. psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
     terminal.write(
       `When it is not needed any more: ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
     )

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict'
+import { rm, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { leaveRoot, newCluster, postgresBinDir } from '../../test/support/postgres.ts'
+import { systemClock } from '../../test/support/real.ts'
+import { askCopy, startCopy, stopCopy } from './copy.ts'
+
+test('a copy starts although the configuration lay outside of the data, and lets its owner in', async (t) => {
+  await leaveRoot()
+  const cluster = await newCluster()
+  const { dataDir, socketDir } = cluster
+  const [binDir, port, logFile] = [await postgresBinDir(), String(cluster.port), join(dataDir, 'copy.log')]
+  const place = { dataDir, binDir, port, socketDir, listen: '', accessFile: null, logFile }
+  t.after(async () => {
+    await stopCopy(place, 'immediate')
+    await cluster.remove()
+  })
+  for (const name of ['postgresql.conf', 'pg_hba.conf', 'pg_ident.conf']) await rm(join(dataDir, name))
+  assert.equal(await startCopy(place, systemClock, t.signal), null)
+  assert.deepEqual(await askCopy(place, 'postgres', 'SELECT 1', t.signal), { rows: ['1'] })
+  assert.equal((await stat(join(socketDir, `.s.PGSQL.${port}`))).mode & 0o777, 0o700)
+})
