@@ -22,6 +22,14 @@ test('a backup tool sees no password of the agent', async () => {
   }
 })
 
+test('a refused login of pgBackRest is told, not that it finds no primary', async () => {
+  const reason = 'connection to server on socket "/run/.s.PGSQL.5432" failed: FATAL: Peer authentication failed'
+  const SAID = `WARN: unable to check pg1: [DbConnectError] unable to connect to 'port=5432': ${reason}
+ERROR: [056]: unable to find primary cluster - cannot proceed`
+  const options = { limitMs: 60_000, signal: new AbortController().signal, env: { SAID } }
+  assert.deepEqual(await runTool(['sh', '-c', 'echo "$SAID" >&2; exit 56'], options), { kind: 'failed', reason })
+})
+
 test('a tool ends with the program that has started it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-tool-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))

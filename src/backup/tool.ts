@@ -102,8 +102,11 @@ function trySetPriority(pid: number): void {
 
 /** The line that says it: `ERROR: [056]: unable to find primary cluster`, or the last one. */
 function reasonIn(text: string, otherwise: string, begin = /\b(?:ERROR|FATAL)\b/): string {
+  // When pgBackRest cannot log in, its error is "unable to find primary cluster". A warning before it has the reason.
+  const login = /unable to check pg-?\d+: .*?(connection to server .*)/.exec(text)?.[1]
+  if (login !== undefined && text.includes('[056]')) return inOneLine(login, REASON_MAX)
   const lines = text.split('\n').filter((line) => line.trim() !== '')
-  const at = lines.findIndex((line) => begin.test(line))
+  const at = lines.findIndex((line) => !line.startsWith('WARN:') && begin.test(line))
   const found = at < 0 ? lines.slice(-1) : lines.slice(at, at + 3)
   return found.length === 0 ? otherwise : inOneLine(found.map((line) => line.trim()).join(' '), REASON_MAX)
 }

@@ -7,7 +7,7 @@ import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd
 export function pgBackRest(command: readonly string[], stanza: string): BackupTool {
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
-  const quiet = ['--log-level-console=off', '--log-level-stderr=error']
+  const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
   return {
     name: 'pgbackrest',
     stanza,
