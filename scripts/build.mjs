@@ -36,6 +36,7 @@ const PROGRAMS = [
   { entry: 'siege/main.ts', file: '.build/tools/siege.cjs' },
   { entry: 'packaging/manual/main.ts', file: '.build/tools/manual.cjs' },
   { entry: 'sim/main.ts', file: '.build/tools/sim.mjs', format: 'es' },
+  { entry: 'sim/upgrade/main.ts', file: '.build/tools/sim-upgrade.mjs', format: 'es' },
   { entry: 'sim/raft/main.ts', file: '.build/tools/sim-raft.mjs', format: 'es' },
 ]
 

@@ -92,7 +92,10 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   },
   'src/kubectl': { rooms: [...PURE, 'system', 'ctl', 'operator/core'], packages: ['node:'] },
   'src/image': { rooms: [...BORDER, 'backup', 'backup/core', 'system', 'dcs'], packages: ['node:'] },
-  sim: { rooms: [...PURE, 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT], packages: ['node:'] },
+  sim: {
+    rooms: [...PURE, 'upgrade', 'upgrade/core', 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT],
+    packages: ['node:'],
+  },
   // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.
   // And it removes the files of lease guards, whose agents were killed.
   lab: { rooms: [...PURE, 'system', 'raft', 'fence', 'dcs/zookeeper/wire'], packages: ['node:', 'pg', 'yaml'] },

@@ -18,6 +18,7 @@ told('in place: clients see no error, and what no replication carries comes alon
   assert.equal(await majorOf(leader), NEWER.major)
   const sql = "SELECT encode(lo_get(object), 'escape') AS text, current_setting('work_mem') AS memory FROM keyless"
   assert.deepEqual(await leader.sql(sql), [{ text: 'large', memory: '7MB' }])
+  assert.notDeepEqual(await leader.sql("SELECT FROM pg_stats WHERE tablename = 'keyless'"), [])
   await nothingIsLost(scene)
   assert.deepEqual(clients.errors, [])
   await until('the way back has stopped', LIMIT_MS, () => kept.postmasterPid() === null)

@@ -11,6 +11,7 @@ import { sqlConnector } from '../../postgres/connection.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
 import { failureText, nullableText, type SqlConnection } from '../../postgres/sql.ts'
 import { UpgradeKeeper } from '../../upgrade/moving/keeper.ts'
+import { sideServer } from '../../upgrade/moving/side-server.ts'
 import { SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
 
 interface Parts {
@@ -36,7 +37,7 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
     routers,
     onChange,
     tree: trees,
-    server: ownServer(parts),
+    server: sideServer(ownServer(parts)),
     facts: () => ({
       scope: config().scope,
       section: memory.store.dynamicConfig['upgrade'],

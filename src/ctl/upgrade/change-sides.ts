@@ -1,5 +1,8 @@
 import { later } from '../../cluster/time.ts'
 import { otherSide, type Side } from '../../upgrade/core/record.ts'
+import { unfollowedTables } from '../../upgrade/following/compare.ts'
+import { resubscribe } from '../../upgrade/following/following.ts'
+import { acceptLeader } from '../../upgrade/following/side.ts'
 import { moveClients } from '../../upgrade/moving/move.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
@@ -47,6 +50,11 @@ export async function changeSides(
         await clock.sleep(POLL_MS, signal)
       }
     })
+    if (isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
+    // The side that clients leave follows next: it has to know the tables that were made meanwhile.
+    const { server: left } = sides[record.clients]
+    for (const database of Object.keys(record.slots))
+      if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)
     const stored = await recordOf(session, scope)
     if (stored?.record.step !== record.step)
       throw new CtlError('Somebody else has changed the upgrade meanwhile: try again')
@@ -54,6 +62,8 @@ export async function changeSides(
     const moved = await moveClients({ clock, tree, sides, limitMs, signal }, stored)
     if (moved.kind === 'called off')
       throw new CtlError(`Clients go on on ${sides[otherSide(to)].scope}: ${moved.reason}`)
+    if (moved.kind === 'not open yet')
+      throw new CtlError(`Clients belong to ${name} now, and go on when its agent opens it: ${moved.reason}`)
     for (const { name: step, tookMs } of moved.steps) session.log.info(`${step}: ${Math.round(tookMs)} ms`)
     terminal.write(`Success: clients are on ${name}. They waited for ${Math.round(moved.heldMs)} ms\n`)
   })

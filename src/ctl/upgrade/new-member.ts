@@ -3,8 +3,10 @@ import { isObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { printYaml } from '../../config/yaml-print.ts'
 import { inspectSource } from '../../upgrade/check/inspect.ts'
-import { collationVersion, findInstallation } from '../../upgrade/check/target.ts'
+import { type Login, trySchema } from '../../upgrade/check/schema-trial.ts'
+import { collationVersion, findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
+import type { SourceFacts } from '../../upgrade/core/facts.ts'
 import { newMemberDocument } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer } from '../../upgrade/core/record.ts'
 import { alignSlots } from '../../upgrade/following/following.ts'
@@ -94,7 +96,9 @@ export async function copyCluster(
           position = await alignSlots(server, record.slots)
           return { lsn: position, primary: { ...server.login, ...replicationUser(member) } }
         },
-        reindexes: source.collationVersion !== null && source.collationVersion !== here,
+        reindexes:
+          (source.collationVersion !== null && source.collationVersion !== here) ||
+          (await hasOtherIcu(source, server.login, target, signal)),
         onStep: (step) => log.info(step),
         finish: async ({ socketDir, port }, superuser) => {
           const own = new LeaderServer(session, { host: socketDir, port, user: superuser, password: null })
@@ -115,4 +119,16 @@ export async function copyCluster(
   } finally {
     server.close()
   }
+}
+
+/** Only a running server says by which ICU it sorts. In doubt the answer is yes. */
+async function hasOtherIcu(
+  source: SourceFacts,
+  login: Login,
+  target: Installation,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (source.databases.every(({ icuIndexes }) => icuIndexes.count === 0)) return false
+  const trial = await trySchema(login, [], target, signal)
+  return trial.kind !== 'tried' || trial.icuVersion !== source.icuVersion
 }

@@ -17,7 +17,7 @@ import {
   subscribe,
   unsubscribed,
 } from '../../upgrade/following/following.ts'
-import { notedPosition } from '../../upgrade/following/side.ts'
+import { acceptLeader, notedPosition } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
@@ -147,6 +147,8 @@ async function connect(record: UpgradeRecord, old: ClusterSide, next: ClusterSid
   const missing = await missingSlots(next.server, record.slots)
   if (missing.length > 0)
     throw new CtlError(`${next.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
+  // The copy has inherited the note about the old leader.
+  if (isFresh) await acceptLeader(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)
   await subscribe(next.server, record.slots, hostsOf(old, password))

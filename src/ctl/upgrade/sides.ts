@@ -2,6 +2,7 @@ import { withBudget } from '../../ports/clock.ts'
 import type { Side, UpgradeRecord } from '../../upgrade/core/record.ts'
 import type { MovingSide } from '../../upgrade/moving/move.ts'
 import { readRecord, type StoredRecord, type Tree } from '../../upgrade/moving/record-store.ts'
+import { sideServer } from '../../upgrade/moving/side-server.ts'
 import { answerText, callMember } from '../calls.ts'
 import { CtlError } from '../errors.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
@@ -47,7 +48,7 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
     if (answer.kind === 'answered' && answer.status === 200) return null
     return `${leader.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
   }
-  return { scope, group, server, follow }
+  return { scope, group, server, primary: sideServer(server), follow }
 }
 
 /** Works with the leaders of both clusters. */

@@ -63,15 +63,20 @@ test('the look into a database finds what logical replication does not carry', a
 
 test('definitions that a release does not know are found without copying a row', async () => {
   await cluster.sql(`CREATE DATABASE "${ODD}"`)
+  const { icuVersion } = await inspectSource(server)
   const source = { host: cluster.socketDir, port: String(cluster.port), user: 'postgres', password: null }
-  assert.deepEqual(await trySchema(source, ['postgres', ODD], installed, signal), { kind: 'tried', errors: [] })
+  assert.deepEqual(await trySchema(source, ['postgres', ODD], installed, signal), {
+    kind: 'tried',
+    errors: [],
+    icuVersion,
+  })
   // As a newer minor release may write it.
   await cluster.sql(
     "UPDATE pg_attribute SET attoptions = '{later_option=1}' WHERE attrelid = 'good'::regclass AND attname = 't'",
   )
   const trial = await trySchema(source, ['postgres', ODD], installed, signal)
   const message = 'unrecognized parameter "later_option"'
-  assert.deepEqual(trial, { kind: 'tried', errors: [{ database: 'postgres', message }] })
+  assert.deepEqual(trial, { kind: 'tried', errors: [{ database: 'postgres', message }], icuVersion })
 })
 
 test('a version that is not here is named with the folders in which it was searched', async () => {

@@ -15,6 +15,9 @@ const named = (query: string): string =>
   `(SELECT json_build_object('count', count(*), 'names', coalesce((json_agg(name ORDER BY name))::jsonb, '[]'))
     FROM (${query}) AS found)`
 
+/** By this version ICU sorts; `NULL` for a server without it. Two versions of PostgreSQL on one host may have different ones. */
+export const ICU_VERSION = `SELECT max(pg_catalog.pg_collation_actual_version(oid)) FROM pg_catalog.pg_collation WHERE collname = 'und-x-icu'`
+
 const CLUSTER = `SELECT json_build_object(
   'version', current_setting('server_version_num')::int,
   'wal_level', current_setting('wal_level'),
@@ -36,13 +39,14 @@ const CLUSTER = `SELECT json_build_object(
       AND activity.application_name !~ '^(Patroni|Matriarch|matriarch|psql|pg_)'`)},
   'collation_version', (SELECT max(pg_catalog.pg_collation_actual_version(oid)) FROM pg_catalog.pg_collation
     WHERE collprovider = 'c' AND collname NOT IN ('C', 'POSIX', 'C.UTF-8', 'C.utf8', 'ucs_basic')),
+  'icu_version', (${ICU_VERSION}),
   'databases', (SELECT json_agg(json_build_object('name', datname, 'bytes', pg_catalog.pg_database_size(oid)) ORDER BY datname)
     FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate))`
 
 /** Tables of users: what an extension brings belongs to it, and counts all the same. */
 const USER_TABLE = `NOT EXISTS (SELECT FROM pg_catalog.pg_namespace AS system WHERE system.oid = relnamespace
   AND (system.nspname ~ '^pg_' OR system.nspname = 'information_schema'))`
-const FULL_NAME = `format('%I.%I', relnamespace::regnamespace, relname)`
+const FULL_NAME = `format('%s.%I', relnamespace::regnamespace, relname)`
 
 const DATABASE = `SELECT json_build_object(
   'without_key', (SELECT coalesce(json_agg(json_build_object('name', name, 'bytes', bytes, 'changes', changes)), '[]') FROM (
@@ -61,6 +65,10 @@ const DATABASE = `SELECT json_build_object(
   'extensions', (SELECT json_agg(extname ORDER BY extname) FROM pg_catalog.pg_extension),
   'subscriptions', ${named(`SELECT subname AS name FROM pg_catalog.pg_subscription
     WHERE subdbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()) AND subname NOT LIKE '${OWN_PREFIX}%'`)},
+  'icu_indexes', ${named(`SELECT indexrelid::regclass::text AS name FROM pg_catalog.pg_index WHERE indrelid >= 16384 AND EXISTS (
+    SELECT FROM unnest(indcollation) AS used JOIN pg_catalog.pg_collation AS sorting ON sorting.oid = used
+    WHERE collprovider = 'i' OR collprovider = 'd' AND EXISTS (SELECT FROM pg_catalog.pg_database AS base
+      WHERE datname = current_database() AND to_json(base)->>'datlocprovider' = 'i'))`)},
   'sorted_indexes', (SELECT count(*) FROM pg_catalog.pg_index WHERE indrelid >= 16384 AND EXISTS (
     SELECT FROM unnest(indcollation) AS used JOIN pg_catalog.pg_collation AS sorting ON sorting.oid = used
     WHERE collname NOT IN ('C', 'POSIX', 'C.UTF-8', 'C.utf8', 'ucs_basic') AND collprovider <> 'i')))`
@@ -90,6 +98,7 @@ export async function inspectSource(server: Server): Promise<SourceFacts> {
     oldestTransactionSeconds: number(cluster['oldest']),
     superusers: namedOf(cluster['superusers']),
     collationVersion: typeof cluster['collation_version'] === 'string' ? cluster['collation_version'] : null,
+    icuVersion: typeof cluster['icu_version'] === 'string' ? cluster['icu_version'] : null,
     databases,
   }
 }
@@ -109,6 +118,7 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
     eagerTriggers: namedOf(facts['triggers']),
     extensions: texts(facts['extensions']),
     subscriptions: namedOf(facts['subscriptions']),
+    icuIndexes: namedOf(facts['icu_indexes']),
     sortedIndexes: number(facts['sorted_indexes']),
   }
 }

@@ -4,6 +4,7 @@ import { withSocketFolder } from '../../backup/copy.ts'
 import { runTool, type ToolOutcome } from '../../backup/tool.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import type { SchemaTrial, TrialError } from '../core/facts.ts'
+import { ICU_VERSION } from './inspect.ts'
 import type { Installation } from './target.ts'
 
 /** How programs of PostgreSQL reach the running cluster. */
@@ -54,7 +55,8 @@ export async function trySchema(
         if (typeof output !== 'string') return impossible(`${database}: ${output.reason}`)
         for (const message of messagesIn(output)) errors.push({ database, message })
       }
-      return { kind: 'tried', errors }
+      const icu = await run('psql', '-XAtw', '-h', folder, '-U', 'trial', '-d', 'postgres', '-c', ICU_VERSION)
+      return { kind: 'tried', errors, icuVersion: (icu.kind === 'done' && icu.output.trim()) || null }
     } finally {
       const { signal: never } = new AbortController()
       await runTool([join(binDir, 'pg_ctl'), '-D', data, '-m', 'immediate', 'stop'], {

@@ -27,6 +27,8 @@ export interface DatabaseFacts {
   readonly subscriptions: Named
   /** Indexes whose order depends on a collation of the operating system. */
   readonly sortedIndexes: number
+  /** Indexes whose order depends on ICU. */
+  readonly icuIndexes: Named
 }
 
 /** What the running cluster is, as its primary says. */
@@ -50,6 +52,7 @@ export interface SourceFacts {
   readonly superusers: Named
   /** Of the C library when the databases were made; `null`: their order does not depend on it, or nobody noted it. */
   readonly collationVersion: string | null
+  readonly icuVersion: string | null
   readonly databases: readonly DatabaseFacts[]
 }
 
@@ -75,5 +78,5 @@ export interface TrialError {
 }
 
 export type SchemaTrial =
-  | { readonly kind: 'tried'; readonly errors: readonly TrialError[] }
+  | { readonly kind: 'tried'; readonly errors: readonly TrialError[]; readonly icuVersion: string | null }
   | { readonly kind: 'impossible'; readonly reason: string }

@@ -17,6 +17,7 @@ const APP: DatabaseFacts = {
   extensions: ['plpgsql'],
   subscriptions: NONE,
   sortedIndexes: 3,
+  icuIndexes: NONE,
 }
 const SOURCE: SourceFacts = {
   version: 150_020,
@@ -32,6 +33,7 @@ const SOURCE: SourceFacts = {
   oldestTransactionSeconds: 1,
   superusers: NONE,
   collationVersion: '2.36',
+  icuVersion: '153.120',
   databases: [APP],
 }
 const TARGET = {
@@ -40,7 +42,7 @@ const TARGET = {
   release: '17.12',
   extensions: ['plpgsql', 'amcheck'],
   collationVersion: '2.36',
-  trial: { kind: 'tried', errors: [] },
+  trial: { kind: 'tried', icuVersion: '153.120', errors: [] },
 } as const satisfies TargetFacts
 
 test('a cluster in which everything can be followed has no findings', () => {
@@ -57,6 +59,11 @@ const within = (changes: Partial<DatabaseFacts>): Partial<SourceFacts> => ({ dat
 const KEYLESS = { name: 'public.log', bytes: 2e9, changes: 5 }
 
 const CASES: readonly Case[] = [
+  [
+    'another ICU',
+    { weight: 'differs', what: /ICU 153.14 .* 153.120.*: by_name$/ },
+    { ...within({ icuIndexes: some('by_name') }), icuVersion: '153.14' },
+  ],
   ['workers', { weight: 'stops', what: /workers is 0, .* needs 1$/ }, { maxWorkers: 0 }],
   ['tablespaces', { weight: 'stops', what: /cannot have tablespaces: fast/ }, { tablespaces: some('fast') }],
   ['the same version', { weight: 'stops', what: /has PostgreSQL 17 already/ }, { version: 170_002 }],
@@ -113,7 +120,13 @@ const CASES: readonly Case[] = [
     'definitions that the new release refuses',
     { weight: 'stops', what: /17.12 does not take over .*: unrecognized parameter/ },
     {},
-    { trial: { kind: 'tried', errors: [{ database: 'app', message: 'unrecognized parameter "pg_attver"' }] } },
+    {
+      trial: {
+        kind: 'tried',
+        icuVersion: '153.120',
+        errors: [{ database: 'app', message: 'unrecognized parameter "pg_attver"' }],
+      },
+    },
   ],
   [
     'no trial',

@@ -82,6 +82,16 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
 function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): readonly Finding[] {
   if (target.kind === 'missing') return []
   const found: Finding[] = []
+  const { trial } = target
+  for (const { name, icuIndexes } of source.databases)
+    if (trial?.kind === 'tried' && trial.icuVersion !== source.icuVersion && icuIndexes.count > 0)
+      found.push(
+        differs(
+          name,
+          `Text sorts by ICU ${source.icuVersion} now, and by ${trial.icuVersion} then. These indexes may be wrong: ${named(icuIndexes)}`,
+          [todo],
+        ),
+      )
   const indexes = source.databases.reduce((sum, { sortedIndexes }) => sum + sortedIndexes, 0)
   const isSortedAnew =
     source.collationVersion !== null &&

@@ -27,7 +27,10 @@ const DEFINITIONS = `SELECT line FROM (
   UNION ALL
   SELECT format('extension %I', extname) FROM pg_catalog.pg_extension
   UNION ALL
-  SELECT format('rights of %I.%I: %s', nspname, relname, (SELECT string_agg(item::text, ' ' ORDER BY item::text COLLATE "C")
+  SELECT format('large objects: %s; no replication carries them', count(*)) FROM pg_catalog.pg_largeobject_metadata HAVING count(*) > 0
+  UNION ALL
+  -- From 17 on ALL includes MAINTAIN, printed as m.
+  SELECT format('rights of %I.%I: %s', nspname, relname, (SELECT string_agg(regexp_replace(item::text, 'm[*]?/', '/'), ' ' ORDER BY item::text COLLATE "C")
       FROM unnest(relacl) AS item WHERE item::text !~ '^postgres='))
     FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
     WHERE relacl IS NOT NULL AND relkind IN ('r', 'p', 'v', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
@@ -70,10 +73,14 @@ export async function compareSides(
   const found = [differencesOf(null, ...(await linesOf(there, here, MAINTENANCE_DATABASE, clusterSql(agents))))]
   for (const database of databases) {
     found.push(differencesOf(database, ...(await linesOf(there, here, database, DEFINITIONS))))
-    const unfollowed = await here.rows(database, UNFOLLOWED)
-    found.push(differencesOf(database, [], texts(unfollowed)))
+    found.push(differencesOf(database, [], await unfollowedTables(here, database)))
   }
   return found.filter((one) => one !== null)
+}
+
+/** @returns a line for each table that the subscription of this side does not know */
+export async function unfollowedTables(server: Server, database: string): Promise<readonly string[]> {
+  return texts(await server.rows(database, UNFOLLOWED))
 }
 
 async function linesOf(there: Server, here: Server, database: string, sql: string): Promise<[string[], string[]]> {

@@ -1,7 +1,7 @@
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import type { Server } from '../server.ts'
 import { GUARD, NO_GUARD } from './guard.ts'
-import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE } from './side.ts'
+import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE, unlessOver } from './side.ts'
 
 /** Publication and subscription have the same name everywhere. */
 const NAME = UPGRADE_ROLE
@@ -116,6 +116,45 @@ export async function setFollowing(
   ALTER SUBSCRIPTION ${NAME} ${follows ? 'ENABLE' : 'DISABLE'};
 END $following$`
   await Promise.all(databases.map((database) => server.rows(database, sql)))
+}
+
+/**
+ * Tells the subscriptions, which do not follow now, where on the other side they go on: what lies before came from here. The slots there
+ * cannot be trusted with this: after a restart, and on a standby, they are further back.
+ * @throws {ServerRefused}
+ */
+export async function followFrom(server: Server, step: number, position: string): Promise<void> {
+  // Only a transaction with a number waits until its WAL is on disk.
+  const sql = `SELECT pg_catalog.pg_replication_origin_advance('pg_' || oid, '${position}'), pg_catalog.txid_current()
+    FROM pg_catalog.pg_subscription WHERE subname = '${NAME}'`
+  await server.rows(MAINTENANCE_DATABASE, `${unlessOver(step)}; ${sql}`)
+}
+
+/** @returns the followers and standbys that do not have all up to that position; `null`: none */
+export async function laggards(server: Server, slots: Slots, position: string): Promise<string | null> {
+  const sql = `SELECT string_agg(name, ', ') FROM (
+    SELECT name FROM unnest(ARRAY[${Object.values(slots).map(literal).join(', ')}]) AS name
+      WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots WHERE slot_name = name AND confirmed_flush_lsn >= '${position}')
+    UNION ALL SELECT application_name FROM pg_catalog.pg_stat_replication WHERE state = 'streaming' AND flush_lsn < '${position}') AS behind`
+  const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
+  return row?.[0] ?? null
+}
+
+/**
+ * Has a subscription that does not follow now learn of tables that were made since. PostgreSQL refreshes only those that follow, so it is made anew.
+ * @throws {ServerRefused}
+ */
+export async function resubscribe(server: Server, database: string): Promise<void> {
+  const sql = `DO $anew$ DECLARE known record; BEGIN
+  SELECT subconninfo, subslotname INTO STRICT known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
+    WHERE subname = '${NAME}' AND datname = current_database() AND NOT subenabled;
+  ALTER SUBSCRIPTION ${NAME} SET (slot_name = NONE);
+  DROP SUBSCRIPTION ${NAME};
+  EXECUTE format('CREATE SUBSCRIPTION ${NAME} CONNECTION %L PUBLICATION ${NAME}
+    WITH (create_slot = false, slot_name = %L, copy_data = false, enabled = false)', known.subconninfo, known.subslotname);
+  ALTER SUBSCRIPTION ${NAME} OWNER TO ${NAME};
+END $anew$`
+  await server.rows(database, sql)
 }
 
 /** Asked of the side that sends. */

@@ -25,6 +25,14 @@ export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authi
 /** Whoever changes the side, and whoever relies on it for a moment, takes this lock; each database has its own. */
 export const SIDE_LOCK = 'pg_catalog.pg_advisory_xact_lock(5527, 1)'
 
+/** A statement that ends its transaction with an error if the side has gone beyond that step. */
+export function unlessOver(step: number): string {
+  return `DO $step$ BEGIN
+  PERFORM ${SIDE_LOCK};
+  IF (${SIDE_COMMENT}::jsonb->>'step')::bigint > ${step} THEN RAISE EXCEPTION 'step ${step} is over'; END IF;
+END $step$`
+}
+
 /** @returns `null`: this cluster is not prepared */
 export async function sideState(server: Server): Promise<SideFound | null> {
   const follows = `(SELECT bool_and(subenabled)::text FROM pg_catalog.pg_subscription WHERE subname = '${UPGRADE_ROLE}')`
@@ -37,13 +45,27 @@ export async function sideState(server: Server): Promise<SideFound | null> {
 }
 
 /**
- * Whether another server leads this side than when clients last moved. The one that was promoted may lack what its predecessor had got from
+ * Whether another server leads this side than the one that was accepted. The one that was promoted may lack what its predecessor had got from
  * the other side and confirmed: nobody sends that again.
  */
 export async function hasNewLeader(server: Server): Promise<boolean> {
   const sql = `SELECT ((${SIDE_COMMENT})::jsonb->>'timeline')::int <> ${TIMELINE} AS changed`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
   return row?.[0]?.startsWith('t') === true
+}
+
+/** This leader lacks no rows: it is the first one of a copy, or it came by a planned switchover. @throws {ServerRefused} */
+export async function acceptLeader(server: Server): Promise<void> {
+  await note(server, 'timeline', TIMELINE)
+}
+
+/** @param value in SQL */
+async function note(server: Server, key: string, value: string): Promise<void> {
+  const sql = `DO $note$ BEGIN
+  PERFORM ${SIDE_LOCK};
+  EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', ${SIDE_COMMENT}::jsonb || jsonb_build_object('${key}', ${value}));
+END $note$`
+  await server.rows(MAINTENANCE_DATABASE, sql)
 }
 
 /**
@@ -74,7 +96,7 @@ BEGIN
   IF known IS NULL THEN RAISE EXCEPTION 'this cluster is not prepared for an upgrade'; END IF;
   IF (known->>'step')::bigint > ${step} THEN RAISE EXCEPTION 'step ${step} is over: this side is at step %', known->>'step'; END IF;
   kept := coalesce(known->'rights', '{}');
-  leads := CASE WHEN (known->>'step')::bigint = ${step} THEN (known->>'timeline')::int END;
+  leads := (known->>'timeline')::int;
   IF (known->>'open')::boolean <> ${isOpen} THEN
     FOR base IN SELECT oid, datname, datacl FROM pg_catalog.pg_database WHERE datallowconn ORDER BY datname LOOP
       IF ${isOpen} THEN
@@ -98,10 +120,7 @@ END $upgrade$`
 
 /** Notes in a copy up to where it has everything. @throws {ServerRefused} */
 export async function notePosition(server: Server, position: string): Promise<void> {
-  const sql = `DO $note$ BEGIN
-  EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', ${SIDE_COMMENT}::jsonb || jsonb_build_object('position', '${position}'));
-END $note$`
-  await server.rows(MAINTENANCE_DATABASE, sql)
+  await note(server, 'position', `'${position}'`)
 }
 
 /** @returns what `notePosition` has left; `null`: it is no copy */
@@ -124,28 +143,27 @@ export async function lastPosition(server: Server, step: number): Promise<string
 
 /**
  * A position before which a closed side has written nothing but what it got from the other one.
- * @returns `null`: it is open
+ * @returns `null`: it is open, or at another step: what it has written since may be the work of clients
  */
-export async function closedPosition(server: Server): Promise<string | null> {
+export async function closedPosition(server: Server, step: number): Promise<string | null> {
   // Both in one transaction: nobody opens it between the question and the answer.
   const sql = `SELECT ${SIDE_LOCK};
-    SELECT CASE WHEN (${SIDE_COMMENT}::jsonb->>'open')::boolean THEN NULL ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS position`
+    SELECT CASE WHEN (${SIDE_COMMENT}::jsonb->>'open')::boolean OR (${SIDE_COMMENT}::jsonb->>'step')::bigint <> ${step}
+      THEN NULL ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS position`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
   return row?.[0] ?? null
 }
 
 /**
  * What the other side has sent must not be sent back: the slots of a closed side skip what it has written until now.
- * @returns whether it is closed, and so could be done
  */
-export async function skipOwnWal(server: Server, slots: Readonly<Record<string, string>>): Promise<boolean> {
-  const position = await closedPosition(server)
-  if (position === null) return false
+export async function skipOwnWal(server: Server, slots: Readonly<Record<string, string>>, step: number): Promise<void> {
+  const position = await closedPosition(server, step)
+  if (position === null) return
   for (const [database, slot] of Object.entries(slots))
     await server.rows(
       database,
       `SELECT pg_catalog.pg_replication_slot_advance(slot_name, '${position}') FROM pg_catalog.pg_replication_slots
        WHERE slot_name = '${slot}' AND NOT active AND confirmed_flush_lsn < '${position}'`,
     )
-  return true
 }

@@ -8,6 +8,7 @@ import type { Clock } from '../../ports/clock.ts'
 import { DONE } from '../../ports/dcs.ts'
 import { moveBegun, moveDone, printUpgradeRecord, type UpgradeRecord } from '../core/record.ts'
 import { UpgradeKeeper } from './keeper.ts'
+import { sideServer } from './side-server.ts'
 
 const { signal } = new AbortController()
 const RECORD: UpgradeRecord = {
@@ -58,7 +59,7 @@ function agent(section: JsonObject, scope: string) {
       },
       release: () => void done.push('release'),
     },
-    server: {
+    server: sideServer({
       rows: async (_database, sql) => {
         if (sql.includes('AS follows'))
           return [[JSON.stringify({ step: world.step, open: world.isOpen }), String(world.follows)]]
@@ -70,7 +71,7 @@ function agent(section: JsonObject, scope: string) {
         if (sql.includes('ENABLE')) done.push('follow')
         return [['0/1']]
       },
-    },
+    }),
     onChange: () => {},
   })
   return { keeper, world, time, done }

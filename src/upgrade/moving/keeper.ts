@@ -13,10 +13,8 @@ import {
   type Side,
   type UpgradeRecord,
 } from '../core/record.ts'
-import { setFollowing } from '../following/following.ts'
-import { setSide, sideState, skipOwnWal } from '../following/side.ts'
-import type { Server } from '../server.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
+import type { SideServer } from './side-server.ts'
 
 export interface KeeperFacts {
   readonly scope: string
@@ -32,7 +30,7 @@ export interface KeeperParts {
   readonly facts: () => KeeperFacts
   /** The tree of any cluster in the same store. */
   readonly tree: (scope: string, budget: Budget) => Promise<Tree>
-  readonly server: Server
+  readonly server: SideServer
   readonly routers: Pick<Routers, 'hold' | 'release'>
   /** What routers are told has changed. */
   readonly onChange: () => void
@@ -148,8 +146,10 @@ export class UpgradeKeeper {
     this.#route(routed(this.#routed?.members ?? {}))
     if (!record.isMoving) {
       this.#parts.routers.release()
-      // Nobody waits for this.
-      void this.#membersBeside(side, record, view, budget).then((members) => this.#route(routed(members)))
+      // A later look may end before this does: only the addresses are changed.
+      void this.#membersBeside(side, record, view, budget).then((members) =>
+        this.#route(this.#routed && { ...this.#routed, members }),
+      )
     }
     return { ok: true, text: `step ${record.step}: this side is ${isHere ? 'open' : 'closed'}` }
   }
@@ -174,17 +174,18 @@ export class UpgradeKeeper {
   async #settle(record: UpgradeRecord, side: Side, signal: AbortSignal): Promise<string | null> {
     const { server, clock, routers } = this.#parts
     const wanted = { step: record.step, isOpen: isOpen(record, side) }
-    const found = await sideState(server)
+    const found = await server.state()
     if (!found) return 'this cluster is not prepared yet'
     // Routers first: clients that wait see no error when their sessions end.
     if (found.isOpen && record.isMoving) await routers.hold('upgrade', HOLD_MS, signal)
-    if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await setSide(server, wanted)
-    if (record.isMoving || wanted.isOpen || record.isFinished) return null
-    const databases = Object.keys(record.slots)
-    if (found.follows === false) await setFollowing(server, databases, { step: record.step, follows: true })
+    if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
+    if (record.isMoving || record.isFinished) return null
+    // An open side still follows if its last leader was lost in the middle of a move: each row would go round for ever.
+    if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
+    if (wanted.isOpen) return null
     if (this.#skippedAt === null || elapsedMs(this.#skippedAt, clock.now()) >= SKIP_EVERY_MS) {
       this.#skippedAt = clock.now()
-      await skipOwnWal(server, record.slots)
+      await server.skipOwnWal(record)
     }
     return null
   }

@@ -1,16 +1,14 @@
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import { type Budget, budgetOf, type Clock } from '../../ports/clock.ts'
-import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import { moveBegun, moveCalledOff, moveDone, otherSide, type Side, type UpgradeRecord } from '../core/record.ts'
-import { setFollowing } from '../following/following.ts'
-import { type CopiedSequences, copySequences } from '../following/sequences.ts'
-import { lastPosition, skipOwnWal } from '../following/side.ts'
-import { type Server, ServerRefused } from '../server.ts'
+import type { Sequences } from '../following/sequences.ts'
+import { ServerRefused } from '../server.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
+import type { SideServer } from './side-server.ts'
 
 /** One side as the tool sees it. */
 export interface MovingSide {
-  readonly server: Server
+  readonly primary: SideServer
   /** Has the agent of its leader do what the record says now. @returns why it is not done; `null`: it is */
   readonly follow: () => Promise<string | null>
 }
@@ -33,6 +31,7 @@ export interface MoveStep {
 export type Moved =
   | { readonly kind: 'moved'; readonly heldMs: number; readonly steps: readonly MoveStep[] }
   | { readonly kind: 'called off'; readonly reason: string }
+  | { readonly kind: 'not open yet'; readonly reason: string }
 
 const POLL_MS = 2
 const STORE_LIMIT_MS = 5000
@@ -50,19 +49,10 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   const { clock, tree, sides, limitMs } = move
   const { record } = stored
   const [from, to] = [sides[record.clients], sides[otherSide(record.clients)]]
-  const databases = Object.keys(record.slots)
-  const copied = new Map<string, CopiedSequences>()
-  const sequences = async (): Promise<void> => {
-    await Promise.all(
-      databases.map(async (database) => {
-        const known = copied.get(database) ?? new Map<string, string>()
-        copied.set(database, await copySequences({ from: from.server, to: to.server, database }, known))
-      }),
-    )
-  }
+  const sequences = sequenceCopier(from.primary, to.primary)
   // What takes long is done while clients still work; only the rest is left for the time in which they wait.
-  await sequences()
-  for (let round = 0; round < 2; round += 1) await skipOwnWal(to.server, record.slots)
+  await sequences(record)
+  for (let round = 0; round < 2; round += 1) await to.primary.skipOwnWal(record)
 
   let held = clock.now()
   const steps: MoveStep[] = []
@@ -74,28 +64,36 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   }
   const begun = moveBegun(record)
   try {
-    const written = await step('record', writeRecord(tree, stored, begun, storeBudget(move)))
+    const written = await step(
+      'record',
+      inStore(move, (budget) => writeRecord(tree, stored, begun, budget)),
+    )
     if (written.kind === 'refused')
       return { kind: 'called off', reason: 'somebody else has changed the configuration of the cluster: try again' }
     if (written.kind === 'unknown') throw new Obstacle(`the store does not answer: ${written.reason}`)
     held = clock.now()
     const deadline = later(held, limitMs)
     await step('hold', bothFollow(from, to))
-    const position = await step('close', closed(move, from.server, begun.step, deadline))
+    const position = await step('close', closed(move, from.primary, begun.step, deadline))
     const [own] = await step(
       'drain',
       Promise.all([
-        readRecord(tree, storeBudget(move)),
-        drained(move, from.server, { position, slots: Object.values(record.slots), deadline }),
-        sequences(),
+        inStore(move, (budget) => readRecord(tree, budget)),
+        drained(move, from.primary, { position, record, deadline }),
+        sequences(begun),
+        sameLeaders(from.primary, to.primary),
       ]),
     )
-    await step('turn', turned(to.server, begun))
+    await step('turn', turned(from.primary, to.primary, begun))
     if (own.kind !== 'done' || own.value?.record.step !== begun.step)
       throw new Obstacle(
         own.kind === 'done' ? 'somebody has called it off' : `the store does not answer: ${own.reason}`,
       )
-    const done = await step('record', writeRecord(tree, own.value, moveDone(begun), storeBudget(move)))
+    const seen = own.value
+    const done = await step(
+      'record',
+      inStore(move, (budget) => writeRecord(tree, seen, moveDone(begun), budget)),
+    )
     if (done.kind !== 'done') throw new Obstacle(done.reason)
   } catch (error) {
     if (!(error instanceof Obstacle) && !(error instanceof ServerRefused)) throw error
@@ -109,11 +107,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   const heldMs = elapsedMs(held, clock.now())
   // Nobody waits for the old side any more; it begins to follow.
   await from.follow()
-  if (problem !== null)
-    return {
-      kind: 'called off',
-      reason: `the clients belong to the other side, and its agent opens it soon: ${problem}`,
-    }
+  if (problem !== null) return { kind: 'not open yet', reason: problem }
   return { kind: 'moved', heldMs, steps }
 }
 
@@ -124,9 +118,9 @@ async function bothFollow(from: MovingSide, to: MovingSide): Promise<void> {
 }
 
 /** @returns the position behind the last thing that a client has written */
-async function closed({ clock, signal }: Move, server: Server, step: number, deadline: Instant): Promise<string> {
+async function closed({ clock, signal }: Move, server: SideServer, step: number, deadline: Instant): Promise<string> {
   for (;;) {
-    const position = await lastPosition(server, step)
+    const position = await server.lastPosition(step)
     if (position !== null) return position
     if (clock.now() > deadline || signal.aborted) throw new Obstacle('sessions of clients do not end')
     await clock.sleep(POLL_MS, signal)
@@ -136,20 +130,15 @@ async function closed({ clock, signal }: Move, server: Server, step: number, dea
 /** Until the other side has everything, and every standby that could be promoted knows that this side is closed. */
 async function drained(
   { clock, signal }: Move,
-  server: Server,
+  server: SideServer,
   {
     position,
-    slots,
+    record,
     deadline,
-  }: { readonly position: string; readonly slots: readonly string[]; readonly deadline: Instant },
+  }: { readonly position: string; readonly record: UpgradeRecord; readonly deadline: Instant },
 ): Promise<void> {
-  const names = slots.map((slot) => `'${slot}'`).join(', ')
-  const sql = `SELECT string_agg(name, ', ') FROM (
-    SELECT slot_name::text AS name FROM pg_catalog.pg_replication_slots WHERE slot_name IN (${names}) AND confirmed_flush_lsn < '${position}'
-    UNION ALL SELECT application_name FROM pg_catalog.pg_stat_replication WHERE state = 'streaming' AND flush_lsn < '${position}') AS behind`
   for (;;) {
-    const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
-    const behind = row?.[0] ?? null
+    const behind = await server.laggards(record, position)
     if (behind === null) return
     if (clock.now() > deadline || signal.aborted) throw new Obstacle(`these are too far behind: ${behind}`)
     await clock.sleep(POLL_MS, signal)
@@ -160,16 +149,27 @@ async function drained(
  * The side that clients come to follows no more, and does not send back what it has got. Nobody else writes to it before the record says that
  * clients have moved.
  */
-async function turned(server: Server, { step, slots }: UpgradeRecord): Promise<void> {
-  await setFollowing(server, Object.keys(slots), { step, follows: false })
-  await Promise.all(
-    Object.entries(slots).map(([database, slot]) =>
-      server.rows(
-        database,
-        `SELECT pg_catalog.pg_replication_slot_advance('${slot}', pg_catalog.pg_current_wal_flush_lsn())`,
-      ),
-    ),
-  )
+async function turned(from: SideServer, to: SideServer, begun: UpgradeRecord): Promise<void> {
+  const position = await to.closedPosition(begun.step)
+  if (position === null) throw new Obstacle('the other side is not at this step')
+  await Promise.all([to.setFollowing(begun, false), from.followFrom(begun, position)])
+}
+
+async function sameLeaders(...sides: readonly SideServer[]): Promise<void> {
+  const changed = await Promise.all(sides.map((side) => side.hasNewLeader()))
+  if (changed.includes(true)) throw new Obstacle('one side has a new leader, and rows may be missing')
+}
+
+/** @returns what copies the sequences that have changed since its last call */
+function sequenceCopier(from: SideServer, to: SideServer): (record: UpgradeRecord) => Promise<unknown> {
+  const copied = new Map<string, Sequences>()
+  const copy = async (database: string, step: number): Promise<void> => {
+    const values = await from.sequences(database)
+    const changed = [...values].filter(([name, value]) => copied.get(database)?.get(name) !== value)
+    await to.setSequences(database, new Map(changed), step)
+    copied.set(database, values)
+  }
+  return ({ slots, step }) => Promise.all(Object.keys(slots).map((database) => copy(database, step)))
 }
 
 /** Finds out what became of a move, and calls it off if nothing has. */
@@ -177,13 +177,14 @@ async function settle(move: Move, begun: UpgradeRecord): Promise<'moved' | 'call
   const { clock, tree } = move
   const deadline = later(clock.now(), OUTCOME_LIMIT_MS)
   while (clock.now() < deadline) {
-    const found = await readRecord(tree, storeBudget(move))
+    const found = await inStore(move, (budget) => readRecord(tree, budget))
     if (found.kind === 'done' && found.value) {
-      const { record } = found.value
+      const seen = found.value
+      const { record } = seen
       if (record.step < begun.step) return 'called off'
       if (!record.isMoving) return record.clients === begun.clients ? 'called off' : 'moved'
       // Only one of the two can win: this, or an answer that was lost.
-      if ((await writeRecord(tree, found.value, moveCalledOff(record), storeBudget(move))).kind === 'done')
+      if ((await inStore(move, (budget) => writeRecord(tree, seen, moveCalledOff(record), budget))).kind === 'done')
         return 'called off'
     }
     await clock.sleep(100, new AbortController().signal)
@@ -194,7 +195,6 @@ async function settle(move: Move, begun: UpgradeRecord): Promise<'moved' | 'call
 }
 
 /** Also for a tool that was told to end: it has to bring to an end what it has begun. */
-function storeBudget({ clock }: Move): Budget {
-  const budget = budgetOf(clock, STORE_LIMIT_MS, AbortSignal.timeout(STORE_LIMIT_MS))
-  return budget
+function inStore<T>({ clock }: Move, work: (budget: Budget) => Promise<T>): Promise<T> {
+  return withBudget(clock, STORE_LIMIT_MS, new AbortController().signal, work)
 }

@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { useLightAbortSignals } from '../engine/light-abort.ts'
+import { type Plant, UpgradeWorld } from './world.ts'
+
+useLightAbortSignals()
+
+test('ten hours of moves and faults: never two open sides, no row missing, one side open again in time', async () => {
+  let moves = 0
+  for (let seed = 1; seed <= 60; seed += 1) {
+    const { checks } = await new UpgradeWorld(String(seed)).run()
+    assert.deepEqual([...checks.violations], [], `seed ${seed}`)
+    moves += checks.moves
+  }
+  assert.ok(moves > 200, `${moves} moves`)
+})
+
+const PLANTS: readonly (readonly [without: string, violation: string, Plant])[] = [
+  ['compare-and-set', 'both sides are open', { ignoresVersions: true }],
+  ['agents that look by themselves', 'no side is open in time', { agentsOnlyAnswer: true }],
+  ['the wait for the follower', 'rows are missing', { server: { laggards: async () => null } }],
+  ['the question for a new leader', 'rows are missing', { server: { hasNewLeader: async () => false } }],
+  ['the position of the way back', 'rows come back', { server: { followFrom: async () => {} } }],
+  ['the copy of sequences', 'a number is drawn twice', { server: { setSequences: async () => {} } }],
+]
+
+for (const [without, violation, plant] of PLANTS)
+  test(`without ${without}, ${violation}`, async () => {
+    for (let seed = 1; seed <= 2000; seed += 1)
+      if ((await new UpgradeWorld(String(seed), plant).run()).checks.violations.has(violation)) return
+    assert.fail('the checks do not notice it')
+  })

@@ -1,0 +1,49 @@
+import type { UpgradeRecord } from '../core/record.ts'
+import { followFrom, laggards, setFollowing } from '../following/following.ts'
+import { readSequences, type Sequences, setSequences } from '../following/sequences.ts'
+import {
+  closedPosition,
+  hasNewLeader,
+  lastPosition,
+  type SideFound,
+  type SideState,
+  setSide,
+  sideState,
+  skipOwnWal,
+} from '../following/side.ts'
+import type { Server } from '../server.ts'
+
+/**
+ * What keeper and tool ask of the primary of one side. Each change names its step, and a side that has gone on refuses it: an order may have
+ * been on its way for any length of time. Each method rejects with `ServerRefused`.
+ */
+export interface SideServer {
+  state(): Promise<SideFound | null>
+  set(state: SideState): Promise<void>
+  hasNewLeader(): Promise<boolean>
+  setFollowing(record: UpgradeRecord, follows: boolean): Promise<void>
+  followFrom(record: UpgradeRecord, position: string): Promise<void>
+  skipOwnWal(record: UpgradeRecord): Promise<void>
+  closedPosition(step: number): Promise<string | null>
+  lastPosition(step: number): Promise<string | null>
+  laggards(record: UpgradeRecord, position: string): Promise<string | null>
+  sequences(database: string): Promise<Sequences>
+  setSequences(database: string, values: Sequences, step: number): Promise<void>
+}
+
+/** By SQL; the functions behind it say what each method means. */
+export function sideServer(server: Server): SideServer {
+  return {
+    state: () => sideState(server),
+    set: (state) => setSide(server, state),
+    hasNewLeader: () => hasNewLeader(server),
+    setFollowing: ({ step, slots }, follows) => setFollowing(server, Object.keys(slots), { step, follows }),
+    followFrom: ({ step }, position) => followFrom(server, step, position),
+    skipOwnWal: ({ step, slots }) => skipOwnWal(server, slots, step),
+    closedPosition: (step) => closedPosition(server, step),
+    lastPosition: (step) => lastPosition(server, step),
+    laggards: ({ slots }, position) => laggards(server, slots, position),
+    sequences: (database) => readSequences(server, database),
+    setSequences: (database, values, step) => setSequences(server, database, values, step),
+  }
+}

@@ -1,0 +1,209 @@
+import assert from 'node:assert/strict'
+import type { Member } from '../../../lab/member.ts'
+import { query, Session } from '../../../lab/sql.ts'
+import type { UpgradeScene } from '../../../lab/upgrade/scene.ts'
+import { until } from '../../../lab/wait.ts'
+import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
+
+const APP = { user: 'app', password: 'of-app' }
+const INSISTING = { default_transaction_read_only: 'off', 'matriarch_upgrade.ddl': 'on' }
+
+const told = stories(
+  { members: ['db1', 'db2'], dcs: { ignore_slots: [{ name: 'debezium' }] } },
+  async ({ cluster }) => {
+    // As clusters are after some years: not on their first timeline, and with rights for applications.
+    await switchover(cluster.members)
+    await insist(
+      await leaderOf(cluster.members),
+      `CREATE ROLE app LOGIN PASSWORD '${APP.password}';
+    CREATE TABLE notes (id serial PRIMARY KEY, note text COLLATE "en-x-icu" UNIQUE); GRANT ALL ON notes, notes_id_seq TO app`,
+    )
+  },
+)
+
+function insist({ server }: Member, sql: string) {
+  return query({ ...server, settings: INSISTING }, sql, [], LIMIT_MS)
+}
+
+async function finds(member: Member, sql: string): Promise<void> {
+  await until(`${member.name}: ${sql}`, LIMIT_MS, async () => (await member.sql(sql).catch(() => [])).length > 0)
+}
+
+function leaderOf(members: readonly Member[]): Promise<Member> {
+  return until('a member leads', LIMIT_MS, async () => {
+    const reports = await Promise.all(members.map((member) => member.report()))
+    return members.find((_, i) => reports[i]?.role === 'primary' && reports[i].state === 'running')
+  })
+}
+
+function leaders({ cluster, newer }: UpgradeScene): Promise<[Member, Member]> {
+  return Promise.all([leaderOf(cluster.members), leaderOf(newer.members)])
+}
+
+async function settled(members: readonly Member[]): Promise<{ readonly leader: Member; readonly replica: Member }> {
+  const leader = await leaderOf(members)
+  const replica = members.find((one) => one !== leader)
+  assert.ok(replica)
+  for (const { name } of await leader.sql(
+    "SELECT slot_name AS name FROM pg_replication_slots WHERE slot_type = 'logical'",
+  ))
+    await finds(replica, `SELECT FROM pg_replication_slots WHERE slot_name = '${String(name)}'`)
+  await finds(replica, "SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'")
+  return { leader, replica }
+}
+
+async function switchover(members: readonly Member[]): Promise<void> {
+  const { leader, replica } = await settled(members)
+  await until('the replica leads', LIMIT_MS, async () => {
+    await leader.rest('POST', '/switchover', { leader: leader.name, candidate: replica.name }, LIMIT_MS)
+    return (await leaderOf(members)) === replica
+  })
+  await settled(members)
+}
+
+async function moves(scene: UpgradeScene, action: 'switch' | 'back', ...options: readonly string[]): Promise<void> {
+  await ends(scene.newer.upgrade(action, '--limit', '8', ...options), 0, /They waited/)
+  await nothingIsLost(scene)
+}
+
+told('check names all that following would break or lose, with what to do', async ({ cluster, newer }) => {
+  const old = await leaderOf(cluster.members)
+  await insist(
+    old,
+    'CREATE SCHEMA "Shop"; CREATE TABLE "Shop".log (line int); CREATE UNLOGGED TABLE cache (); SELECT lo_create(7); CREATE EXTENSION adminpack',
+  )
+  await insist(old, "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
+  const published = 'BEGIN; CREATE PUBLICATION everything FOR ALL TABLES; UPDATE "Shop".log SET line = 1; ROLLBACK'
+  await assert.rejects(insist(old, published), /does not have a replica identity/)
+  const { code, stdout } = await newer.upgrade('check', '--to', NEWER.major, '--bin-dir', NEWER.binDir)
+  assert.equal(code, 3)
+  for (const named of [
+    /1 large object/,
+    /lacks the extensions adminpack/,
+    /by slots: debezium/,
+    /will be empty: public.cache/,
+  ])
+    assert.match(stdout, named)
+  await insist(old, /ALTER TABLE .* REPLICA IDENTITY FULL;/.exec(stdout)?.[0] ?? '')
+  await insist(old, published)
+  await insist(old, "SELECT lo_unlink(7), pg_drop_replication_slot('debezium'); DROP EXTENSION adminpack")
+  await newer.follow()
+  // Whether the two versions sort alike depends on where they come from.
+  const sql = `SELECT pg_relation_filenode('notes_note_key') AS file, pg_collation_actual_version(oid) AS icu FROM pg_collation WHERE collname = 'en-x-icu'`
+  const [[before], [after]] = [await old.sql(sql), await (await newer.leader()).sql(sql)]
+  const sortsAnew = before?.['icu'] !== after?.['icu']
+  assert.equal(stdout.includes('may be wrong: notes_note_key'), sortsAnew)
+  if (sortsAnew) assert.notEqual(after?.['file'], before?.['file'], 'the index was built anew')
+})
+
+told(
+  'a new slot waits for transactions, and is dropped: those of both directions are there beforehand, and stay',
+  async (scene) => {
+    const create = "SELECT pg_create_logical_replication_slot('by_hand', 'pgoutput')"
+    for (const leader of await leaders(scene)) {
+      const open = await Session.open(leader.server, LIMIT_MS)
+      await open.query('BEGIN; SELECT txid_current()')
+      await assert.rejects(insist(leader, `SET lock_timeout = 100; ${create}`), /lock timeout/)
+      open.destroy()
+      await insist(leader, create)
+      await finds(
+        leader,
+        "SELECT FROM pg_replication_slots WHERE slot_type = 'logical' HAVING array_agg(slot_name) = '{matriarch_upgrade_1}'",
+      )
+      await finds(leader, "SELECT WHERE current_setting('wal_writer_delay') = '10ms'")
+    }
+  },
+)
+
+told('any client can switch read-only off: the closed side does not let it in', async (scene) => {
+  const [old, next] = await leaders(scene)
+  await insist(next, 'DELETE FROM cache')
+  await assert.rejects(query({ ...next.server, ...APP }, 'SELECT'), /permission denied for database/)
+  await query({ ...old.server, ...APP }, "INSERT INTO notes (note) VALUES ('first')")
+})
+
+told('a role, a large object or a column that only one side has keeps the clients where they are', async (scene) => {
+  const [old, next] = await leaders(scene)
+  await assert.rejects(old.sql('ALTER TABLE notes ADD added int'), /refused while the cluster moves/)
+  const changes = 'CREATE ROLE later; ALTER TABLE notes ADD added int'
+  await insist(old, `${changes}; UPDATE notes SET added = 1; SELECT lo_create(8)`)
+  await until('the follower stops', LIMIT_MS, () => next.logSince().includes('missing replicated column'))
+  await ends(scene.newer.upgrade('status'), 0, /role later[^]*large objects: 1[^]*added integer[^]*cannot move/)
+  await ends(scene.newer.upgrade('switch'), 1, /Clients stay where they are/)
+  await insist(next, changes)
+  await insist(old, 'SELECT lo_unlink(8)')
+  await finds(next, 'SELECT FROM notes WHERE added = 1')
+})
+
+told('clients are not held for a follower that is not connected', async (scene) => {
+  const [old] = await leaders(scene)
+  await insist(old, 'ALTER ROLE matriarch_upgrade NOLOGIN')
+  await insist(old, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_type = 'logical'")
+  await finds(old, "SELECT FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active")
+  await ends(scene.newer.upgrade('status'), 0, /does not follow\nClients cannot move now/)
+  await insist(old, 'ALTER ROLE matriarch_upgrade LOGIN')
+})
+
+told('sequences, and a table that was made meanwhile, go along in both directions', async (scene) => {
+  const [old, next] = await leaders(scene)
+  assert.deepEqual(await next.sql('SELECT is_called FROM notes_id_seq'), [{ is_called: false }])
+  for (const side of [next, old]) await insist(side, 'CREATE TABLE late (id int PRIMARY KEY)')
+  await insist(next, 'ALTER SUBSCRIPTION matriarch_upgrade REFRESH PUBLICATION WITH (copy_data = true)')
+  await finds(next, "SELECT FROM pg_subscription_rel WHERE srrelid = 'late'::regclass AND srsubstate = 'r'")
+  await moves(scene, 'switch')
+  await next.sql("INSERT INTO late VALUES (nextval('notes_id_seq'))")
+  await moves(scene, 'back')
+  assert.deepEqual(await old.sql("SELECT id, nextval('notes_id_seq')::int AS next FROM late"), [{ id: 2, next: 3 }])
+})
+
+told('a switchover of either side loses nothing, and clients see no error', async (scene) => {
+  await switchover(scene.cluster.members)
+  await switchover(scene.newer.members)
+  await ends(scene.newer.upgrade('switch'), 1, /orders has a new leader.*orders-\d+ has a new leader/)
+  await moves(scene, 'switch', '--after-switchover')
+  assert.deepEqual(scene.clients.errors, [])
+})
+
+told('a crash of the server of either side loses nothing', async (scene) => {
+  for (const leader of await leaders(scene)) {
+    const pid = leader.postmasterPid()
+    leader.killPostmaster()
+    await until('it is started again', LIMIT_MS, () => ![null, pid].includes(leader.postmasterPid()))
+    await finds(leader, 'SELECT')
+  }
+  await moves(scene, 'back')
+})
+
+for (const side of ['new', 'old'] as const)
+  told(
+    `a failover of the ${side} side leaves a row on one side only: clients do not move, also after a later step`,
+    async (scene) => {
+      const { cluster, newer } = scene
+      const [old, next] = await leaders(scene)
+      const { leader, replica } = await settled(side === 'old' ? cluster.members : newer.members)
+      await replica.killHost()
+      await old.sql('INSERT INTO notes (note) VALUES ($1)', [side])
+      const row = `SELECT FROM notes WHERE note = '${side}'`
+      await finds(next, row)
+      const [now] = await old.sql('SELECT pg_current_wal_lsn()::text AS lsn')
+      await finds(old, `SELECT FROM pg_replication_slots WHERE confirmed_flush_lsn >= '${String(now?.['lsn'])}'`)
+      await leader.killHost()
+      await replica.start()
+      await finds(replica, 'SELECT WHERE NOT pg_is_in_recovery()')
+      // As after a move that was called off.
+      const step = side === 'new' ? 100 : 200
+      await (await leaderOf(cluster.members)).rest('PATCH', '/config', { upgrade: { step } }, LIMIT_MS)
+      await finds(
+        replica,
+        `SELECT WHERE shobj_description('matriarch_upgrade'::regrole, 'pg_authid')::jsonb @> '{"step": ${step}}'`,
+      )
+      assert.deepEqual(await replica.sql(row), [])
+      await ends(newer.upgrade('switch'), 1, side === 'old' ? /orders has a new leader/ : /orders-\d+ has a new leader/)
+      await scene.clients.goOn(LIMIT_MS)
+    },
+  )
+
+told('abort leaves the old cluster as it was', async ({ cluster, newer }) => {
+  await ends(newer.upgrade('abort'), 0, /is as before/)
+  await (await leaderOf(cluster.members)).sql('DROP TABLE late')
+})
