@@ -41,10 +41,22 @@ export class NewVersion {
       const member = await this.#beside(old)
       this.members.push(member)
       await member.start()
-      // The others copy the first one.
-      if (this.members.length === 1) await this.#leads(member)
+      if (this.members.length > 1) continue
+      // The others copy the first one, and join a cluster that follows already.
+      await this.#leads(member)
+      await until(
+        'it has its slots',
+        STEP_LIMIT_MS,
+        async () => (await member.sql("SELECT FROM pg_replication_slots WHERE slot_type = 'logical'")).length > 0,
+      )
+      await this.#must(this.upgrade('prepare', ...this.#versionOptions))
     }
-    await this.#must(this.upgrade('prepare', ...this.#versionOptions))
+    for (const member of this.members.slice(1))
+      await until(
+        `${member.name} streams`,
+        STEP_LIMIT_MS,
+        async () => (await member.report())?.replication_state === 'streaming',
+      )
   }
 
   async leader(): Promise<Member> {

@@ -73,6 +73,7 @@ export class Database {
       hasNewLeader: () => run('hasNewLeader', () => this.failovers > 0),
       setFollowing: ({ step }, follows) => change('setFollowing', step, { follows }),
       followFrom: ({ step }, origin) => change('followFrom', step, { origin: Number(origin) }),
+      setHosts: async () => {},
       skipOwnWal: async ({ step }) => {
         const end = Number(await run('closedPosition', position(step)))
         await run('skipOwnWal', () => (this.slot = Math.max(this.slot, end)))

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { agentKind } from '../../cluster/agent-kind.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
-import { memberAddress } from '../../cluster/member-rows.ts'
 import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -9,10 +8,10 @@ import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
 import { newScope, slotSection } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer, printUpgradeRecord, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import {
-  type Hosts,
   missingSlots,
   movedSlots,
   prepareSource,
+  serversOf,
   setPassword,
   subscribe,
   unsubscribed,
@@ -151,14 +150,6 @@ async function connect(record: UpgradeRecord, old: ClusterSide, next: ClusterSid
   if (isFresh) await acceptLeader(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)
-  await subscribe(next.server, record.slots, hostsOf(old, password))
-  await subscribe(old.server, record.slots, hostsOf(next, password))
-}
-
-function hostsOf({ group }: ClusterSide, password: string): Hosts {
-  const hosts = group.view.members.flatMap((member) => {
-    const { host, port } = memberAddress(member)
-    return host === null || port === null ? [] : [{ host, port: String(port) }]
-  })
-  return { hosts, password }
+  await subscribe(next.server, record.slots, { hosts: serversOf(old.group.view), password })
+  await subscribe(old.server, record.slots, { hosts: serversOf(next.group.view), password })
 }

@@ -1,3 +1,5 @@
+import { memberAddress } from '../../cluster/member-rows.ts'
+import type { ClusterView } from '../../cluster/view.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import type { Server } from '../server.ts'
 import { GUARD, NO_GUARD } from './guard.ts'
@@ -12,6 +14,13 @@ type Slots = Readonly<Record<string, string>>
 export interface Hosts {
   readonly hosts: readonly { readonly host: string; readonly port: string }[]
   readonly password: string
+}
+
+export function serversOf({ members }: ClusterView): Hosts['hosts'] {
+  return members.flatMap((member) => {
+    const { host, port } = memberAddress(member)
+    return host === null || port === null ? [] : [{ host, port: String(port) }]
+  })
 }
 
 /** How far the follower of one database is. */
@@ -130,6 +139,18 @@ export async function followFrom(server: Server, step: number, position: string)
   await server.rows(MAINTENANCE_DATABASE, `${unlessOver(step)}; ${sql}`)
 }
 
+/** Tells the subscriptions where the members of the other side are now: one that has joined later may come to lead. @throws {ServerRefused} */
+export async function setHosts(server: Server, slots: Slots, hosts: Hosts['hosts']): Promise<void> {
+  // The password stays in the server.
+  const body = `DECLARE known text; wanted text; BEGIN
+  SELECT subconninfo INTO known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
+    WHERE subname = '${NAME}' AND datname = current_database();
+  wanted := ${literal(keywords(addressWords(hosts)))} || substring(known FROM ' dbname=.*');
+  IF wanted <> known THEN EXECUTE format('ALTER SUBSCRIPTION ${NAME} CONNECTION %L', wanted); END IF;
+END`
+  for (const database of Object.keys(slots)) await server.rows(database, `DO ${literal(body)}`)
+}
+
 /** @returns the followers and standbys that do not have all up to that position; `null`: none */
 export async function laggards(server: Server, slots: Slots, position: string): Promise<string | null> {
   const sql = `SELECT string_agg(name, ', ') FROM (
@@ -195,15 +216,21 @@ function identifier(name: string): string {
 
 /** All members are named: the subscription finds the primary by itself after a failover. */
 function connectionString(database: string, { hosts, password }: Hosts): string {
-  const words: Readonly<Record<string, string>> = {
-    host: hosts.map(({ host }) => host).join(','),
-    port: hosts.map(({ port }) => port).join(','),
+  return keywords({
+    ...addressWords(hosts),
     dbname: database,
     user: NAME,
     password,
     target_session_attrs: 'read-write',
     connect_timeout: '5',
-  }
+  })
+}
+
+function addressWords(hosts: Hosts['hosts']): Readonly<Record<string, string>> {
+  return { host: hosts.map(({ host }) => host).join(','), port: hosts.map(({ port }) => port).join(',') }
+}
+
+function keywords(words: Readonly<Record<string, string>>): string {
   const quoted = Object.entries(words).map(
     ([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`,
   )

@@ -13,6 +13,7 @@ import {
   type Side,
   type UpgradeRecord,
 } from '../core/record.ts'
+import { serversOf } from '../following/following.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
 import type { SideServer } from './side-server.ts'
 
@@ -66,6 +67,9 @@ export class UpgradeKeeper {
   #moving: { readonly step: number; readonly since: Instant } | null = null
   #skippedAt: Instant | null = null
   #told = ''
+  #isSubscribed = false
+  /** Servers of the other side of which the subscriptions were told by this leader. */
+  #hosts: readonly string[] = []
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
@@ -137,7 +141,9 @@ export class UpgradeKeeper {
       members,
     })
     if (!leads) {
-      this.#route(routed(await this.#membersBeside(side, record, view, budget)))
+      this.#hosts = []
+      const other = await this.#otherSide(side, record, view, budget)
+      this.#route(routed(other ? addressesOf(other) : (this.#routed?.members ?? {})))
       return { ok: true, text: 'this member does not lead' }
     }
     if (await this.#callOff(home, read.value, budget)) return this.#look(budget)
@@ -146,28 +152,41 @@ export class UpgradeKeeper {
     this.#route(routed(this.#routed?.members ?? {}))
     if (!record.isMoving) {
       this.#parts.routers.release()
-      // A later look may end before this does: only the addresses are changed.
-      void this.#membersBeside(side, record, view, budget).then((members) =>
-        this.#route(this.#routed && { ...this.#routed, members }),
-      )
+      // Clients do not wait for this.
+      void this.#otherSide(side, record, view, budget).then((other) => other && this.#learnMembers(record, other))
     }
     return { ok: true, text: `step ${record.step}: this side is ${isHere ? 'open' : 'closed'}` }
   }
 
-  /** Routers hear the members of both sides. */
-  async #membersBeside(
+  /** @returns `null`: it cannot be read now */
+  async #otherSide(
     side: Side,
     { peer }: UpgradeRecord,
-    view: ClusterView,
+    home: ClusterView,
     budget: Budget,
-  ): Promise<Routed['members']> {
-    if (side === 'new') return addressesOf(view)
+  ): Promise<ClusterView | null> {
+    if (side === 'new') return home
     try {
       const loaded = await (await this.#parts.tree(peer, budget)).load(budget)
-      return loaded.kind === 'done' ? addressesOf(loaded.value) : (this.#routed?.members ?? {})
+      return loaded.kind === 'done' ? loaded.value : null
     } catch {
-      return this.#routed?.members ?? {}
+      return null
     }
+  }
+
+  /** Routers hear the members of both sides, and subscriptions look for the primary among those of the other one. */
+  async #learnMembers(record: UpgradeRecord, other: ClusterView): Promise<void> {
+    // A later look may have ended meanwhile: only the addresses are changed.
+    this.#route(this.#routed && { ...this.#routed, members: addressesOf(other) })
+    const servers = serversOf(other)
+    const hosts = servers.map(({ host, port }) => `${host}:${port}`)
+    // Each change interrupts the following: a member that has left is no reason for one.
+    if (!this.#isSubscribed || hosts.every((host) => this.#hosts.includes(host))) return
+    this.#hosts = hosts
+    await this.#parts.server.setHosts(record, servers).catch((error: unknown) => {
+      this.#hosts = []
+      this.#parts.log.warning(`Upgrade: the subscriptions do not know all members of the other side: ${String(error)}`)
+    })
   }
 
   /** @returns why the server is not as it should be; `null`: it is */
@@ -176,6 +195,8 @@ export class UpgradeKeeper {
     const wanted = { step: record.step, isOpen: isOpen(record, side) }
     const found = await server.state()
     if (!found) return 'this cluster is not prepared yet'
+    this.#isSubscribed = found.follows !== null
+    if (!this.#isSubscribed) this.#hosts = []
     // Routers first: clients that wait see no error when their sessions end.
     if (found.isOpen && record.isMoving) await routers.hold('upgrade', HOLD_MS, signal)
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)

@@ -1,5 +1,5 @@
 import type { UpgradeRecord } from '../core/record.ts'
-import { followFrom, laggards, setFollowing } from '../following/following.ts'
+import { followFrom, type Hosts, laggards, setFollowing, setHosts } from '../following/following.ts'
 import { readSequences, type Sequences, setSequences } from '../following/sequences.ts'
 import {
   closedPosition,
@@ -23,6 +23,7 @@ export interface SideServer {
   hasNewLeader(): Promise<boolean>
   setFollowing(record: UpgradeRecord, follows: boolean): Promise<void>
   followFrom(record: UpgradeRecord, position: string): Promise<void>
+  setHosts(record: UpgradeRecord, hosts: Hosts['hosts']): Promise<void>
   skipOwnWal(record: UpgradeRecord): Promise<void>
   closedPosition(step: number): Promise<string | null>
   lastPosition(step: number): Promise<string | null>
@@ -39,6 +40,7 @@ export function sideServer(server: Server): SideServer {
     hasNewLeader: () => hasNewLeader(server),
     setFollowing: ({ step, slots }, follows) => setFollowing(server, Object.keys(slots), { step, follows }),
     followFrom: ({ step }, position) => followFrom(server, step, position),
+    setHosts: ({ slots }, hosts) => setHosts(server, slots, hosts),
     skipOwnWal: ({ step, slots }) => skipOwnWal(server, slots, step),
     closedPosition: (step) => closedPosition(server, step),
     lastPosition: (step) => lastPosition(server, step),
