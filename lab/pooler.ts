@@ -49,6 +49,9 @@ export class Pooler {
     await until('the pooler leads to the primary', LIMIT_MS, async () => {
       const rows = await query(pooler.address, 'SELECT pg_is_in_recovery() AS standby').catch(() => [])
       return rows[0]?.['standby'] === false
+    }).catch(async (error: unknown) => {
+      await pooler.stop()
+      throw error
     })
     return pooler
   }
@@ -95,7 +98,7 @@ listen_addr = 127.0.0.1
 listen_port = ${this.#port}
 unix_socket_dir = ${folder}
 pidfile = ${join(folder, 'pgbouncer.pid')}
-auth_type = scram-sha-256
+auth_type = ${secret.startsWith('md5') ? 'md5' : 'scram-sha-256'}
 auth_file = ${join(folder, 'users.txt')}
 pool_mode = transaction
 server_login_retry = 0.1

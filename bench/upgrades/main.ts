@@ -9,6 +9,7 @@ import { inPlace, toAndFro } from './campaign.ts'
 const RESULTS = 'bench/results/upgrades.md'
 const USAGE = `usage: npm run upgrades -- [options]     clients count their errors while a cluster of two members is upgraded
   --from 15 --to 17   the major versions
+  --old-bin-dir PATH  another release of the old version: one that is younger than the new version may be refused
   --moves 100         moves to and fro between two clusters; 0: none
   --megabytes 1024    size of the cluster that is upgraded in place; 0: none
   --save              add the results to ${RESULTS}
@@ -19,6 +20,7 @@ async function main(): Promise<number> {
     options: {
       from: { type: 'string', default: '15' },
       to: { type: 'string', default: '17' },
+      'old-bin-dir': { type: 'string' },
       moves: { type: 'string', default: '100' },
       megabytes: { type: 'string', default: '1024' },
       save: { type: 'boolean', default: false },
@@ -30,7 +32,7 @@ async function main(): Promise<number> {
     process.stdout.write(USAGE)
     return values.help ? 0 : 2
   }
-  process.env['PGBIN'] = postgresOf(from).binDir
+  process.env['PGBIN'] = values['old-bin-dir'] ?? postgresOf(from).binDir
   const newer = postgresOf(to)
   let isFine = true
   for (const [run, amount] of [
