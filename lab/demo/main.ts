@@ -20,7 +20,11 @@ const USAGE = `usage: ./demo              three servers and their agents, until 
 `
 /** Those whose programs `./demo` can install. */
 const DEMO_STORES: readonly StoreKind[] = ['etcd3', 'raft']
-const BEFORE_UPGRADE = { members: ['pg1', 'pg2'], dcs: { postgresql: { parameters: { wal_level: 'logical' } } } }
+const BEFORE_UPGRADE = {
+  timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
+  members: ['pg1', 'pg2'],
+  dcs: { postgresql: { parameters: { wal_level: 'logical' } } },
+}
 const STOP_LIMIT_MS = 15_000
 
 async function main(): Promise<number> {
