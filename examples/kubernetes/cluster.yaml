@@ -1,5 +1,5 @@
 # A cluster of three in the namespace of your choice: kubectl apply -n databases -f cluster.yaml
-# Put in: the image (PostgreSQL and matriarch, see below), the passwords, the size of the volumes.
+# Put in: the name of your image (docs/image.md says how to build it), the passwords, the size of the volumes.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -78,41 +78,6 @@ spec:
   selector:
     matchLabels: {application: patroni, cluster-name: demo}
 ---
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: demo-agent
-data:
-  # What is the same in every pod. The rest comes from the environment below.
-  patroni.yml: |
-    scope: demo
-    restapi:
-      listen: '0.0.0.0:8008'
-      authentication: {username: admin}
-    kubernetes:
-      labels: {application: patroni}
-    bootstrap:
-      dcs:
-        ttl: 30
-        loop_wait: 10
-        retry_timeout: 10
-        # The primary goes on while the API server is away, as long as all members agree.
-        failsafe_mode: true
-        postgresql:
-          use_pg_rewind: true
-      initdb: [{encoding: UTF8}, data-checksums]
-    postgresql:
-      listen: '0.0.0.0:5432'
-      data_dir: /data/postgresql
-      pgpass: /tmp/pgpass
-      authentication:
-        superuser: {username: postgres}
-        replication: {username: replicator}
-      pg_hba:
-        - local all all trust
-        - host replication replicator all scram-sha-256
-        - host all all all scram-sha-256
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -131,8 +96,8 @@ spec:
     spec:
       serviceAccountName: demo
       # A clean shutdown of the primary writes a checkpoint first.
-      terminationGracePeriodSeconds: 120
-      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999}
+      terminationGracePeriodSeconds: 300
+      securityContext: {runAsUser: 101, runAsGroup: 103, fsGroup: 103, fsGroupChangePolicy: OnRootMismatch}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -143,23 +108,39 @@ spec:
                   matchLabels: {application: patroni, cluster-name: demo}
       containers:
         - name: postgres
-          # PostgreSQL's image with the package of matriarch added to it.
-          image: registry.example/postgres-matriarch:17
-          command: [matriarch, /etc/matriarch/patroni.yml]
+          image: registry.example/matriarch
           ports: [{containerPort: 5432, name: postgresql}, {containerPort: 8008, name: rest}]
           env:
-            - name: PATRONI_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: PATRONI_KUBERNETES_NAMESPACE
+            - {name: SCOPE, value: demo}
+            - {name: DCS_ENABLE_KUBERNETES_API, value: 'true'}
+            - {name: KUBERNETES_USE_CONFIGMAPS, value: 'true'}
+            # Any setting of the agent. For backups add WALG_S3_PREFIX and its keys.
+            - name: SPILO_CONFIGURATION
+              value: |
+                kubernetes:
+                  labels: {application: patroni}
+                  scope_label: cluster-name
+                  role_label: role
+                  leader_label_value: primary
+                  standby_leader_label_value: primary
+                  # It would need a right in the namespace `default`.
+                  bypass_api_service: false
+                bootstrap:
+                  dcs:
+                    ttl: 30
+                    loop_wait: 10
+                    retry_timeout: 10
+                    # The primary goes on while the API server is away, as long as all members agree.
+                    failsafe_mode: true
+            - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: PATRONI_POSTGRESQL_CONNECT_ADDRESS, value: '$(POD_IP):5432'}
-            - {name: PATRONI_RESTAPI_CONNECT_ADDRESS, value: '$(POD_IP):8008'}
-            - name: PATRONI_SUPERUSER_PASSWORD
+            - name: PGPASSWORD_SUPERUSER
               valueFrom: {secretKeyRef: {name: demo, key: superuser-password}}
-            - name: PATRONI_REPLICATION_PASSWORD
+            - name: PGPASSWORD_STANDBY
               valueFrom: {secretKeyRef: {name: demo, key: replication-password}}
+            - {name: PATRONI_RESTAPI_USERNAME, value: admin}
             - name: PATRONI_RESTAPI_PASSWORD
               valueFrom: {secretKeyRef: {name: demo, key: rest-password}}
           # Ready: clients may come. It never restarts anything.
@@ -174,11 +155,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: agent, mountPath: /etc/matriarch}
-      volumes:
-        - name: agent
-          configMap: {name: demo-agent}
+            - {name: data, mountPath: /home/postgres/pgdata}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

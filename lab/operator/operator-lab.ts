@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { chmodSync, cpSync, mkdtempSync } from 'node:fs'
+import { chmodSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -25,7 +25,6 @@ export async function startImageLab(): Promise<OperatorLab> {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
   chmodSync(folder, 0o755)
   const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 })
-  cpSync('packaging/image', join(folder, 'program/packaging/image'), { recursive: true })
   const nodes = ['node1', 'node2', 'node3']
   const lab = await KubernetesLab.start({ nodes, images: () => memberImage(programs), etcd: programs.etcd })
   const close = (): Promise<void> => lab.close().then(() => removeTree(folder))

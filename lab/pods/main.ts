@@ -5,7 +5,7 @@ import { exitAfterOutput } from '../../src/system/exit.ts'
 import { type OperatorLab, startOperatorLab } from '../operator/operator-lab.ts'
 import { stagePrograms } from '../programs.ts'
 import { removeTree } from '../remove-tree.ts'
-import { postgresImage } from './image.ts'
+import { memberImage } from './image.ts'
 import { KubernetesLab } from './kubernetes-lab.ts'
 import { whyNoPods } from './permission.ts'
 
@@ -42,9 +42,9 @@ async function main(args: readonly string[]): Promise<number> {
 async function startPlainLab(): Promise<Pick<OperatorLab, 'lab' | 'close'>> {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
   chmodSync(folder, 0o755)
-  const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 999, gid: 999 })
+  const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 })
   const nodes = ['node1', 'node2', 'node3']
-  const lab = await KubernetesLab.start({ nodes, images: () => postgresImage(programs), etcd: programs.etcd })
+  const lab = await KubernetesLab.start({ nodes, images: () => memberImage(programs), etcd: programs.etcd })
   return { lab, close: () => lab.close().then(() => removeTree(folder)) }
 }
 

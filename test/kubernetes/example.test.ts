@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { controllersBinary } from '../../lab/kubernetes.ts'
-import { postgresImage } from '../../lab/pods/image.ts'
+import { memberImage } from '../../lab/pods/image.ts'
 import { KubernetesLab } from '../../lab/pods/kubernetes-lab.ts'
 import type { List, PodObject } from '../../lab/pods/objects.ts'
 import { whyNoPods } from '../../lab/pods/permission.ts'
@@ -25,13 +25,15 @@ const skip =
 let lab: KubernetesLab
 let programs: string
 
-/** The example as a user applies it, with shorter times. */
+/** The example as a user applies it, with shorter times, little memory, and for a client without TLS. */
 function example(): string {
   let text = readFileSync('examples/kubernetes/cluster.yaml', 'utf8')
   const changes = [
     ['ttl: 30\n', 'ttl: 20\n'],
     ['loop_wait: 10\n', 'loop_wait: 2\n'],
     ['retry_timeout: 10\n', 'retry_timeout: 5\n'],
+    ['value: demo}\n', "value: demo}\n            - {name: ALLOW_NOSSL, value: 'true'}\n"],
+    ['bootstrap:\n', 'postgresql: {parameters: {shared_buffers: 16MB}}\n                bootstrap:\n'],
   ] as const
   for (const [from, to] of changes) {
     assert.ok(text.includes(from), from)
@@ -43,10 +45,10 @@ function example(): string {
 before(async () => {
   if (skip) return
   programs = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
-  const staged = stagePrograms(process.cwd(), join(programs, 'program'), { name: 'postgres', uid: 999, gid: 999 })
+  const staged = stagePrograms(process.cwd(), join(programs, 'program'), { name: 'postgres', uid: 101, gid: 103 })
   lab = await KubernetesLab.start({
     nodes: ['node1', 'node2', 'node3'],
-    images: () => postgresImage(staged),
+    images: () => memberImage(staged),
     etcd: staged.etcd,
   })
   await lab.apply(example())
@@ -117,24 +119,6 @@ story(
   },
 )
 
-story('a killed PostgreSQL is started again in its pod, and what it leaves behind does not stay for ever', async () => {
-  const leader = await healthy(3)
-  const container = lab.container(leader)
-  const server = async (): Promise<string | null> =>
-    container.run(['head', '-1', '/data/postgresql/postmaster.pid'], 5000)
-  const killed = (await server())?.trim() ?? ''
-  assert.notEqual(await container.run(['kill', '-9', killed], 5000), null)
-  await until(
-    'another server runs',
-    LIMIT_MS,
-    async () => ![null, '', killed].includes((await server())?.trim() ?? null),
-  )
-  assert.equal(await healthy(3), leader)
-  const states = await container.run(['sh', '-c', "sed 's/.*) //; s/ .*//' /proc/[0-9]*/stat"], 5000)
-  assert.match(states ?? '', /S/)
-  assert.doesNotMatch(states ?? '', /Z/, 'processes that have ended and that nobody has taken leave of')
-})
-
 story('the pod of the leader is deleted: another one leads, and it comes back as a replica with its data', async () => {
   const leader = await healthy(3)
   const uid = (await pods()).find(({ metadata }) => metadata.name === leader)?.metadata.uid ?? ''
@@ -142,6 +126,13 @@ story('the pod of the leader is deleted: another one leads, and it comes back as
   assert.notEqual(await healthy(3, [uid]), leader)
   assert.deepEqual(await ask('SELECT count(*)::int AS rows FROM kept'), [{ rows: 1000 }])
 })
+
+/** As in an image of the user's own, the agent is the first process: the test of a killed PostgreSQL needs that. */
+const WITHOUT_INIT = [
+  'sh',
+  '-c',
+  'mkdir -p /run/postgresql && $MATRIARCH_NODE /usr/lib/matriarch-image/configure.cjs && exec matriarch /run/postgres.yml',
+]
 
 /** What docs/kubernetes.md asks for where bypass_api_service is set. */
 const TO_FIND_SERVERS = `
@@ -165,7 +156,7 @@ story(
     const old = (await pods()).map(({ metadata }) => metadata.uid)
     const env = [{ name: 'PATRONI_KUBERNETES_BYPASS_API_SERVICE', value: 'true' }]
     await lab.api.call('PATCH', STATEFUL_SET, {
-      spec: { template: { spec: { containers: [{ name: 'postgres', env }] } } },
+      spec: { template: { spec: { containers: [{ name: 'postgres', env, command: WITHOUT_INIT }] } } },
     })
     const leader = await healthy(3, old)
     assert.deepEqual(await ask('SELECT count(*)::int AS rows FROM kept'), [{ rows: 1000 }])
@@ -182,6 +173,24 @@ story(
     assert.equal(await healthy(3), leader)
   },
 )
+
+story('a killed PostgreSQL is started again in its pod, and what it leaves behind does not stay for ever', async () => {
+  const leader = await healthy(3)
+  const container = lab.container(leader)
+  const server = async (): Promise<string | null> =>
+    container.run(['head', '-1', '/home/postgres/pgdata/pgroot/data/postmaster.pid'], 5000)
+  const killed = (await server())?.trim() ?? ''
+  assert.notEqual(await container.run(['kill', '-9', killed], 5000), null)
+  await until(
+    'another server runs',
+    LIMIT_MS,
+    async () => ![null, '', killed].includes((await server())?.trim() ?? null),
+  )
+  assert.equal(await healthy(3), leader)
+  const states = await container.run(['sh', '-c', "sed 's/.*) //; s/ .*//' /proc/[0-9]*/stat"], 5000)
+  assert.match(states ?? '', /S/)
+  assert.doesNotMatch(states ?? '', /Z/, 'processes that have ended and that nobody has taken leave of')
+})
 
 story('scaled to two and back to three, whoever led', async () => {
   await lab.api.call('PATCH', STATEFUL_SET, { spec: { replicas: 2 } })
