@@ -11,7 +11,7 @@ import { DEFAULT_SETTINGS } from '../../src/operator/core/settings.ts'
 
 test('the container image understands every variable that the operator gives its pods', () => {
   const read = parseManifest({
-    metadata: { name: 'orders', namespace: 'shop' },
+    metadata: { name: 'orders', namespace: 'shop', uid: '4711' },
     spec: {
       numberOfInstances: 2,
       postgresql: { version: '17', parameters: { shared_buffers: '1GB', work_mem: '8MB' } },
@@ -21,9 +21,9 @@ test('the container image understands every variable that the operator gives its
   })
   assert.ok(read.kind === 'manifest', JSON.stringify(read))
   const first = JSON.stringify(applianceConfiguration(read.manifest, DEFAULT_SETTINGS))
-  const entries = podEnvironment(read.manifest, DEFAULT_SETTINGS, first).map((entry) => {
+  const entries = podEnvironment(read.manifest, { ...DEFAULT_SETTINGS, wal_s3_bucket: 'b' }, first).map((entry) => {
     assert.ok(isObject(entry))
-    return [textForm(entry['name']), textForm(entry['value'] ?? 'from-elsewhere')]
+    return [textForm(entry['name']), textForm(entry['value'] ?? ('valueFrom' in entry ? 'from-elsewhere' : ''))]
   })
   const facts = {
     hostName: 'orders-0',
@@ -33,6 +33,7 @@ test('the container image understands every variable that the operator gives its
     majors: ['18', '17'],
     libraries: {},
     dataMajor: null,
+    hasWalG: true,
     nowMs: 0,
   }
   const origin = restoreVariables({ SCOPE: 'older', WALG_FILE_PREFIX: '/backups' }, { label: '20261217-020000F' })
@@ -42,6 +43,8 @@ test('the container image understands every variable that the operator gives its
   )
   assert.ok(made.kind === 'files', JSON.stringify(made))
   assert.deepEqual(made.notes, [])
+  const prefix = made.files.find(({ path }) => path.endsWith('/env/WALG_S3_PREFIX'))
+  assert.equal(prefix?.text, 's3://b/spilo/orders/4711/wal/17\n', "the archive is where Zalando's operator has it")
   const parsed = parseYaml(made.files[0]?.text ?? '')
   assert.ok(parsed.kind !== 'error' && isObject(parsed.value) && isObject(parsed.value['kubernetes']))
   const { scope_label, role_label } = parsed.value['kubernetes']

@@ -106,9 +106,12 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
 }
 
 /** The bucket that the settings name for all clusters. With its uid in the path a cluster never meets the backups of an earlier one. */
-function bucketEntries({ uid }: Manifest, settings: Settings): readonly { name: string; value: string }[] {
+function bucketEntries({ uid }: Manifest, settings: Settings): readonly { name: string; value?: string }[] {
   const named = Object.entries({ WAL_S3_BUCKET: settings.wal_s3_bucket, WAL_GS_BUCKET: settings.wal_gs_bucket })
     .map(([name, value]) => ({ name, value }))
     .filter(({ value }) => value !== '')
-  return named.length === 0 ? [] : [...named, { name: 'WAL_BUCKET_SCOPE_SUFFIX', value: `/${uid}` }]
+  // An empty prefix keeps the namespace out of the path, as under Zalando's operator. The API server stores it without `value`.
+  return named.length === 0
+    ? []
+    : [...named, { name: 'WAL_BUCKET_SCOPE_PREFIX' }, { name: 'WAL_BUCKET_SCOPE_SUFFIX', value: `/${uid}` }]
 }
