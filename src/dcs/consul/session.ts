@@ -121,12 +121,14 @@ export class OwnSession {
 
   async #create(budget: Budget): Promise<SessionOutcome> {
     const { gateway, name, node, checks, log } = this.#deps
-    if (this.#ownNode && checks.length === 0) {
+    // For each session anew: the token may have got the right since.
+    if (checks.length === 0) {
       const body = printJson({ Node: node, Address: '127.0.0.1' })
       const answer = await gateway.call({ method: 'PUT', path: '/v1/catalog/register', body }, budget, 'persist')
       if (answer.kind === 'unreachable') return failed(answer)
+      const wasAllowed = this.#ownNode
       this.#ownNode = answer.status === 200
-      if (!this.#ownNode) {
+      if (wasAllowed && !this.#ownNode) {
         log.warning(
           `The token may not register the node ${node} in Consul: the session belongs to the local agent, and the lock is ` +
             'lost whenever that one leaves. The policy needs: node write',
