@@ -7,6 +7,7 @@ import { VERSION } from '../cluster/version.ts'
 import { type ClusterView, memberNamed } from '../cluster/view.ts'
 import { saveCache } from '../config/cache.ts'
 import { createHa } from '../ha/create.ts'
+import { isLeader } from '../ha/lease.ts'
 import { Loop } from '../ha/loop.ts'
 import { shutdown } from '../ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
@@ -69,7 +70,9 @@ export class Agent {
     const virtualAddress =
       config.virtualIp && new VirtualAddress(config.virtualIp, networkTools(random), { clock, log: log.log('network') })
     const facts = (): RoutingFacts => this.#routingFacts()
-    this.#routing = new Routing({ clock, random, ...server.ports, facts, virtualAddress })
+    const isLedByAnother = (): boolean =>
+      !isLeader(this.#ha) && (this.#ha.memory.store.owner ?? config.name) !== config.name
+    this.#routing = new Routing({ clock, random, ...server.ports, facts, isLedByAnother, virtualAddress })
     server.ports.postgres.onChange = this.#routing.noticeServer
     server.ports.postgres.onEnded(this.#routing.noticeServer)
     this.#disks = new Disks(() => settings.config.postgresql.dataDir, problems)

@@ -43,7 +43,7 @@ export class Router {
   #hasNews = false
   #readers = NO_READERS
   /** What the proxies have been told to do. The next decision does not wait for it: one of them may not answer. */
-  #work: Promise<unknown> = Promise.resolve()
+  #work: Promise<void> = Promise.resolve()
 
   constructor(config: ClusterRoute, parts: RouterParts) {
     const { credentials, tls, scope, members, poolers, haproxy } = config
@@ -102,7 +102,8 @@ export class Router {
       const { action, route } = step(facts)
       const before = this.#route
       this.#route = route
-      this.#work = Promise.all([this.#work, this.#perform(action, before), this.#leadReaders(facts)])
+      // Without the results: each would hold all those before it.
+      this.#work = Promise.all([this.#work, this.#perform(action, before), this.#leadReaders(facts)]).then(() => {})
       if (action.kind === 'none') await this.#nextNews()
     }
     this.#members.stop()
@@ -124,12 +125,14 @@ export class Router {
         return
       case 'point': {
         const { to, cut } = action
+        const whom = this.#readers.chosen.some(({ member }) => member === before.target?.member) ? 'all' : 'writers'
         const proxies = this.#haproxies.map((haproxy) => haproxy.point(to))
         const areLed = await this.#leadPoolers(to)
         const where = `${to.member} (${to.host}:${to.port}, timeline ${to.timeline})`
         if (areLed && (await Promise.all(proxies)).every(Boolean))
           log.info(`${scope}: clients go to ${where}${this.#waited(before)}`)
-        if (cut) for (const pooler of this.#poolers) pooler.cut().catch((error: unknown) => log.warning(textOf(error)))
+        if (cut)
+          for (const pooler of this.#poolers) pooler.cut(whom).catch((error: unknown) => log.warning(textOf(error)))
         return
       }
       case 'resume':

@@ -134,3 +134,25 @@ test('matriarch router check finds nothing wrong with the configuration that it 
   assert.equal(code, 0, `${stdout}${stderr}`)
   assert.match(stdout, /^pooled .*\n {2}ok\n$/)
 })
+
+// The last test: it leaves two primaries behind.
+test('a standby that was promoted by hand beside the leader gets no clients', {
+  skip,
+  timeout: 3 * LIMIT_MS,
+}, async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const other = cluster.members.find((member) => member !== leader)
+  assert.ok(other)
+  assert.equal((await ctl(cluster, ['pause', 'pooled', '--wait'])).code, 0)
+  const [known, logged] = [routerLog().length, other.logSize()]
+  await other.sql('SELECT pg_promote()')
+  await until('its agent has seen it', LIMIT_MS, () => other.logSince(logged).includes('primary without lock'))
+  // A new agent looks at its server anew.
+  await other.stop(LIMIT_MS)
+  await other.start()
+  const server = await until('it tells routers of its server', LIMIT_MS, async () => {
+    const picture = (await other.rest('GET', '/routing?router=test'))?.json as { server?: string } | undefined
+    return picture?.server !== 'away' && picture?.server
+  })
+  assert.deepEqual([server, routerLog().slice(known).includes(`clients go to ${other.name}`)], ['standby', false])
+})

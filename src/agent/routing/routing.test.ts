@@ -34,6 +34,7 @@ function member() {
     postgres: server,
     sql: server,
     facts: () => facts,
+    isLedByAnother: () => false,
     virtualAddress: null,
   })
   const ask = (since: string | null = null, signal = NEVER, router = 'app1') =>

@@ -16,6 +16,8 @@ export interface RoutingFacts extends Omit<RoutingPicture, 'seq' | 'server' | 't
 export interface RoutingParts extends Pick<ServerWatchParts, 'clock' | 'postgres' | 'sql'> {
   readonly random: Random
   readonly facts: () => RoutingFacts
+  /** Another member has the lock: what clients write here, say after a promotion by hand, is discarded. */
+  readonly isLedByAnother: () => boolean
   /** Moves with the primary. */
   readonly virtualAddress: VirtualAddress | null
 }
@@ -140,12 +142,16 @@ export class Routing implements Routers, RoutingDesk {
   /** It leaves before the server has ended: somebody else may be primary by then. */
   #moveAddress(): void {
     const { virtualAddress, postgres } = this.#parts
-    const isLeaving = postgres.state === 'stopping' || this.#server.seen.server !== 'writable'
+    const isLeaving =
+      postgres.state === 'stopping' || this.#server.seen.server !== 'writable' || this.#parts.isLedByAnother()
     void virtualAddress?.follow(!isLeaving)
   }
 
   /** Something about the cluster may have changed. */
-  readonly noticeCluster = (): void => this.#news.tell()
+  readonly noticeCluster = (): void => {
+    if (this.#server.seen.server === 'writable') this.#moveAddress()
+    this.#news.tell()
+  }
 
   #handoverId(): string {
     return `${this.#parts.facts().member}-${this.#run}-${this.#handovers}`
@@ -166,7 +172,7 @@ export class Routing implements Routers, RoutingDesk {
   #picture(): RoutingPicture {
     const { isClosed, ...facts } = this.#parts.facts()
     const { seen } = this.#server
-    const isHidden = isClosed && seen.server === 'writable'
+    const isHidden = (isClosed || this.#parts.isLedByAnother()) && seen.server === 'writable'
     const content = { ...facts, ...(isHidden ? CLOSED : seen), handover: this.#handover }
     const text = JSON.stringify(content)
     if (text !== this.#told) {

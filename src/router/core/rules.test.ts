@@ -78,6 +78,7 @@ const CASES: readonly Case[] = [
   ['an old primary comes back', { ...ON_A, target: target('b', 6) }, [seen('a', 5), seen('b', 6)], null],
   ['a second primary on the same timeline', ON_A, [seen('a', 5), seen('b', 5)], null],
   ['another cluster at the address', ON_A, [seen('a', 5), seen('b', 9, { systemIdentifier: '8' })], null],
+  ['the cluster was made anew', LOST, [seen('a', 1, { systemIdentifier: '8' }), seen('b', null)], 'made anew'],
   ['the primary has another address', ON_A, [seen('a', 5, { host: 'new' })], 'point'],
   ['nobody answers', ON_A, [seen('a', 5, { isHeard: false }), seen('b', null, { isHeard: false })], null],
   ['the first look, all are heard', NEW, [seen('a', 5), seen('b', 6)], 'point'],
@@ -102,12 +103,16 @@ test('each rule has a case, and says what goes wrong without it', () => {
 })
 
 test('what hangs on a lost primary is cut; after a planned handover nothing does', () => {
-  for (const [route, cut] of [
-    [LOST, true],
-    [HELD, false],
-    [ON_A, true],
+  const stopped = seen('a', null, { server: 'away' })
+  const frozenInHandover = seen('a', 5, { handover: HANDOVER })
+  for (const [route, old, cut] of [
+    [LOST, stopped, true],
+    [HELD, stopped, false],
+    [HELD, frozenInHandover, true],
+    [HELD, { ...frozenInHandover, isHeard: false }, true],
+    [ON_A, stopped, true],
   ] as const) {
-    const { action } = step({ members: [seen('b', 6)], route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS })
+    const { action } = step({ members: [old, seen('b', 6)], route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS })
     assert.deepEqual(action, { kind: 'point', to: target('b', 6), cut })
   }
 })

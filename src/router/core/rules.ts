@@ -31,7 +31,19 @@ export const RULES: readonly Rule[] = [
       const { target, hold } = facts.route
       const best = betterTarget(facts)
       if (!best) return null
-      return { kind: 'point', to: best, cut: target !== null && target.member !== best.member && !hold?.handover }
+      // A primary that has announced its stop can still freeze before it.
+      const hasStopped = Boolean(hold?.handover) && (targetPicture(facts)?.server ?? 'writable') !== 'writable'
+      return { kind: 'point', to: best, cut: target !== null && target.member !== best.member && !hasStopped }
+    },
+  },
+  {
+    name: 'made anew',
+    without: 'after a cluster was made anew with the same primary, clients do not follow its next switchover',
+    judge: ({ members, route: { target } }) => {
+      const [only, ...others] = writable(members)
+      if (!only || others.length > 0 || only.member !== target?.member || only.epoch !== target.epoch) return null
+      const isAnother = only.systemIdentifier !== null && only.systemIdentifier !== target.systemIdentifier
+      return isAnother ? { kind: 'point', to: only, cut: false } : null
     },
   },
   {

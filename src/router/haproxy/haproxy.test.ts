@@ -61,6 +61,8 @@ listen primary
     bind 127.0.0.1:${port}
     server a 127.0.0.1:${a} check inter 1h
     server b 127.0.0.1:${b} check inter 1h
+backend named
+    server a localhost:${a} check inter 1h
 `,
   )
   proxy = spawn('haproxy', ['-db', '-f', file], { stdio: 'ignore' })
@@ -92,6 +94,13 @@ test('new sessions go to the new primary at once, those at the old one end', { s
     assert.equal(name, member)
     client.destroy()
   }
+})
+
+test('a server is found by its host name too', { skip }, async () => {
+  const haproxy = new Haproxy({ socket, backend: 'named' }, { clock: systemClock, log })
+  const isLed = await haproxy.point({ host: 'localhost', port: a, member: 'a' })
+  haproxy.close()
+  assert.equal(isLed, true)
 })
 
 test('a section that does not know the primary, and a socket that is not there, are named', { skip }, async () => {

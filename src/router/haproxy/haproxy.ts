@@ -29,7 +29,8 @@ export class Haproxy {
       const { socket, backend } = this.#config
       const answer = await runtimeCommand(socket, `show servers state ${backend}`)
       const servers = parseServers(answer)
-      const isPrimary = (server: (typeof servers)[number]): boolean => server.host === host && server.port === port
+      const isPrimary = (server: (typeof servers)[number]): boolean =>
+        [server.host, server.hostName].includes(host) && server.port === port
       if (!servers.some(isPrimary)) {
         const found = servers.map((server) => `${server.host}:${server.port}`).join(', ') || answer.slice(0, 100)
         throw new Error(`none of its servers is ${member} at ${host}:${port} (${found})`)

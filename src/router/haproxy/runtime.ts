@@ -27,6 +27,8 @@ export function runtimeCommand(socket: string, command: string): Promise<string>
 export interface BackendServer {
   readonly name: string
   readonly host: string
+  /** Where the configuration has a name in place of the address. */
+  readonly hostName?: string
   readonly port: number
 }
 
@@ -37,6 +39,7 @@ export function parseServers(answer: string): readonly BackendServer[] {
   return rows.map((row) => {
     const cells = row.split(' ')
     const cell = (column: string): string => cells[columns.indexOf(column)] ?? ''
-    return { name: cell('srv_name'), host: cell('srv_addr'), port: Number(cell('srv_port')) }
+    const named = ['', '-'].includes(cell('srv_fqdn')) ? {} : { hostName: cell('srv_fqdn') }
+    return { ...named, name: cell('srv_name'), host: cell('srv_addr'), port: Number(cell('srv_port')) }
   })
 }

@@ -3,6 +3,7 @@ import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { HttpClient, HttpResponse } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'
 import {
+  isBesideLeader,
   type PatroniCluster,
   type PatroniStatus,
   parsePatroniCluster,
@@ -69,7 +70,13 @@ export class PatroniMember {
       const status = body === null ? null : this.#read(body)
       if (!status) break
       this.#status = status
-      if (!this.#cluster || elapsedMs(this.#clusterAt, clock.now()) > ADDRESSES_MS) await this.#readCluster(signal)
+      // After a promotion the leader that we know is the old one.
+      if (
+        !this.#cluster ||
+        isBesideLeader(status, this.#cluster.leader) ||
+        elapsedMs(this.#clusterAt, clock.now()) > ADDRESSES_MS
+      )
+        await this.#readCluster(signal)
       this.#endAnnouncement(status)
       const picture = this.#cluster && pictureOf(status, this.#cluster, this.#announced?.handover ?? null)
       if (picture) this.#tell(picture)

@@ -53,3 +53,11 @@ test('its address comes from the list of members; one that could mean something 
   assert.equal(pictureFrom({ ...row, host: 'x port=1' }), null)
   assert.equal(pictureFrom({ ...row, name: 'db2' }), null)
 })
+
+test('a primary is not one for clients while another member has the lock', () => {
+  const status = parsePatroniStatus(JSON.stringify(PRIMARY))
+  assert.ok(status)
+  const cluster = { addresses: { db1: { host: 'db1', port: 5432 } }, members: {} }
+  const servers = ['db1', null, 'db2'].map((leader) => pictureOf(status, { ...cluster, leader }, null)?.server)
+  assert.deepEqual(servers, ['writable', 'writable', 'standby'])
+})

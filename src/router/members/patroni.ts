@@ -81,17 +81,24 @@ export function parsePatroniCluster(body: string): PatroniCluster | null {
   }
 }
 
+/** A primary while another member has the lock: what clients write there is discarded. */
+export function isBesideLeader({ server, member }: PatroniStatus, leader: string | null): boolean {
+  return server === 'writable' && leader !== null && leader !== member
+}
+
+const NOT_FOR_WRITERS = { server: 'standby', timeline: null } as const
+
 /** The same as a Matriarch would say it. */
 export function pictureOf(
   status: PatroniStatus,
-  { addresses, members }: PatroniCluster,
+  { addresses, members, leader }: PatroniCluster,
   handover: Handover | null,
 ): RoutingPicture | null {
   const address = addresses[status.member]
   if (!address) return null
   const { scope, member, systemIdentifier, server, timeline, reads } = status
   const own = { seq: '', scope, member, systemIdentifier, epoch: 0, server, timeline, reads }
-  const picture = { ...own, ...address, members, handover }
+  const picture = { ...own, ...(isBesideLeader(status, leader) ? NOT_FOR_WRITERS : {}), ...address, members, handover }
   // Addresses end up in the configuration of a pooler: they pass the same border as those of Matriarch.
   return parseRoutingPicture(printRoutingPicture(picture))
 }

@@ -14,28 +14,29 @@ const NEVER = new AbortController().signal
 /**
  * After a failover: clients whose server connection belongs to the lost primary wait for an answer that never comes, and keep
  * a place in the pool. @returns how many were ended
+ * @param spared databases whose servers are not lost
  */
-export async function cutConnections(console: Console, clock: Clock): Promise<number> {
+export async function cutConnections(console: Console, clock: Clock, spared: readonly string[]): Promise<number> {
   await clock.sleep(PATIENCE_MS, NEVER)
-  const links = new Set((await stale(console)).map(({ link }) => String(link)))
+  const links = new Set((await stale(console, spared)).map(({ link }) => String(link)))
   if (links.size === 0) return 0
   const clients = (await console.ask('SHOW CLIENTS')).filter(({ ptr }) => links.has(String(ptr)))
   // From 1.24 on clients have numbers, and can be ended one by one.
   const ids = clients.flatMap(({ id }) => (id === undefined || id === null ? [] : [Number(id)]))
   for (const id of ids) await console.tell(`KILL_CLIENT ${id}`)
-  if (ids.length === 0) await endLongOnes(console, clock)
+  if (ids.length === 0) await endLongOnes(console, clock, spared)
   return links.size
 }
 
 /** Before 1.24 a time limit ends them, for a moment. It would also end those who waited for the new primary, and wait still. */
-async function endLongOnes(console: Console, clock: Clock): Promise<void> {
+async function endLongOnes(console: Console, clock: Clock, spared: readonly string[]): Promise<void> {
   const begun = clock.now()
   const isOver = (): boolean => elapsedMs(begun, clock.now()) > LIMIT_MS
   while ((await areWaiting(console)) && !isOver()) await clock.sleep(LOOK_MS, NEVER)
   const settings = await console.ask('SHOW CONFIG')
   const limits = ['query_timeout', 'idle_transaction_timeout']
   for (const limit of limits) await console.tell(`SET ${limit} = '${HUNG_S}'`)
-  while ((await stale(console)).length > 0 && !isOver()) await clock.sleep(LOOK_MS, NEVER)
+  while ((await stale(console, spared)).length > 0 && !isOver()) await clock.sleep(LOOK_MS, NEVER)
   for (const limit of limits) await console.tell(`SET ${limit} = '${setting(settings, limit) ?? '0'}'`)
 }
 
@@ -44,7 +45,7 @@ async function areWaiting(console: Console): Promise<boolean> {
 }
 
 /** Connections with a client to a server that the configuration no longer names. */
-async function stale(console: Console): Promise<readonly ConsoleRow[]> {
-  const servers = await console.ask('SHOW SERVERS')
+async function stale(console: Console, spared: readonly string[]): Promise<readonly ConsoleRow[]> {
+  const servers = (await console.ask('SHOW SERVERS')).filter(({ database }) => !spared.includes(String(database)))
   return servers.filter(({ close_needed: isOld, link }) => Number(isOld) === 1 && link !== '' && link !== null)
 }

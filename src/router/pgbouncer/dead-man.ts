@@ -36,6 +36,11 @@ export class DeadMan {
     void this.#goOn(pid, this.#armed.signal)
   }
 
+  /** Clients should go on now: where the console does not take that order, the signals do it. */
+  runOut(): void {
+    this.#armed.abort()
+  }
+
   /** Clients have been let go. */
   disarm(): void {
     this.#armed.abort()

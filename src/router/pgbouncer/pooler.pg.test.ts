@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -97,8 +97,8 @@ after(async () => {
   await primary?.remove()
 })
 
-async function client(): Promise<Client> {
-  const one = new Client({ host: '127.0.0.1', port, user: 'postgres', database: 'postgres' })
+async function client(database = 'postgres'): Promise<Client> {
+  const one = new Client({ host: '127.0.0.1', port, user: 'postgres', database })
   one.on('error', () => undefined)
   await one.connect()
   return one
@@ -249,6 +249,31 @@ test('an order to go on that PgBouncer did not hear is given again', { skip }, a
   await nobodyLetsGo()
 })
 
+test('a console that vanishes while clients wait neither ends the router nor keeps them waiting', {
+  skip,
+}, async () => {
+  const { socket } = pooler.config
+  const [open, other] = [await client(), await client()]
+  const order = { because: 'test', answerMs: 1000, limitMs: 60_000 }
+  await open.query('BEGIN; SELECT 1')
+  await pooler.hold(order)
+  renameSync(socket, `${socket}.away`)
+  try {
+    const held = await pooler.hold(order).then(({ outcome }) => outcome, String)
+    await open.query('COMMIT')
+    await pooler.lead(targetOf(server))
+    const end = await Promise.race([
+      other.query('SELECT 1').then(() => 'went on'),
+      sleep(40_000, 'waits', { ref: false }),
+    ])
+    assert.deepEqual([held, end], ['busy', 'went on'])
+  } finally {
+    renameSync(`${socket}.away`, socket)
+    await pooler.lead(targetOf(server))
+    await Promise.all([open.end(), other.end()])
+  }
+})
+
 test('an order that is still tried does not end a wait that was ordered after it', { skip }, async (t) => {
   let isLost = true
   t.mock.method(Console.prototype, 'tell', function (this: Console, command: string) {
@@ -385,10 +410,24 @@ test('a client that hangs on a frozen primary is cut when the others go to the n
   try {
     const hanging = frozen.query('SELECT 1')
     await pooler.lead(targetOf(primary, 3))
-    await Promise.all([pooler.cut(), assert.rejects(hanging)])
+    await Promise.all([pooler.cut('writers'), assert.rejects(hanging)])
     await other.query('SELECT 1')
     await other.end()
   } finally {
     process.kill(pid, 'SIGCONT')
   }
+})
+
+test('a failover does not cut a client that reads on a healthy standby', { skip }, async () => {
+  const one = new Pooler(
+    { ...pooler.config, readers: { reports: 'postgres' } },
+    { clock: systemClock, log: new LogBook() },
+  )
+  await one.lead(targetOf(primary), [targetOf(standby)])
+  const reader = await client('reports')
+  await reader.query('BEGIN; SELECT 1')
+  await one.lead(targetOf(primary), [targetOf(primary)])
+  await one.cut('writers')
+  await reader.query('COMMIT')
+  await reader.end()
 })

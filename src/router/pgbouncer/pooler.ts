@@ -49,6 +49,8 @@ const LOGINS_LOOK_MS = 5
 const EAGER_MS = 1000
 /** PAUSE may be answered until clients are let go. */
 const PAUSE_MARGIN_MS = 5000
+/** Transactions that keep a PAUSE from ending, where they cannot be counted. */
+const AT_LEAST_ONE = 1
 const NEVER = new AbortController().signal
 
 /** One PgBouncer, steered through its console. */
@@ -82,7 +84,7 @@ export class Pooler {
       if (pause === 'late' || pause === null) return { outcome: 'failed', open: 0 }
       const refusal = await Promise.race([pause.ended, late])
       if (refusal === null || /already/.test(refusal)) return { outcome: 'held', open: 0 }
-      if (refusal === 'late') return { outcome: 'busy', open: await this.#openTransactions() }
+      if (refusal === 'late') return { outcome: 'busy', open: await this.#openTransactions().catch(() => AT_LEAST_ONE) }
       this.#log.error(`${this.config.socket}: PAUSE was refused: ${refusal}`)
       return { outcome: 'failed', open: 0 }
     } finally {
@@ -144,6 +146,7 @@ export class Pooler {
       const written = putIncludeFile(include, includeText(this.config, target, readers))
       // Where it cannot be written clients see errors, as they would without us: nobody waits for that.
       await written.catch(() => undefined)
+      this.#deadMan.runOut()
       await this.#release((await pause)?.console)
       await written
       await this.#verify(target)
@@ -167,11 +170,14 @@ export class Pooler {
     }
   }
 
-  /** Ends what clients still have open with another server than the one they are led to: it will never answer. */
-  async cut(): Promise<void> {
+  /**
+   * Ends what clients still have open with another server than the one they are led to: it will never answer.
+   * @param whom `writers`: clients that only read were on other servers, and may finish there
+   */
+  async cut(whom: 'writers' | 'all'): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
-      const count = await cutConnections(console, this.#clock)
+      const count = await cutConnections(console, this.#clock, whom === 'all' ? [] : Object.keys(this.config.readers))
       if (count > 0) this.#log.info(`${this.config.socket}: ended ${count} clients that hung on another server`)
     } finally {
       console.close()
