@@ -3235,6 +3235,7 @@ components:
             action: {type: [string, 'null']}
             upstream: {type: [string, 'null']}
             stuck_ms: {type: number, description: For so long no commit has come to an end}
+            suspended: {type: boolean, description: Its postmaster was stopped by a signal and takes no new connections}
             stuck_on: {type: string, enum: [disk, standby]}
             slots: {type: array, items: {type: object}}
             disks: {type: array, items: {type: object}}

@@ -35,6 +35,8 @@ async function hanging(scene: (s: Scene) => void) {
     insight: {
       view: () => null,
       lostMembers: () => [],
+      storeHeardMsAgo: () => 0,
+      isServerSuspended: () => false,
       leaseLeftMs: () => 0,
       disks: () => [],
       activity: () => Promise.reject(new Error('not asked')),

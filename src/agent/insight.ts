@@ -4,6 +4,7 @@ import { previewSuccession } from '../ha/leadership/preview.ts'
 import type { Ha } from '../ha/world.ts'
 import { readPeerStatus } from '../peers/peers.ts'
 import type { Insight } from '../ports/insight.ts'
+import { processStat } from '../postgres/process-table.ts'
 import type { ActivityWatch } from './activity.ts'
 import type { Disks } from './disks.ts'
 import type { LostMembers } from './lost-members.ts'
@@ -16,12 +17,21 @@ interface InsightParts {
 }
 
 /** What those see who look at the cluster through this agent. */
-export function createInsight({ memory, clock, recovery }: Ha, { disks, lost, activity, ask }: InsightParts): Insight {
+export function createInsight(
+  { memory, clock, recovery, postgres }: Ha,
+  { disks, lost, activity, ask }: InsightParts,
+): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
+  const startedAt = clock.now()
   return {
     view,
+    storeHeardMsAgo: () => elapsedMs(view() ? memory.store.viewAt : startedAt, clock.now()),
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
     lostMembers: () => lost.list(clock.now()),
+    isServerSuspended() {
+      const postmaster = postgres.current()
+      return postmaster !== null && processStat(postmaster.pid)?.state === 'T'
+    },
     disks: () => disks.found,
     activity: () => activity.look(),
     ask,

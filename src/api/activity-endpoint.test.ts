@@ -74,3 +74,17 @@ test('GET /activity asks another member, and nobody who is none', async () => {
   assert.equal((await ask('GET /activity?member=evil', undefined, { agent })).status, 404)
   assert.deepEqual(asked, ['http://127.0.0.1:8008/patroni activity'])
 })
+
+test('a member that asks for no password does not lend its own to read the queries of another', async () => {
+  const lent: boolean[] = []
+  const agent = fakeAgent(statusOf(), primarySeen(), {
+    ask: async (_, { needsCredentials }) => {
+      lent.push(needsCredentials === true)
+      const sessions = { connections: 1, connectionsMax: 100, active: 1, sessions: [SESSION] }
+      return { kind: 'answered', status: 200, body: JSON.stringify({ host: HOST, sessions, access: 'guarded' }) }
+    },
+  })
+  const { status, body } = await ask('GET /activity?member=n2', undefined, { agent })
+  // A client certificate goes with every request.
+  assert.deepEqual([lent, status, body.includes('4111')], [[false], 403, false])
+})

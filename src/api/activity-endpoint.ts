@@ -1,7 +1,8 @@
+import { isObject, parseJson } from '../cluster/json.ts'
 import type { Session } from '../ports/activity.ts'
-import { type Handler } from './call.ts'
+import type { Call, Handler } from './call.ts'
 import { passedOn } from './dashboard/pass-on.ts'
-import { jsonText } from './response.ts'
+import { type ApiResponse, jsonText, text } from './response.ts'
 
 const LIMIT_MS = 3_000
 
@@ -11,11 +12,23 @@ const LIMIT_MS = 3_000
  */
 export const activity: Handler = async (request, call) => {
   const member = request.query.get('member')
-  if (member !== undefined && member !== call.status.name)
-    return passedOn(call, member, { method: 'GET', endpoint: 'activity', needsCredentials: true }, LIMIT_MS)
+  if (member !== undefined && member !== call.status.name) return ofAnother(call, member)
   const found = await call.control.insight.activity()
   const isKnown = call.access === 'guarded'
   const shown = (session: Session): Session => (isKnown ? session : { ...session, query: null })
   const sessions = found.sessions && { ...found.sessions, sessions: found.sessions.sessions.map(shown) }
   return jsonText(200, JSON.stringify({ ...found, sessions, member: call.status.name, access: call.access }))
+}
+
+/** A member that lets every client in does not get for them what another one guards. */
+async function ofAnother(call: Call, member: string): Promise<ApiResponse> {
+  const request = { method: 'GET', endpoint: 'activity' } as const
+  if (call.access === 'guarded') return passedOn(call, member, { ...request, needsCredentials: true }, LIMIT_MS)
+  const answer = await passedOn(call, member, request, LIMIT_MS)
+  // Our client certificate may have let us in.
+  const document = parseJson(String(answer.body))
+  const isGuarded = answer.status === 401 || (isObject(document) && document['access'] === 'guarded')
+  return isGuarded
+    ? text(403, `${member} asks for credentials, and this member does not: open the page of ${member}`)
+    : answer
 }

@@ -130,6 +130,7 @@ export type Verdict =
   | 'not-allowed'
   | 'watchdog-failed'
   | 'not-synchronous'
+  | 'too-few-votes'
   | 'too-far-behind'
   | 'old-timeline'
 

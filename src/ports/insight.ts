@@ -39,9 +39,13 @@ export interface LostMember {
 export interface Insight {
   /** As the store showed the cluster last, also while it is away; `null`: it has not been read yet. */
   view(): ClusterView | null
+  /** Since that view was read, or since the start of the agent; steps of the wall clock do not change it. */
+  storeHeardMsAgo(): number
   lostMembers(): readonly LostMember[]
   /** For how long this member keeps the lock without another renewal; 0 where it does not have it. */
   leaseLeftMs(): number
+  /** The postmaster stands still: open sessions work, that of the agent too, and new ones hang. */
+  isServerSuspended(): boolean
   disks(): readonly DiskSpace[]
   /** Collected for this question alone, at most once a second. */
   activity(): Promise<Activity>

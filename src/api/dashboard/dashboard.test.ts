@@ -77,6 +77,12 @@ describe('GET /dashboard/state', () => {
     assert.equal(body.includes('<img'), false)
   })
 
+  test('does not take a step of the wall clock for a silent store', async () => {
+    const agent = fakeAgent(statusOf({ dcsLastSeen: NOW_S - 600 }), primarySeen())
+    const { body } = await ask('GET /dashboard/state', undefined, { agent })
+    assert.doesNotMatch(body, /nothing from the store/)
+  })
+
   test('says that there are two primaries only if it is so twice', async () => {
     let asked = 0
     const other = { ...REPLICA, role: 'primary', xlog: { location: 5 } }

@@ -29,10 +29,11 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       now: wallMs,
       holds_lock: now.holdsLock,
       lease_left_ms: Math.round(insight.leaseLeftMs()),
-      store_heard_ms_ago: Math.max(0, Math.round(wallMs - now.dcsLastSeen * 1000)),
+      store_heard_ms_ago: Math.round(insight.storeHeardMsAgo()),
       action: now.longAction,
       upstream: upstreamOf(observation),
       ...(stuck ? { stuck_ms: Math.round(stuck.forMs), stuck_on: stuck.on } : {}),
+      ...(insight.isServerSuspended() ? { suspended: true } : {}),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
         of,

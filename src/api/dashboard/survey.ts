@@ -92,7 +92,7 @@ export class Dashboard {
       scope: status.scope,
       view: control.insight.view() ?? view,
       settings: status.settings,
-      storeHeardMsAgo: Math.max(0, call.clock.wallMs() - status.dcsLastSeen * 1000),
+      storeHeardMsAgo: control.insight.storeHeardMsAgo(),
       members: members.sort((a, b) => (a.name < b.name ? -1 : 1)),
       silentOwner: await this.#silentOwner(call, members, owner),
       candidates: control.insight.successors(leader, documents),

@@ -198,6 +198,8 @@ export function fakeAgent(
     insight: {
       view: () => agent.current.view,
       lostMembers: () => [],
+      storeHeardMsAgo: () => 0,
+      isServerSuspended: () => false,
       leaseLeftMs: () => 20_000,
       disks: () => [],
       activity: async () => IDLE,

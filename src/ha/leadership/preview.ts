@@ -1,30 +1,37 @@
 import { mayBePromoted } from '../../cluster/member.ts'
-import { isVoter } from '../../cluster/sync-state.ts'
+import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
-import { isSyncActive } from '../sync/active.ts'
+import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts } from './facts.ts'
+import { dataObjection, inability, positionOf } from './member-rules.ts'
 import type { Considered } from './rule.ts'
-import { judgeSuccession } from './succession.ts'
+import { consideredAs } from './succession.ts'
 
 /**
- * How each member but the leader would stand if the leader were lost now: by the rules that a leader asks before it gives up. For
+ * How each member but the leader would stand in the race if the leader were lost now, given that it has the best copy then. For
  * those who look on: nothing is logged, nothing is noted in the journal, and no request of an operator counts.
  * @param leader `null`: nobody leads
  */
 export function previewSuccession(
-  { view, settings }: ClusterFacts,
+  cluster: ClusterFacts,
   leader: string | null,
   heard: readonly PeerStatus[],
 ): readonly Considered[] {
-  const question = { view: { ...view, failover: null }, settings, name: leader ?? '' }
-  const { considered } = judgeSuccession(question, heard)
-  return view.members
+  const { members, sync } = cluster.view
+  // A member that the key names counts itself; any other one needs the word of as many.
+  const voters = heard.filter((peer) => peer.name !== leader && isSyncMember(sync, peer.name) && !inability(peer))
+  const lacksVotes = isQuorumActive(cluster) && voters.length <= sync.quorum
+  return members
     .filter(({ name }) => name !== leader)
     .map((member): Considered => {
-      const found = considered.find((one) => one.member === member.name)
-      if (found) return found
-      if (!mayBePromoted(member)) return { member: member.name, verdict: 'not-allowed' }
-      const isLeftOut = isSyncActive({ view, settings }) && !isVoter(view.sync, member.name)
-      return { member: member.name, verdict: isLeftOut ? 'not-synchronous' : 'unreachable' }
+      const { name } = member
+      if (!mayBePromoted(member)) return { member: name, verdict: 'not-allowed' }
+      if (isSyncActive(cluster) && !isQuorumActive(cluster) && !isSyncMember(sync, name))
+        return { member: name, verdict: 'not-synchronous' }
+      const peer = heard.find((one) => one.name === name)
+      if (peer?.kind !== 'reachable') return { member: name, verdict: 'unreachable' }
+      const objection = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
+      if (!objection && lacksVotes && !isSyncLeader(sync, name)) return { member: name, verdict: 'too-few-votes' }
+      return consideredAs(peer, objection)
     })
 }

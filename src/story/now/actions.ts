@@ -1,5 +1,6 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { namesText } from '../../cluster/quantities.ts'
+import { commandLine } from './command-line.ts'
 import type { ClusterState, MemberState } from './state.ts'
 
 export type ActionName =
@@ -37,7 +38,7 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
         name: 'resume',
         label: 'Turn automatic failover on',
         consequence: 'From then on another member takes over by itself when the leader is lost.',
-        command: `matriarchctl resume ${scope}`,
+        command: commandLine`matriarchctl resume ${scope}`,
         confirmation: null,
         request: { method: 'PATCH', path: 'config', body: { pause: null } },
       }
@@ -45,7 +46,7 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
         name: 'pause',
         label: 'Turn automatic failover off',
         consequence: 'From then on nobody takes over when the leader is lost, until you turn it on again.',
-        command: `matriarchctl pause ${scope}`,
+        command: commandLine`matriarchctl pause ${scope}`,
         confirmation: null,
         request: { method: 'PATCH', path: 'config', body: { pause: true } },
       }
@@ -54,7 +55,7 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
     name: 'cancel-switchover',
     label: 'Cancel the planned switchover',
     consequence: `The switchover at ${planned.at} does not happen.`,
-    command: `matriarchctl flush ${scope} switchover`,
+    command: commandLine`matriarchctl flush ${scope} switchover`,
     confirmation: null,
     request: { method: 'DELETE', path: 'switchover', body: null },
   }
@@ -67,12 +68,14 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   const { name } = member
   const leader = state.members.find(({ isLeader }) => isLeader)
   const actions: Action[] = []
-  if (member.takeover?.can && leader)
+  // With a quorum a standby that is no voter can win a race, but a switchover to it is refused.
+  const isVoter = state.sync?.voters.some((voter) => voter.toLowerCase() === name.toLowerCase()) ?? true
+  if (member.takeover?.can && leader && isVoter)
     actions.push({
       name: 'switchover',
       label: `Make ${name} the leader`,
       consequence: `Writes stop for a moment. Then ${name} leads, and ${leader.name} follows it. Nothing is lost.`,
-      command: `matriarchctl switchover ${scope} --leader ${leader.name} --candidate ${name}`,
+      command: commandLine`matriarchctl switchover ${scope} --leader ${leader.name} --candidate ${name}`,
       confirmation: null,
       request: { method: 'POST', path: 'switchover', body: { leader: leader.name, candidate: name } },
     })
@@ -81,7 +84,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
       name: 'failover',
       label: `Make ${name} the leader now`,
       consequence: `Commits that ${name} has not received are lost, though clients were told that they are written.`,
-      command: `matriarchctl failover ${scope} --candidate ${name}`,
+      command: commandLine`matriarchctl failover ${scope} --candidate ${name}`,
       confirmation: scope,
       request: { method: 'POST', path: 'failover', body: { candidate: name } },
     })
@@ -91,7 +94,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
       name: 'cancel-restart',
       label: `Cancel the planned restart of ${name}`,
       consequence: `The restart at ${member.scheduledRestart} does not happen.`,
-      command: `matriarchctl flush ${scope} ${name} restart`,
+      command: commandLine`matriarchctl flush ${scope} ${name} restart`,
       confirmation: null,
       request: { method: 'POST', path: toMember(name, 'cancel-restart'), body: null },
     })
@@ -100,7 +103,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
       name: 'reinitialize',
       label: `Copy ${name} anew`,
       consequence: `Deletes all data on ${name} and copies them again from another member. Until then it cannot take over.`,
-      command: `matriarchctl reinit ${scope} ${name}`,
+      command: commandLine`matriarchctl reinit ${scope} ${name}`,
       confirmation: name,
       request: { method: 'POST', path: toMember(name, 'reinitialize'), body: {} },
     })
@@ -116,7 +119,7 @@ function restart({ scope }: ClusterState, { name, isLeader, pendingRestart }: Me
     name: 'restart',
     label: `Restart PostgreSQL of ${name}`,
     consequence: `Connections to ${name} end.${pending} ${writes}`.trimEnd(),
-    command: `matriarchctl restart ${scope} ${name}`,
+    command: commandLine`matriarchctl restart ${scope} ${name}`,
     confirmation: null,
     request: { method: 'POST', path: toMember(name, 'restart'), body: {} },
   }

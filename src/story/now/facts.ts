@@ -1,6 +1,7 @@
 import type { Position, Verdict } from '../../cluster/journal-event.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
-import { type ClusterView, lockOwner } from '../../cluster/view.ts'
+import { failoverPriority } from '../../cluster/tags.ts'
+import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import type { MemberReport } from './report.ts'
 
@@ -62,13 +63,14 @@ export function isPrimary({ report }: HeardMember): boolean {
 }
 
 /** The view is as new as views are while the store answers. */
-export function hearsStore({ storeHeardMsAgo, settings }: ClusterFacts): boolean {
+export function hearsStore({ storeHeardMsAgo, settings }: Pick<ClusterFacts, 'storeHeardMsAgo' | 'settings'>): boolean {
   return storeHeardMsAgo <= settings.loopWaitMs + 3_000
 }
 
 /** Members that could take over now, the best first. */
-export function successors({ candidates, members }: ClusterFacts): readonly string[] {
+export function successors({ candidates, members, view }: ClusterFacts): readonly string[] {
   const lsnOf = (name: string): number => members.find((member) => member.name === name)?.report?.lsn ?? 0
+  const priorityOf = (name: string): number => failoverPriority(memberNamed(view, name)?.data.tags ?? {})
   const fit = candidates.filter(({ verdict }) => verdict === 'fit').map(({ member }) => member)
-  return fit.sort((a, b) => lsnOf(b) - lsnOf(a))
+  return fit.sort((a, b) => lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a))
 }

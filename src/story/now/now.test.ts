@@ -4,6 +4,7 @@ import type { Json, JsonObject } from '../../cluster/json.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
+import { clusterActions, memberActions } from './actions.ts'
 import type { ClusterFacts, SeenMember } from './facts.ts'
 import { readState } from './read-state.ts'
 import { readReport } from './report.ts'
@@ -120,6 +121,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'the server of the leader does not answer': [
     { members: { n1: leader({ state: 'unknown', xlog: null }) } },
     'not-writable: n1 has the lock, and its PostgreSQL does not answer its agent.',
+  ],
+  'the postmaster of the leader is suspended': [
+    { members: { n1: leader({}, { suspended: true }) } },
+    'not-writable: n1 has the lock, and its PostgreSQL takes no new connections.',
   ],
   'a standby cluster is read-only': [
     {
@@ -305,6 +310,16 @@ describe('what is to be done', () => {
       ['note n2: a restart of PostgreSQL is pending for max_connections: 100 -> 200'],
     ],
     [
+      'another member that has lost the store',
+      { members: { n1: leader({}, { store_heard_ms_ago: 15_000 }) } },
+      ['error n1: it has heard nothing from the store for 15 s'],
+    ],
+    [
+      'a standby whose server hangs',
+      { members: { n3: replica({ state: 'unknown', xlog: null }) } },
+      ['error n3: its PostgreSQL does not answer its agent'],
+    ],
+    [
       'clocks that differ',
       { members: { n2: replica({}, { now: NOW - 60_000 }) } },
       ['warning n2: its clock is 60 s off'],
@@ -339,4 +354,24 @@ describe('the document', () => {
     assert.deepEqual([state?.teller, state?.verdict], ['n [2J1', { code: 'not-known', sentence: 'a b' }])
     assert.deepEqual([state?.members.length, state?.problems], [1, []])
   })
+})
+
+test('of two standbys with the same WAL the one with the higher priority is named as the successor', () => {
+  const keys = { 'members/n3': { api_url: 'http://n3:8008/patroni', tags: { failover_priority: 2 } } }
+  assert.match(stateOf(factsOf({ keys })).ifLeaderIsLost ?? '', /n3 takes over/)
+})
+
+test('a name stays one word in the commands that a person copies', () => {
+  const name = 'x; $(reboot)'
+  const pending = { pending_restart_reason: { port: {} }, scheduled_restart: { schedule: 'soon' } }
+  const members = { [name]: replica(pending, { slots: [{ name: "a'); --", wal_status: 'lost' }] }) }
+  const state = stateOf(factsOf({ members, fit: [name], config: { pause: true }, facts: { scope: name } }))
+  const all = [
+    ...state.problems,
+    ...clusterActions(state),
+    ...state.members.flatMap((one) => memberActions(state, one)),
+  ]
+  const commands = all.map(({ command }) => command).join('\n')
+  assert.doesNotMatch(commands.replaceAll(`'${name}'`, ''), /reboot/)
+  assert.ok(commands.includes("slot('a''); --')"))
 })

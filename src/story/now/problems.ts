@@ -3,6 +3,7 @@ import { type SyncMode, syncMode } from '../../cluster/settings.ts'
 import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import { verdictWords } from '../past/step-words.ts'
+import { commandLine } from './command-line.ts'
 import { type ClusterFacts, type HeardMember, hearsStore, leaderOf, successors } from './facts.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 
@@ -84,7 +85,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
           severity: 'warning',
           text: 'automatic failover is off: the cluster is paused',
           todo: 'Turn it on again when the maintenance is over.',
-          command: `matriarchctl resume ${scope}`,
+          command: commandLine`matriarchctl resume ${scope}`,
         }
       : null,
 ]
@@ -102,6 +103,23 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           todo: 'The agent starts it again by itself. If that goes on, the log of PostgreSQL says why it ends.',
         }
       : null,
+  ({ report }) =>
+    report.state === 'unknown'
+      ? {
+          severity: 'error',
+          text: 'its PostgreSQL does not answer its agent',
+          todo: 'Look at the processes, the disks and the log of PostgreSQL on its host.',
+        }
+      : null,
+  ({ report }) =>
+    report.isSuspended
+      ? {
+          severity: 'error',
+          text: 'its PostgreSQL takes no new connections: the postmaster is suspended',
+          todo: 'Send SIGCONT to the process in the first line of postmaster.pid.',
+        }
+      : null,
+  (member, facts) => withoutStore(member, facts),
   (member, facts) => notStreaming(member, facts),
   (member, facts) => tooFarBehind(member, facts),
   ({ report }) =>
@@ -130,7 +148,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           severity: 'note',
           text: `a restart of PostgreSQL is pending for ${report.pendingRestart.join(', ')}`,
           todo: 'Restart it when it suits.',
-          command: `matriarchctl restart ${scope} ${name} --pending`,
+          command: commandLine`matriarchctl restart ${scope} ${name} --pending`,
         },
   ({ report }, { at }) => {
     const offMs = report.wallMs === null ? 0 : Math.abs(report.wallMs - at)
@@ -142,6 +160,16 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
 
 /** An answer may have been on its way for up to two seconds. */
 const CLOCKS_APART_MS = 4_000
+
+/** Where the teller does not hear the store either, that is said once for the cluster. */
+function withoutStore({ report: { storeHeardMsAgo } }: HeardMember, facts: ClusterFacts): Found | null {
+  if (storeHeardMsAgo === null || !hearsStore(facts) || hearsStore({ ...facts, storeHeardMsAgo })) return null
+  return {
+    severity: 'error',
+    text: `it has heard nothing from the store for ${spanText(storeHeardMsAgo)}`,
+    todo: 'Look at the network between its host and the store. Until then it can neither renew the lock nor take it.',
+  }
+}
 
 function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const leader = leaderOf(facts)
@@ -173,7 +201,7 @@ function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Foun
       severity: 'error',
       text: `slot ${name} has lost WAL that it needs`,
       todo: 'Who uses it has to begin anew. Drop the slot.',
-      command: `SELECT pg_drop_replication_slot('${name}')`,
+      command: `SELECT pg_drop_replication_slot('${name.replaceAll("'", "''")}')`,
     }
   if (isActive || (heldBytes ?? 0) < SLOT_HELD_MOST) return null
   return {

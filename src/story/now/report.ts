@@ -21,6 +21,8 @@ export interface MemberReport {
   readonly storeHeardMsAgo: number | null
   /** For how long commits have not come to an end, and what they wait for. */
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
+  /** Its postmaster was stopped by a signal. */
+  readonly isSuspended: boolean
   readonly timeline: number | null
   /** End of the WAL of a primary; what a standby has received. */
   readonly lsn: number | null
@@ -80,6 +82,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     leaseLeftMs: own.number('lease_left_ms'),
     storeHeardMsAgo: own.number('store_heard_ms_ago'),
     stuck: stuckMs === null ? null : { forMs: stuckMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' },
+    isSuspended: own.flag('suspended'),
     timeline: all.number('timeline'),
     lsn: location ?? highest(wal.number('received_location'), wal.number('replayed_location')),
     replayedLsn: wal.number('replayed_location'),

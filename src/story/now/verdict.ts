@@ -82,6 +82,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? say('not-writable', `${name} has the lock, and its PostgreSQL does not answer its agent.`)
       : null,
   ),
+  ofLeader('the postmaster of the leader is suspended', ({ name, report }) =>
+    report.isSuspended
+      ? say('not-writable', `${name} has the lock, and its PostgreSQL takes no new connections.`)
+      : null,
+  ),
   ofLeader('a standby cluster is read-only', ({ name, report }, { settings }) => {
     const remote = settings.standbyCluster
     if (!remote || !report.inRecovery) return null

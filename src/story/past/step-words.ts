@@ -192,6 +192,7 @@ const VERDICTS: Readonly<Record<Verdict, (bytes: number | null, timeline: number
   'not-allowed': () => 'must not be promoted (nofailover)',
   'watchdog-failed': () => 'has a watchdog that does not work',
   'not-synchronous': () => 'is no synchronous standby',
+  'too-few-votes': () => 'may lack commits: too few standbys of the quorum answer',
   'too-far-behind': (bytes) => (bytes === null ? 'is too far behind' : `is too far behind: ${bytes} bytes`),
   'old-timeline': (_, timeline) => `is on an old timeline (${timeline ?? 'unknown'})`,
 }
