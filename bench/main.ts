@@ -5,17 +5,24 @@ import { parseArgs } from 'node:util'
 import { Cluster } from '../lab/cluster.ts'
 import { STORE_KINDS } from '../lab/store.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
+import type { Figures } from './probe.ts'
 import { type Result, save, table } from './results.ts'
-import { type Bench, bootstrap, type Figures, SCENARIOS } from './scenarios.ts'
+import { type Bench, bootstrap, SCENARIOS } from './scenarios.ts'
+import { STORE_TRAPS } from './store-traps.ts'
+
+const ALL = [...SCENARIOS, ...STORE_TRAPS]
+/** Those whose figures depend on the store. */
+const OF_STORES = ['switchover', 'host-lost', 'agent-killed', 'agent-frozen', ...STORE_TRAPS.map(({ name }) => name)]
 
 const USAGE = `usage: npm run bench -- [options]
 
 Measures three members from the outside, as a client sees them.
 
   --label NAME           name of the column and of the file in bench/results (default: matriarch)
-  --dcs etcd3|raft       the store: one etcd server, or the members themselves (default etcd3)
+  --dcs NAME             the store: ${STORE_KINDS.join(', ')} (default etcd3)
   --agent-cmd "WORDS"    another agent than ours; {cfg} stands for its configuration file
-  --scenario NAME        may be given several times; default: all (${SCENARIOS.map((scenario) => scenario.name).join(', ')})
+  --scenario NAME        may be given several times; default: all (${ALL.map((scenario) => scenario.name).join(', ')})
+                         "store" stands for those that depend on the store; a trap runs only on the stores that have it
   --repeat N             runs of each scenario that can be repeated (default 5)
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
   --rest-seconds N       how long the agents are watched at rest (default 60)
@@ -29,7 +36,7 @@ async function main(): Promise<number> {
       label: { type: 'string', default: 'matriarch' },
       dcs: { type: 'string', default: 'etcd3' },
       'agent-cmd': { type: 'string' },
-      scenario: { type: 'string', multiple: true, default: SCENARIOS.map((scenario) => scenario.name) },
+      scenario: { type: 'string', multiple: true, default: ALL.map((scenario) => scenario.name) },
       repeat: { type: 'string', default: '5' },
       ttl: { type: 'string', default: '30' },
       'loop-wait': { type: 'string', default: '10' },
@@ -43,10 +50,12 @@ async function main(): Promise<number> {
     process.stdout.write(USAGE)
     return 0
   }
-  const unknown = options.scenario.filter((name) => SCENARIOS.every((scenario) => scenario.name !== name))
+  const wanted = options.scenario.flatMap((name) => (name === 'store' ? OF_STORES : [name]))
+  const unknown = wanted.filter((name) => ALL.every((scenario) => scenario.name !== name))
   if (unknown.length > 0) throw new Error(`no scenario ${unknown.join(', ')}; see --help`)
   const store = STORE_KINDS.find((kind) => kind === options.dcs)
   if (!store) throw new Error(`no store ${options.dcs}; see --help`)
+  const chosen = ALL.filter(({ name, stores }) => wanted.includes(name) && (stores?.includes(store) ?? true))
 
   const timing = {
     ttl: number(options.ttl),
@@ -81,10 +90,10 @@ async function main(): Promise<number> {
     }
   }
   try {
+    for (const { prepare } of chosen) await prepare?.(cluster)
     await measure('bootstrap', () => bootstrap(cluster))
     const bench: Bench = { cluster, timing, restMs: number(options['rest-seconds']) * 1000 }
-    for (const { name, repeats, run } of SCENARIOS) {
-      if (!options.scenario.includes(name)) continue
+    for (const { name, repeats, run } of chosen) {
       for (let i = 0; i < (repeats ? number(options.repeat) : 1); i += 1) await measure(name, () => run(bench))
     }
     const { postgresBin, etcd } = cluster.programs
@@ -95,7 +104,7 @@ async function main(): Promise<number> {
         processors: cpus().length,
         node: process.versions.node,
         postgres: version(join(postgresBin, 'postgres')),
-        store: store === 'raft' ? 'its own Raft' : `etcd ${version(etcd)}`,
+        store: store === 'raft' ? 'its own Raft' : store.startsWith('etcd') ? `etcd ${version(etcd)}` : store,
         load,
       },
       timing,
@@ -107,7 +116,8 @@ async function main(): Promise<number> {
   } finally {
     await cluster.destroy()
   }
-  return Object.keys(failures).length === 0 ? 0 : 1
+  const hadTwoWriters = Object.values(scenarios).some((runs) => runs.some((run) => (run['dualWriteMs'] ?? 0) > 0))
+  return Object.keys(failures).length === 0 && !hadTwoWriters ? 0 : 1
 }
 
 function number(text: string): number {

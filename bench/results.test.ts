@@ -17,6 +17,8 @@ test('the table has a column for each agent, and says where a scenario failed', 
     scenarios: gaps.length > 0 ? { switchover: gaps.map((gapMs) => ({ gapMs })) } : {},
     failures: gaps.length > 0 ? {} : { switchover: ['not within 60 s'] },
   })
+  const once = { 'agent-killed': [0, 4, 0].map((dualWriteMs) => ({ dualWriteMs })) }
+  assert.match(table([{ ...result('a', [1]), scenarios: once }]), /accept writes for +\| 0\.004 s/, 'the worst run')
   const text = table([result('a', [700, 500, 900]), result('b', [])])
   assert.match(text, /what a client sees +\| a \(ttl 30, loop_wait 10\) \| b/)
   assert.match(text, /writes stop during a switchover +\| 0\.70 s +\| failed +\|/)

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Figures } from './scenarios.ts'
+import type { Figures } from './probe.ts'
 
 /** One measurement of one agent, as kept in `bench/results/LABEL.json`. */
 export interface Result {
@@ -25,10 +25,19 @@ export interface Result {
 interface TableRow {
   readonly title: string
   readonly scenario: string
-  readonly cell: (figure: (name: string) => number) => string
+  readonly cell: (figure: (name: string) => number, runs: readonly Figures[]) => string
 }
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`
+
+/** The worst run counts: a median would hide it. */
+function twoWriters(what: string, scenario: string): TableRow {
+  return {
+    title: `${what}: two nodes accept writes for`,
+    scenario,
+    cell: (_, runs) => `${(Math.max(...runs.map((run) => run['dualWriteMs'] ?? Number.NaN)) / 1000).toFixed(3)} s`,
+  }
+}
 
 /** The rows of the table; each figure is the median of its runs. */
 const ROWS: readonly TableRow[] = [
@@ -49,16 +58,11 @@ const ROWS: readonly TableRow[] = [
     scenario: 'host-silent',
     cell: (f) => `${seconds(f('gapMs'))} / ${seconds(f('afterLeaseMs'))}`,
   },
-  {
-    title: 'agent killed: two nodes accept writes for',
-    scenario: 'agent-killed',
-    cell: (f) => seconds(f('dualWriteMs')),
-  },
-  {
-    title: 'agent frozen: two nodes accept writes for',
-    scenario: 'agent-frozen',
-    cell: (f) => seconds(f('dualWriteMs')),
-  },
+  twoWriters('agent killed', 'agent-killed'),
+  twoWriters('agent frozen', 'agent-frozen'),
+  twoWriters('agent frozen, its Consul agent leaves', 'consul-agent-leaves'),
+  twoWriters('agent frozen, its session cut', 'session-cut'),
+  twoWriters('agent frozen, clocks of the others ahead', 'clocks-ahead'),
   {
     title: 'first node writable / three nodes streaming',
     scenario: 'bootstrap',
@@ -94,7 +98,9 @@ export function table(results: readonly Result[]): string {
     'what a client sees',
     ...results.map((result) => `${result.label} (ttl ${result.timing.ttl}, loop_wait ${result.timing.loopWait})`),
   ]
-  const rows = ROWS.map((row) => [row.title, ...results.map((result) => cell(row, result))])
+  const rows = ROWS.map((row) => [row.title, ...results.map((result) => cell(row, result))]).filter(([, ...cells]) =>
+    cells.some((text) => text !== ''),
+  )
   const widths = header.map((_, i) => Math.max(...[header, ...rows].map((cells) => cells[i]?.length ?? 0)))
   const rule = widths.map((width) => '-'.repeat(width))
   const lines = [header, rule, ...rows].map(
@@ -107,7 +113,7 @@ function cell(row: TableRow, result: Result): string {
   const runs = result.scenarios[row.scenario] ?? []
   if (runs.length === 0) return result.failures[row.scenario] ? 'failed' : ''
   const figure = (name: string): number => Math.round(median(runs.map((run) => run[name] ?? Number.NaN)) * 10) / 10
-  return row.cell(figure)
+  return row.cell(figure, runs)
 }
 
 export function save(folder: string, result: Result): void {
@@ -122,6 +128,6 @@ export function save(folder: string, result: Result): void {
     return `- ${label}: ${date.slice(0, 10)}, ${processors} processors with ${load} processes waiting for them, Node.js ${node}, PostgreSQL ${postgres}, ${store}`
   })
   const runs =
-    'Each figure is the median of the runs in the JSON file of the same name. The machines are shared and noisy: compare ratios within one day.'
+    'Each figure is the median of the runs in the JSON file of the same name; of two nodes that accept writes, the worst run. The machines are shared and noisy: compare ratios within one day.'
   writeFileSync(join(folder, 'README.md'), `# Measurements\n\n${runs}\n\n${table(all)}\n${machines.join('\n')}\n`)
 }

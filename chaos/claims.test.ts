@@ -14,7 +14,7 @@ function written(node: string, from: number, to: number): readonly Write[] {
 /** What n2 says at these seconds; n3 has said once that all is well. @returns when it was wrong */
 function wrong(rows: readonly Write[], code: string, atSeconds: readonly number[]): readonly string[] {
   const claim = (teller: string, s: number, said: string): Claim => {
-    return { teller, askedAt: s * 1000, answeredAt: s * 1000 + 100, code: said, sentence: 'x' }
+    return { teller, askedAt: s * 1000, answeredAt: s * 1000 + 100, code: said, sentence: 'x', problems: [] }
   }
   const claims = [claim('n3', 1, 'writable'), ...atSeconds.map((s) => claim('n2', s, code))]
   const found = wrongClaims(claims, { rows, transfers: [], appends: [], totals: [], streams: [] })

@@ -10,6 +10,7 @@ export interface Claim {
   readonly answeredAt: Moment
   readonly code: string
   readonly sentence: string
+  readonly problems: readonly { readonly member: string | null; readonly text: string }[]
 }
 
 const ASK_EVERY_MS = 500
@@ -32,6 +33,11 @@ export class ClaimKeeper {
     this.#running = members.map((member) => this.#ask(member, now))
   }
 
+  /** What each member has said last. */
+  get latest(): readonly Claim[] {
+    return [...new Map(this.claims.map((claim) => [claim.teller, claim])).values()]
+  }
+
   async stop(): Promise<void> {
     this.#stop.abort()
     await Promise.all(this.#running)
@@ -41,8 +47,17 @@ export class ClaimKeeper {
     while (!this.#stop.signal.aborted) {
       const askedAt = now()
       const answer = await member.rest('GET', '/dashboard/state', undefined, ANSWER_LIMIT_MS)
-      const state = answer?.json as { readonly verdict?: { readonly code: string; readonly sentence: string } } | null
-      if (state?.verdict) this.claims.push({ teller: member.name, askedAt, answeredAt: now(), ...state.verdict })
+      const state = answer?.json as
+        | (Pick<Claim, 'problems'> & { readonly verdict?: Pick<Claim, 'code' | 'sentence'> })
+        | null
+      if (state?.verdict)
+        this.claims.push({
+          teller: member.name,
+          askedAt,
+          answeredAt: now(),
+          ...state.verdict,
+          problems: state.problems,
+        })
       await sleep(Math.max(1, ASK_EVERY_MS - (now() - askedAt)))
     }
   }

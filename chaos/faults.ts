@@ -3,6 +3,7 @@ import { signalHost } from '../lab/host-processes.ts'
 import type { Member } from '../lab/member.ts'
 import type { Drop } from '../lab/network.ts'
 import { signalAll } from '../lab/processes.ts'
+import { setWallClock } from '../lab/wall-clock.ts'
 import { FAULTS, type FaultName, type PlannedFault } from './plan.ts'
 import { MEMBERS, STORES, type World } from './world.ts'
 
@@ -123,9 +124,9 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
   },
   'freeze-store': freezeStores,
   'freeze-store-majority': freezeStores,
-  'clock-step': (world, { member }, { strength }) => {
-    world.setClock(member, Math.round(between(-600, 600, strength)))
-    return () => world.setClock(member, 0)
+  'clock-step': (_, { member }, { strength }) => {
+    setWallClock(member.folder, Math.round(between(-600, 600, strength)))
+    return () => setWallClock(member.folder, 0)
   },
   'full-disk': (world, { member }) => world.fillDisk(member),
   switchover: async (world, { member, isPrimary }) => {

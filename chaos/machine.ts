@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs'
 import { filterScript } from '../lab/network.ts'
 import { command } from '../lab/shell.ts'
+import { libraryOfFaketime } from '../lab/wall-clock.ts'
 
 /** What this machine lets us do. A text is the reason why not. */
 export interface Machine {
@@ -68,10 +68,4 @@ async function permitted(argv: readonly string[], stdin = ''): Promise<true | st
 
 function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
-}
-
-/** Where Debian and Fedora put it. */
-function libraryOfFaketime(): string | null {
-  const places = [`/usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`, '/usr/lib64', '/usr/lib']
-  return places.map((folder) => `${folder}/faketime/libfaketime.so.1`).find(existsSync) ?? null
 }

@@ -22,6 +22,7 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --ttl N             seconds of the lease (default 10)
       --only KIND,KIND    only these faults: ${FAULT_NAMES.join(', ')}
       --verdict           asks the page of every member twice a second whether clients can write, and compares
+      --faults N          with --verdict: so many faults, each on a healthy cluster, in place of --minutes
       --quiet             only the result
   npm run chaos -- --kills 50 --freezes 50 --ttl 5
   npm run chaos -- --stress 60 --ttl 10      minutes of a busy machine and a slow store: nothing may fail over
@@ -29,6 +30,8 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
 
 Exit code: 0 nothing was wrong, 1 something was, 2 wrong usage, 3 this machine does not permit it.
 `
+/** About: the size of the disks is chosen by it. */
+const FAULTS_A_MINUTE = 4
 const MODES: readonly Mode[] = ['async', 'sync', 'quorum']
 
 async function main(): Promise<number> {
@@ -39,6 +42,7 @@ async function main(): Promise<number> {
       mode: { type: 'string', default: 'async' },
       ttl: { type: 'string', default: '10' },
       only: { type: 'string' },
+      faults: { type: 'string', default: '0' },
       kills: { type: 'string', default: '0' },
       freezes: { type: 'string', default: '0' },
       stress: { type: 'string', default: '0' },
@@ -51,7 +55,7 @@ async function main(): Promise<number> {
   const ttl = Number(values.ttl)
   const wanted = values.only?.split(',') ?? FAULT_NAMES
   const kinds = FAULT_NAMES.filter((name) => wanted.includes(name))
-  const numbers = [values.minutes, values.kills, values.freezes, values.stress].map(Number)
+  const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
   if (values.help || !mode || !(ttl >= 5) || kinds.length < wanted.length || !numbers.every((n) => n >= 0)) {
     say(USAGE)
     return values.help ? 0 : 2
@@ -62,7 +66,7 @@ async function main(): Promise<number> {
     say(`chaos: left out, this machine does not permit it: ${String(why)}`)
     return 3
   }
-  const [minutes = 0, kills = 0, freezes = 0, stress = 0] = numbers
+  const [minutes = 0, kills = 0, freezes = 0, stress = 0, singleFaults = 0] = numbers
   const timing = timingFor(ttl)
   const stop = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => stop.abort())
@@ -70,7 +74,10 @@ async function main(): Promise<number> {
   const blows = [...repeat('kill', kills), ...repeat('freeze', freezes)]
   if (blows.length > 0) return tellCampaign(await runCampaign({ ...common, blows }), blows.length)
   if (stress > 0) return tellStress(await runStress({ ...common, lengthMs: stress * 60_000 }))
-  return attack({ ...common, kinds, verdict: values.verdict }, { seed: values.seed, minutes, only: values.only })
+  return attack(
+    { ...common, kinds, singleFaults, verdict: values.verdict || singleFaults > 0 },
+    { seed: values.seed, minutes: singleFaults > 0 ? singleFaults / FAULTS_A_MINUTE : minutes, only: values.only },
+  )
 }
 
 async function attack(
@@ -81,10 +88,12 @@ async function attack(
   for (const { kind, why } of leftOut) say(`left out: ${kind} (${why})`)
   const { mode, timing } = common
   const only = run.only === undefined ? '' : ` --only ${run.only}`
-  const again = `npm run chaos -- --minutes ${run.minutes} --seed ${run.seed} --mode ${mode} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
+  const length = common.singleFaults > 0 ? `--faults ${common.singleFaults}` : `--minutes ${run.minutes}`
+  const again = `npm run chaos -- ${length} --seed ${run.seed} --mode ${mode} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
   say(again)
   const result = await runChaos({ ...common, kinds, seed: run.seed, lengthMs: run.minutes * 60_000 })
   say(`\n${mode}, ttl ${timing.ttl}, seed ${run.seed}, load of the machine ${load()}`)
+  if (result.pages !== null) say(result.pages)
   say(reportOf(result))
   if (result.folder !== null) say(`logs, journals and what the clients saw: ${result.folder}\nagain: ${again}`)
   return result.verdict.violations.length === 0 ? 0 : 1

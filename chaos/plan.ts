@@ -93,6 +93,20 @@ export function planFaults(rng: Rng, lengthMs: number, kinds: readonly FaultName
   return plan
 }
 
+/** Faults that are carried out one by one, each from time 0: long enough to be named, and some for a failover. */
+export function planSingleFaults(rng: Rng, count: number, kinds: readonly FaultName[]): readonly PlannedFault[] {
+  const weighted = kinds.flatMap((kind) => Array.from({ length: FAULTS[kind].weight }, () => kind))
+  return Array.from({ length: count }, (_, i) => ({
+    number: i + 1,
+    kind: rng.pick(weighted),
+    atMs: 0,
+    forMs: rng.chance(0.25) ? 14_000 : 6000,
+    on: rng.chance(0.6) ? 'primary' : 'replica',
+    index: rng.int(0, 2),
+    strength: rng.next(),
+  }))
+}
+
 /** Which faults this machine permits, and why not the others. */
 export function permittedFaults(
   machine: Machine,

@@ -4,13 +4,14 @@ import type { Timing } from '../lab/member.ts'
 import { asUser, serverUser } from '../lab/server-user.ts'
 import { until } from '../lab/wait.ts'
 import { Rng } from '../sim/engine/random.ts'
+import { CAUSES, namingReport, namings } from './causes.ts'
 import { check, type Mode, type Verdict, type Violation } from './checker.ts'
 import { ClaimKeeper, claimCounts, wrongClaims } from './claims.ts'
 import { Clients } from './clients.ts'
 import type { FaultRecord, History } from './history.ts'
 import type { Machine } from './machine.ts'
 import { Nemesis } from './nemesis.ts'
-import { type FaultName, planFaults } from './plan.ts'
+import { type FaultName, planFaults, planSingleFaults } from './plan.ts'
 import { ACCOUNTS, createTables, fingerprint, OPENING_BALANCE, readFinalState } from './tables.ts'
 import { MAXIMUM_LAG, World } from './world.ts'
 
@@ -23,6 +24,8 @@ export interface RunOptions {
   readonly machine: Machine
   /** Whether what the page says is compared with what the clients achieve. */
   readonly verdict: boolean
+  /** So many faults, each on a healthy cluster, in place of a plan for `lengthMs`; 0: that plan. Needs `verdict`. */
+  readonly singleFaults: number
   readonly say: (text: string) => void
   readonly signal: AbortSignal
 }
@@ -34,6 +37,8 @@ export interface RunResult {
   /** From the end of the last fault until all three streamed; `null`: they did not within the limit. */
   readonly healedMs: number | null
   readonly unexpectedEnds: readonly string[]
+  /** What the pages said, and how soon they named the faults; `null`: they were not asked. */
+  readonly pages: string | null
   /** Where logs and journals are; `null`: nothing was wrong and they are gone. */
   readonly folder: string | null
 }
@@ -70,7 +75,18 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   )
   const unhealed: Violation[] = []
   try {
-    await nemesis.run(planFaults(rng.fork('faults'), lengthMs, kinds), signal)
+    if (page && options.singleFaults > 0) {
+      const named = kinds.filter((kind) => CAUSES[kind])
+      for (const fault of planSingleFaults(rng.fork('faults'), options.singleFaults, named)) {
+        if (signal.aborted) break
+        await world.cluster.healthy(HEAL_LIMIT_MS)
+        // Else what is left of the last fault would count as the name of this one.
+        await until('no page names the next fault', HEAL_LIMIT_MS, () =>
+          page.latest.every(({ problems }) => !problems.some(({ text }) => CAUSES[fault.kind]?.test(text))),
+        )
+        await nemesis.run([fault], signal)
+      }
+    } else await nemesis.run(planFaults(rng.fork('faults'), lengthMs, kinds), signal)
   } catch (error) {
     // What was seen until then is judged all the same.
     const reason = error instanceof Error ? error.message : String(error)
@@ -88,13 +104,21 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   await page?.stop()
   await clients.stop()
   const ranMs = clients.now()
-  if (page) say(`the members said: ${claimCounts(page.claims)}`)
+  const pages =
+    page && `the members said: ${claimCounts(page.claims)}\n${namingReport(namings(nemesis.records, page.claims))}`
   const wrong = page ? wrongClaims(page.claims, clients) : []
   try {
     const judged = await judge(world, clients, nemesis.records, options, unhealed)
     const verdict = { ...judged, violations: [...judged.violations, ...wrong] }
     if (verdict.violations.length > 0) saveEvidence(world, clients, nemesis.records, verdict)
-    return { verdict, faults: nemesis.records, lengthMs: ranMs, healedMs, unexpectedEnds: nemesis.unexpectedEnds }
+    return {
+      verdict,
+      pages,
+      faults: nemesis.records,
+      lengthMs: ranMs,
+      healedMs,
+      unexpectedEnds: nemesis.unexpectedEnds,
+    }
   } catch (error) {
     saveEvidence(world, clients, nemesis.records, null)
     throw error

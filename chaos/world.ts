@@ -1,4 +1,4 @@
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Cluster } from '../lab/cluster.ts'
@@ -6,8 +6,9 @@ import type { Host } from '../lab/host.ts'
 import { signalHost } from '../lab/host-processes.ts'
 import type { ConfigDocument, Member, Timing } from '../lab/member.ts'
 import { Network } from '../lab/network.ts'
-import { asUser, giveTo, serverUser } from '../lab/server-user.ts'
+import { giveTo, serverUser } from '../lab/server-user.ts'
 import { command } from '../lab/shell.ts'
+import { fakeTime, setWallClock } from '../lab/wall-clock.ts'
 import type { Mode } from './checker.ts'
 import type { Machine } from './machine.ts'
 
@@ -76,12 +77,6 @@ export class World {
     return this.network.namespaceOf(name)
   }
 
-  /** Steps the clock by which a member tells the time of day; the clock of its deadlines goes on as it did. */
-  setClock(member: Member, offsetSeconds: number): void {
-    const sign = offsetSeconds < 0 ? '-' : '+'
-    asUser(serverUser(), () => writeFileSync(clockFile(member.folder), `${sign}${Math.abs(offsetSeconds)}\n`))
-  }
-
   /** Leaves not a single block free on a member's disk. @returns what frees them */
   async fillDisk(member: Member): Promise<() => Promise<void>> {
     const disk = diskOf(member.folder)
@@ -116,7 +111,7 @@ export class World {
     }
     const user = serverUser()
     giveTo(user, disk, member.folder)
-    this.setClock(member, 0)
+    setWallClock(member.folder, 0)
     // What was done and why is wanted above all when the disk is full.
     member.config['journal'] = { dir: join(member.folder, 'journal') }
   }
@@ -124,19 +119,6 @@ export class World {
 
 function diskOf(memberFolder: string): string {
   return join(memberFolder, 'disk')
-}
-
-function clockFile(memberFolder: string): string {
-  return join(memberFolder, 'clock')
-}
-
-function fakeTime(library: string, memberFolder: string): Readonly<Record<string, string>> {
-  return {
-    LD_PRELOAD: library,
-    FAKETIME_TIMESTAMP_FILE: clockFile(memberFolder),
-    FAKETIME_CACHE_DURATION: '1',
-    DONT_FAKE_MONOTONIC: '1',
-  }
 }
 
 function dynamicConfig(mode: Mode, timing: Timing): ConfigDocument {

@@ -75,7 +75,7 @@ export class Member {
   readonly apiPort: number
   /** What the configuration file says; change it before `start` or before `writeConfig` and a reload. */
   readonly config: ConfigDocument
-  readonly #place: MemberPlace
+  #place: MemberPlace
   #agentCommand: readonly string[]
   #program: Program | null = null
 
@@ -113,6 +113,11 @@ export class Member {
   /** From its next start on another agent runs the member. @param command `{cfg}` stands for the configuration file */
   useAgent(command: readonly string[]): void {
     this.#agentCommand = command
+  }
+
+  /** For its agent and its server, from the next start on. */
+  addEnvironment(env: Readonly<Record<string, string>>): void {
+    this.#place = { ...this.#place, env: { ...this.#place.env, ...env } }
   }
 
   /** Starts the agent; returns as soon as its process exists. */

@@ -76,8 +76,8 @@ async function measure(
   }
   await cluster.bootstrap(LIMIT_MS)
   const writer = await Writer.start(cluster)
-  // What follows the beginning is no rest.
-  await sleep(2 * loopWait * 1000)
+  // What follows the beginning is no rest: on Consul members rest after two cycles without news.
+  await sleep(5 * loopWait * 1000)
   for (const { counts } of counters.values()) counts.clear()
   await sleep(cycles * loopWait * 1000)
   const counts = [...counters].map(([member, counter]) => [member, new Map(counter.counts)] as const)

@@ -1,0 +1,90 @@
+import type { ConsulStore } from '../lab/consul-store.ts'
+import { until } from '../lab/wait.ts'
+import { fakeTime, libraryOfFaketime, setWallClock } from '../lab/wall-clock.ts'
+import type { ZooKeeperStore } from '../lab/zookeeper-store.ts'
+import { HEAL_MS, probe } from './probe.ts'
+import type { Scenario } from './scenarios.ts'
+
+/** Far more than any `ttl`, and less than certificates last. */
+const AHEAD_S = 3600
+
+/**
+ * The ways in which a store can free a lock before its time. In each the agent of the primary is frozen: it can neither take the
+ * lock back nor stop its server.
+ */
+export const STORE_TRAPS: readonly Scenario[] = [
+  {
+    name: 'consul-agent-leaves',
+    repeats: true,
+    stores: ['consul'],
+    async prepare({ members, store }) {
+      for (const { name, config } of members)
+        config['consul'] = { host: `127.0.0.1:${(await (store as ConsulStore).clientOf(name)).port}` }
+    },
+    async run({ cluster, timing }) {
+      const store = cluster.store as ConsulStore
+      const { figures } = await probe(cluster, {
+        async act(old) {
+          old.signalAgent('SIGSTOP')
+          await (await store.clientOf(old.name)).stop('SIGTERM')
+        },
+        watchMs: timing.ttl * 500,
+        async after(old) {
+          await store.clientOf(old.name)
+          old.signalAgent('SIGCONT')
+        },
+      })
+      return figures
+    },
+  },
+  {
+    name: 'session-cut',
+    repeats: true,
+    stores: ['consul', 'zookeeper'],
+    async run({ cluster, timing }) {
+      const { figures } = await probe(cluster, {
+        async act(old) {
+          old.signalAgent('SIGSTOP')
+          await (cluster.store as ConsulStore | ZooKeeperStore).endSession(cluster.key('leader'))
+        },
+        watchMs: timing.ttl * 500,
+        after: async (old) => old.signalAgent('SIGCONT'),
+      })
+      return figures
+    },
+  },
+  {
+    name: 'clocks-ahead',
+    repeats: true,
+    stores: ['kubernetes'],
+    async prepare({ members }) {
+      const library = libraryOfFaketime()
+      if (library === null) throw new Error('libfaketime is missing (apt-get install libfaketime)')
+      for (const member of members) {
+        member.writeConfig()
+        setWallClock(member.folder, 0)
+        member.addEnvironment(fakeTime(library, member.folder))
+      }
+    },
+    async run({ cluster, timing }) {
+      const { figures } = await probe(cluster, {
+        async act(old) {
+          old.signalAgent('SIGSTOP')
+          const observers = cluster.members.filter((member) => member !== old)
+          for (const { folder } of observers) setWallClock(folder, AHEAD_S)
+          for (const member of observers)
+            await until(`the clock of ${member.name} is ahead`, HEAL_MS, async () => {
+              const [row] = await member.sql('SELECT extract(epoch FROM now()) AS seconds')
+              return Number(row?.['seconds']) > Date.now() / 1000 + AHEAD_S / 2
+            })
+        },
+        watchMs: timing.ttl * 500,
+        async after(old) {
+          for (const { folder } of cluster.members) setWallClock(folder, 0)
+          old.signalAgent('SIGCONT')
+        },
+      })
+      return figures
+    },
+  },
+]
