@@ -167,6 +167,7 @@ export class Agent {
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
       await this.#attempt(this.#useDynamic(view.config.document))
     await server.adopt(signal)
+    const postmaster = (): number | null => server.ports.postgres.current()?.pid ?? null
     const control = createControl({
       ha: this.#ha,
       loop: this.#loop,
@@ -182,9 +183,10 @@ export class Agent {
       insight: createInsight(this.#ha, {
         disks: this.#disks,
         lost: this.#lost,
+        postmaster,
         activity: new ActivityWatch({
           clock,
-          postmaster: () => server.ports.postgres.current()?.pid ?? null,
+          postmaster,
           sessions: (signal) => server.ports.sql.sessions(signal),
         }),
         ask: this.#parts.peers.ask,

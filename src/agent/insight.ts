@@ -13,13 +13,15 @@ interface InsightParts {
   readonly disks: Disks
   readonly lost: LostMembers
   readonly activity: ActivityWatch
+  /** Its process id. */
+  readonly postmaster: () => number | null
   readonly ask: Insight['ask']
 }
 
 /** What those see who look at the cluster through this agent. */
 export function createInsight(
-  { memory, clock, recovery, postgres }: Ha,
-  { disks, lost, activity, ask }: InsightParts,
+  { memory, clock, recovery }: Ha,
+  { disks, lost, activity, ask, postmaster }: InsightParts,
 ): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
   const startedAt = clock.now()
@@ -29,8 +31,8 @@ export function createInsight(
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
     lostMembers: () => lost.list(clock.now()),
     isServerSuspended() {
-      const postmaster = postgres.current()
-      return postmaster !== null && processStat(postmaster.pid)?.state === 'T'
+      const pid = postmaster()
+      return pid !== null && processStat(pid)?.state === 'T'
     },
     disks: () => disks.found,
     activity: () => activity.look(),

@@ -269,6 +269,8 @@ export interface MemberReport {
     readonly upstream?: string | null
     /** For so long no commit has come to an end */
     readonly stuck_ms?: number
+    /** Its postmaster was stopped by a signal and takes no new connections */
+    readonly suspended?: boolean
     readonly stuck_on?: 'disk' | 'standby'
     readonly slots: ReadonlyArray<Readonly<Record<string, unknown>>>
     readonly disks: ReadonlyArray<Readonly<Record<string, unknown>>>
