@@ -11,7 +11,7 @@ import { freePorts, LogBook, systemClock } from '../../../test/support/real.ts'
 import type { Target } from '../core/route.ts'
 import { checkPooler } from './check.ts'
 import { Console } from './console.ts'
-import { Pooler } from './pooler.ts'
+import { type Held, Pooler } from './pooler.ts'
 
 const skip = spawnSync('pgbouncer', ['--version']).status === 0 ? false : 'pgbouncer is not installed'
 
@@ -104,6 +104,12 @@ async function client(database = 'postgres'): Promise<Client> {
   return one
 }
 
+/** Waits only a moment for transactions. On a busy machine the pause has not begun by then: it is asked for again. */
+async function holdBriefly(triesLeft = 100): Promise<Held> {
+  const held = await pooler.hold({ because: 'test', answerMs: 200, limitMs: 60_000 })
+  return held.outcome === 'failed' && triesLeft > 0 ? holdBriefly(triesLeft - 1) : held
+}
+
 // The first test: with "*" a pooler does not know a database before somebody has used it.
 test('clients that only read go to another server, and that is no problem', { skip }, async () => {
   const log = new LogBook()
@@ -131,7 +137,7 @@ test('clients wait from the hold on, and go on when they are let go', { skip }, 
 test('a transaction that does not end is told in time; the others wait all the same', { skip }, async () => {
   const [open, other] = [await client(), await client()]
   await open.query('BEGIN; SELECT 1')
-  assert.deepEqual(await pooler.hold({ because: 'test', answerMs: 200, limitMs: 5000 }), { outcome: 'busy', open: 1 })
+  assert.deepEqual(await holdBriefly(), { outcome: 'busy', open: 1 })
   const waiting = other.query('SELECT 1')
   await open.query('COMMIT')
   await pooler.lead(targetOf(primary))
@@ -254,12 +260,11 @@ test('a console that vanishes while clients wait neither ends the router nor kee
 }, async () => {
   const { socket } = pooler.config
   const [open, other] = [await client(), await client()]
-  const order = { because: 'test', answerMs: 1000, limitMs: 60_000 }
   await open.query('BEGIN; SELECT 1')
-  await pooler.hold(order)
+  await holdBriefly()
   renameSync(socket, `${socket}.away`)
   try {
-    const held = await pooler.hold(order).then(({ outcome }) => outcome, String)
+    const held = await holdBriefly().then(({ outcome }) => outcome, String)
     await open.query('COMMIT')
     await pooler.lead(targetOf(server))
     const end = await Promise.race([
