@@ -20,7 +20,16 @@ test('a router keeps nothing of the looks of six hours', async (t) => {
     if (heapBytes.push(process.memoryUsage().heapUsed) === 2) end.abort()
   }
   const tls = { cacert: null, cert: null, key: null, keyPassword: null }
-  const config = { scope: 's', members: [], poolers: [], haproxy: null, credentials: null, tls, holdLimitMs: 1000 }
+  const config = {
+    scope: 's',
+    members: [],
+    discover: null,
+    poolers: [],
+    haproxy: null,
+    credentials: null,
+    tls,
+    holdLimitMs: 1000,
+  }
   await new Router(config, { clock: { ...systemClock, sleep }, log: new LogBook(), name: 'r' }).run(end.signal)
   const [before = 0, after = 0] = heapBytes
   t.diagnostic(`${after - before} bytes more`)

@@ -121,7 +121,9 @@ test('a router that is killed while clients wait lets them go on when it is star
     const from = await cluster.healthy(LIMIT_MS)
     const known = routerLog().length
     const moved = ctl(cluster, ['switchover', 'pooled', '--force'])
-    await until('clients wait', LIMIT_MS, () => routerLog().slice(known).includes('clients wait'))
+    await until('clients wait', LIMIT_MS, () => routerLog().slice(known).includes('clients wait')).catch(
+      async (error: unknown) => assert.fail(`${String(error)}\n${JSON.stringify(await moved)}\n${routerLog()}`),
+    )
     pooler.router?.signal('SIGKILL')
     await pooler.startRouter()
     assert.equal((await moved).code, 0)
