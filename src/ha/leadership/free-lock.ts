@@ -75,6 +75,7 @@ export function livingPrimary({
 }: Pick<Cycle, 'memory' | 'settings' | 'clock'>): Suspect | null {
   const { suspect } = memory.freeLock
   if (settings.paused || !suspect?.isPrimary) return null
-  const isOver = suspect.sign === 'lease-may-run' && elapsedMs(suspect.since, clock.now()) >= settings.ttlMs
+  const from = suspect.sign === 'lease-may-run' ? suspect.since : suspect.heardAt
+  const isOver = elapsedMs(from, clock.now()) >= settings.ttlMs
   return isOver ? null : suspect
 }

@@ -26,21 +26,32 @@ export const consentFromBeforeTheStart: RaceRule = {
   },
 }
 
-export const primaryWithoutAgent: RaceRule = {
+export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings' | 'now'>> = {
   name: 'a primary that runs on without its agent is left alone',
   // The agent of leader A was ended in pause, then the cluster was resumed: A's key expires, and A goes on taking writes.
   prevents: 'Two servers take writes: no guard stops the old one, and only the server itself can say that it is there.',
-  judge({ unattended, settings }) {
+  judge({ unattended, settings, now }) {
     if (!unattended || unattended.sign === 'lease-may-run') return null
-    const { name, sign, role, silentMs } = unattended
+    const { name, sign, role, isSlow, silentMs } = unattended
     if (role === 'primary') {
       const text = `Primary (${name}) is still alive without an agent: ${SIGNS[sign]}. Start its agent, or stop it`
       const because = `${name} still is a primary without an agent, ${SIGNS[sign]}; start its agent, or stop it`
       return { verdict: 'stand-back', because, notes: [{ level: 'warning', text }] }
     }
-    // A busy server may be late with its answer. A host that says "nobody listens here" has answered. Where the leader was not left
-    // in pause, silence mostly means that its host is lost.
-    if (sign !== 'left-in-pause' || role !== 'unknown' || silentMs >= settings.ttlMs) return null
+    // A busy server may be late with its answer. A host that says "nobody listens here" has answered.
+    if (role !== 'unknown' || silentMs >= settings.ttlMs) return null
+    if (isSlow) {
+      const text = `Primary (${name}) has no agent and does not answer, but was alive less than ttl ago. Start its agent, or stop it`
+      const because = `${name} was a primary without an agent less than ttl ago, and no lease guard stops it`
+      return {
+        verdict: 'stand-back',
+        because,
+        notes: [{ level: 'warning', text }],
+        lookAgainAt: later(now, LOOK_AGAIN_MS),
+      }
+    }
+    // No sign of life at all mostly means that its host is lost. During a pause only an operator's order leads here.
+    if (sign !== 'left-in-pause' || settings.paused) return null
     const text = `Primary (${name}) was left in pause without an agent and does not answer now: waiting for it, at most ttl`
     const because = `${name} was left in pause as a primary, and has not answered for less than ttl`
     return { verdict: 'stand-back', because, notes: [{ level: 'warning', text }] }
@@ -53,7 +64,7 @@ const SIGNS: Readonly<Record<Exclude<SignOfPrimary, 'lease-may-run'>, string>> =
   'sends-wal': 'it still sends its WAL to this member',
 }
 
-/** How soon a member looks again whether the guard has stopped that primary. */
+/** How soon a member looks again whether that primary has stopped. */
 const LOOK_AGAIN_MS = 1000
 
 export const primaryWithLease: RaceRule = {

@@ -523,3 +523,63 @@ test('6.2 a primary that is slow to answer is no dead one: it was heard since th
   assert.equal(await rule(false, true), 'follow-not-healthiest')
   assert.equal(await rule(false, false), 'promote-by-acquiring', 'its host is lost')
 })
+
+/** Patroni ran the leader `b`, and was killed. */
+async function withoutGuard(key: JsonObject = {}): Promise<Scene> {
+  const s = new Scene().leader('b').member('b', { version: '4.1.4', ...key })
+  await s.cycle()
+  s.peers.set('b', { kind: 'unreachable', name: 'b' })
+  s.server.remoteRole = 'primary'
+  return s.leader(null)
+}
+
+test('6.2 a primary without a lease guard is not passed over for one late answer', async () => {
+  const s = await withoutGuard()
+  await s.cycle()
+  s.server.remoteRole = 'unknown'
+  s.nowMs += 29_000
+  assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
+  s.nowMs += 1000
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'silent for a ttl')
+})
+
+test('6.2 a primary without a lease guard that takes no more connections is followed while it sends WAL', async () => {
+  for (const key of [{}, { pause: true }]) {
+    const s = await withoutGuard(key)
+    Object.assign(s.server, { remoteRole: 'unknown', difference: 'reload' })
+    for (let round = 0; round < 4; round += 1) {
+      s.server.lsn += 8
+      s.nowMs += 20_000
+      assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
+    }
+    assert.ok(!s.did('reload following nobody as replica'))
+    s.nowMs += 30_000
+    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  }
+})
+
+test('6.2 where the key of the last leader has no address, the server that sends WAL is asked', async () => {
+  for (const url of [42, 'nonsense']) {
+    const s = await withoutGuard({ conn_url: url })
+    assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
+    assert.ok(s.said('WARNING Primary (b:5432) is still alive without an agent'))
+  }
+})
+
+test('11 a failover that is ordered in pause waits while the old primary takes writes without its agent', async () => {
+  for (const end of ['not-running', 'unknown'] as const) {
+    const s = (await withoutGuard({ pause: true })).config({ pause: true }).request({ member: 'a' })
+    await s.cycle()
+    assert.equal(s.keys.has('leader'), false)
+    assert.ok(s.said('WARNING Primary (b) is still alive without an agent'))
+    s.server.remoteRole = end
+    if (end === 'unknown') {
+      assert.notEqual((await s.cycle()).rule, 'promote-by-acquiring', 'one late answer')
+      s.nowMs += 30_000
+    }
+    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  }
+  const lost = (await withoutGuard({ pause: true })).config({ pause: true }).request({ member: 'a' })
+  lost.server.remoteRole = 'unknown'
+  assert.equal((await lost.cycle()).rule, 'promote-by-acquiring', 'a lost host delays no order')
+})

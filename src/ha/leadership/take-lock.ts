@@ -3,6 +3,7 @@ import { elect } from './contests.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { cleanRequest } from './operator-request.ts'
 import { OWN_RULES } from './own-rules.ts'
+import { primaryWithoutAgent } from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
@@ -11,6 +12,12 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   const own = await gatherOwnFacts(c)
   const early = decide(OWN_RULES, own)
   await carryOut(c, early)
+  if (early.verdict === 'lead' && own.server.kind !== 'primary') {
+    // An order in pause is not raced for, but in pause no guard has stopped the old primary either.
+    const verdict = decide([primaryWithoutAgent], { ...own, unattended: await unattendedServer(c) })
+    await carryOut(c, verdict)
+    return verdict.verdict !== 'stand-back'
+  }
   if (early.verdict !== 'undecided') {
     // Whoever races asks it too: a standby goes on following a primary that still takes writes.
     if (own.server.kind === 'standby' && !own.settings.paused) await unattendedServer(c)

@@ -1,4 +1,5 @@
 import { isVersionBelow } from '../../cluster/member.ts'
+import { memberAddress } from '../../cluster/member-rows.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { leaderMember } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -19,7 +20,7 @@ export interface Suspect {
   readonly name: string
   readonly sign: SignOfPrimary
   readonly server: Upstream
-  /** It has said so since nobody has the lock. */
+  /** It has said or shown so since nobody has the lock. */
   readonly isPrimary: boolean
   /** When it last answered, or was first asked. */
   readonly heardAt: Instant
@@ -42,8 +43,11 @@ export async function unattendedServer(
   const limitMs = sign === 'left-in-pause' ? insideCycleMs(c, LEFT_IN_PAUSE_MS) : FORMER_LEADER_MS
   const role = await withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery.roleOf(server, budget.signal))
   const now = c.clock.now()
-  const heardAt = role === 'unknown' ? suspect.heardAt : now
-  const isPrimary = suspect.isPrimary || role === 'primary'
+  // A server that has no connection left for the question still sends its WAL. Where no guard will stop it, that is its answer.
+  const sendsWal =
+    role === 'unknown' && sign !== 'lease-may-run' && !c.settings.standbyCluster && isReceiving(c.memory, seen)
+  const heardAt = role === 'unknown' && !sendsWal ? suspect.heardAt : now
+  const isPrimary = suspect.isPrimary || role === 'primary' || sendsWal
   noteSuspect(c.memory, role === 'primary' || role === 'unknown' ? { ...suspect, isPrimary, heardAt } : null)
   const isSlow = role === 'unknown' && (suspect.isPrimary || isReceiving(c.memory, seen))
   return { name, sign, role, isSlow, silentMs: elapsedMs(heardAt, now), suspectedMs: elapsedMs(suspect.since, now) }
@@ -57,9 +61,9 @@ function findSuspect(
   const member = lockedView && leaderMember(lockedView)
   const now = clock.now()
   const unheard = { isPrimary: false, heardAt: now, since: now }
-  if (member) {
+  if (member?.name === self) return null
+  if (member && memberAddress(member).host !== null) {
     const { name, data } = member
-    if (name === self || data.connUrl === null) return null
     const server: Upstream = { kind: 'member', member }
     if (data.paused) return { name, sign: 'left-in-pause', server, ...unheard }
     const hasGuard = !isVersionBelow(data.agentVersion, FIRST_WITH_GUARD)
