@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
 import type { ClusterView } from '../cluster/view.ts'
-import type { WorkerEventType } from '../cluster/worker-event.ts'
+import type { WorkerEvent, WorkerEventType } from '../cluster/worker-event.ts'
 import type { NodeRow, NodeStep, NodeTable } from '../ports/citus.ts'
 import type { Clock } from '../ports/clock.ts'
 import { NodeKeeper } from './node-keeper.ts'
@@ -25,6 +25,11 @@ class Formation {
   readonly troubles: (string | null)[] = []
   readonly log: string[] = []
   failure: string | null = null
+  /** No server can be added at this host. */
+  unreachable: string | null = null
+  /** The next answer of the store waits for this. */
+  delay: Promise<void> | null = null
+  readonly cooldownsMs: number[] = []
   #rows: readonly NodeRow[] = [
     { id: 1, group: 0, host: 'c', port: 5432, role: 'primary' },
     { id: 2, group: 1, host: 'a', port: 5432, role: 'primary' },
@@ -52,7 +57,10 @@ class Formation {
 
   readonly #table: NodeTable = {
     read: async () => this.failure ?? this.#rows,
-    run: async (steps) => {
+    run: async (steps, cooldownMs) => {
+      this.cooldownsMs.push(cooldownMs)
+      if (steps.some((step) => typeof step !== 'string' && step.kind === 'add' && step.node.host === this.unreachable))
+        return 'no route'
       if (this.failure !== null) return this.failure
       this.done.push(...steps.map(inWords))
       this.#rows = moved(this.#rows, steps)
@@ -66,19 +74,24 @@ class Formation {
     log: {
       debug: () => {},
       info: (text) => this.log.push(text),
-      warning: () => {},
+      warning: (text) => this.log.push(text),
       error: assert.fail,
       critical: () => {},
     },
     connect: () => this.#table,
-    groups: async () => ({ kind: 'done', value: this.groups }),
+    groups: async () => {
+      const [value, delay] = [new Map(this.groups), this.delay]
+      this.delay = null
+      await delay
+      return { kind: 'done', value }
+    },
     leads: () => this.leads,
     retryTimeoutMs: () => 10_000,
     report: (trouble) => this.troubles.push(trouble),
   })
 
-  async tell(type: WorkerEventType, leader: string): Promise<readonly string[]> {
-    await this.keeper.receive({ type, group: 1, leader, timeoutMs: 30_000, cooldownMs: 10_000 }, BUDGET)
+  async tell(type: WorkerEventType, leader: string, more: Partial<WorkerEvent> = {}): Promise<readonly string[]> {
+    await this.keeper.receive({ type, group: 1, leader, timeoutMs: 30_000, cooldownMs: 10_000, ...more }, BUDGET)
     return this.settled()
   }
 
@@ -156,4 +169,58 @@ test('a coordinator that does not lead any more lets go of its transaction, and 
   f.leads = false
   assert.deepEqual(await f.look(), ['close'])
   assert.deepEqual(await f.tell('after_promote', 'a'), [])
+})
+
+test('an event lets queries wait no longer than the ttl of its group, whatever it asks for', async () => {
+  const f = new Formation()
+  await f.tell('before_demote', 'a', { timeoutMs: 86_400_000, cooldownMs: 86_400_000 })
+  assert.deepEqual(f.cooldownsMs, [10_000])
+  await f.pass(30_000)
+  assert.deepEqual(await f.look(), ['2 is at a', 'commit'])
+})
+
+test('queries do not wait for ever for a group that has vanished from the store', async () => {
+  const f = new Formation()
+  await f.tell('before_demote', 'a')
+  f.groups.delete(1)
+  await f.pass(30_000)
+  assert.deepEqual(await f.look(), ['rollback'])
+})
+
+test('a late answer of the store does not undo what was told since', async () => {
+  for (const begin of [(f: Formation) => f.look(), (f: Formation) => f.tell('before_promote', 'a')]) {
+    const f = new Formation()
+    let answer = (): void => {}
+    f.delay = new Promise((resolve) => {
+      answer = resolve
+    })
+    const late = begin(f)
+    await f.settled()
+    f.groups.set(1, groupOf('b', { a: {}, b: {} }))
+    assert.equal((await f.tell('after_promote', 'b')).at(-1), 'commit')
+    answer()
+    assert.deepEqual([...(await late), ...(await f.settled())], [])
+  }
+})
+
+test('a replica with an address that cannot be in the table does not hinder a failover, and is named once', async () => {
+  for (const address of ['b:5432', 'c:5432', 'x:99999999999', 'x:0', `${'x'.repeat(300)}:5432`, 'x\u0000y:5432']) {
+    const f = new Formation()
+    f.groups.set(1, groupOf('b', { b: {}, odd: { conn_url: `postgres://${address}/postgres` } }))
+    assert.deepEqual(await f.look(), ['begin', '2 is at a-demoted', '3 is at a', '2 is at b', 'commit'], address)
+    await f.look()
+    assert.equal(f.log.filter((line) => line.startsWith('odd of group 1 is left out of pg_dist_node: ')).length, 1)
+  }
+})
+
+test('the trouble of one group stays reported while others are well, until that group is gone', async () => {
+  const f = new Formation()
+  f.unreachable = 'x'
+  f.groups.set(2, groupOf('x', { x: {} }))
+  f.groups.set(3, groupOf('y', { y: {} }))
+  await f.look()
+  assert.match(f.troubles.at(-1) ?? '', /for group 2: no route$/)
+  f.groups.delete(2)
+  await f.look()
+  assert.equal(f.troubles.at(-1), null)
 })

@@ -1,9 +1,11 @@
-import { type ClusterView, isLocked, leaderMember, lockOwner } from '../cluster/view.ts'
+import { adjustedTiming } from '../cluster/settings.ts'
+import { isLocked, leaderMember, lockOwner } from '../cluster/view.ts'
 import type { WorkerEvent } from '../cluster/worker-event.ts'
 import type { CoordinatorDesk, NodeTable } from '../ports/citus.ts'
 import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Log } from '../ports/log.ts'
+import { type Groups, withUsableAddresses } from './addresses.ts'
 import { NodeWork } from './node-work.ts'
 import { wantedNodes } from './nodes.ts'
 
@@ -13,7 +15,7 @@ export interface KeeperParts {
   /** A connection for a new leader. */
   readonly connect: () => NodeTable
   /** All groups of the formation, as the store has them now. */
-  readonly groups: (budget: Budget) => Promise<StoreOutcome<ReadonlyMap<number, ClusterView>>>
+  readonly groups: (budget: Budget) => Promise<StoreOutcome<Groups>>
   /** This member leads the coordinator, and its server can be written to. */
   readonly leads: () => boolean
   readonly retryTimeoutMs: () => number
@@ -30,6 +32,12 @@ export class NodeKeeper implements CoordinatorDesk {
   /** Of the time for which this member leads. */
   #work: NodeWork | null = null
   #isLooking = false
+  /** Counts the reads of the store. Their answers may come in another order. */
+  #reads = 0
+  /** By group: the read that belongs to its latest event. Earlier ones are out of date. */
+  readonly #toldAt = new Map<number, number>()
+  /** Those that have been logged. */
+  #faults: readonly string[] = []
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
@@ -42,10 +50,12 @@ export class NodeKeeper implements CoordinatorDesk {
   }
 
   async receive(event: WorkerEvent, budget: Budget): Promise<void> {
-    const { groups, log } = this.#parts
+    const { log } = this.#parts
     if (event.group === 0 || !this.#current()) return
-    const { type, group, leader, timeoutMs, cooldownMs } = event
-    const read = await groups(budget)
+    const { type, group, leader } = event
+    const turn = ++this.#reads
+    const read = await this.#groups(budget)
+    if (this.#isOvertaken(group, turn)) return
     const view = read.kind === 'done' ? read.value.get(group) : undefined
     const isLeader = view !== undefined && lockOwner(view) === leader
     const nodes = isLeader ? wantedNodes(view, { leaves: type === 'before_demote' }) : null
@@ -53,6 +63,11 @@ export class NodeKeeper implements CoordinatorDesk {
       const because = read.kind === 'done' ? 'the store does not show it as the leader' : read.reason
       return log.info(`Discarding event ${type} of ${leader} in group ${group}: ${because}`)
     }
+    this.#toldAt.set(group, turn)
+    // An honest worker sends the timings of its group. No request stops the queries for longer.
+    const { timing } = adjustedTiming(view?.config?.document ?? {})
+    const timeoutMs = Math.min(event.timeoutMs, timing.ttl * 1000)
+    const cooldownMs = Math.min(event.cooldownMs, timing.retryTimeout * 1000)
     const done = this.#current()?.take({ group, nodes, type, timeoutMs, cooldownMs, isTold: true }, budget.signal)
     if (type === 'before_demote') await done
   }
@@ -70,17 +85,31 @@ export class NodeKeeper implements CoordinatorDesk {
     return this.#work
   }
 
+  #isOvertaken(group: number, turn: number): boolean {
+    return turn < (this.#toldAt.get(group) ?? 0)
+  }
+
+  async #groups(budget: Budget): Promise<StoreOutcome<Groups>> {
+    const read = await this.#parts.groups(budget)
+    if (read.kind !== 'done') return read
+    const { groups, faults } = withUsableAddresses(read.value)
+    for (const fault of faults) if (!this.#faults.includes(fault)) this.#parts.log.warning(fault)
+    this.#faults = faults
+    return { ...read, value: groups }
+  }
+
   /** Also mends what could not be told, or not be done, before. */
   async #look(work: NodeWork): Promise<void> {
-    const { clock, groups, log, retryTimeoutMs } = this.#parts
+    const { clock, log, retryTimeoutMs } = this.#parts
     this.#isLooking = true
     try {
       const cooldownMs = retryTimeoutMs()
-      const read = await withBudget(clock, cooldownMs, work.signal, groups)
+      const turn = ++this.#reads
+      const read = await withBudget(clock, cooldownMs, work.signal, (budget) => this.#groups(budget))
       if (read.kind !== 'done') return
-      const lost = [...read.value].flatMap(([group, view]) => (isLocked(view) ? [] : [group]))
-      work.noteLeaderless(lost)
+      work.noteLed([...read.value].flatMap(([group, view]) => (isLocked(view) ? [group] : [])))
       for (const [group, view] of read.value) {
+        if (this.#isOvertaken(group, turn)) continue
         const { state, role } = leaderMember(view)?.data ?? {}
         const nodes = state === 'running' && role === 'primary' ? wantedNodes(view, { leaves: false }) : null
         if (nodes) work.suggest({ group, nodes, type: 'after_promote', timeoutMs: 0, cooldownMs, isTold: false })

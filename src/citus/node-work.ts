@@ -17,6 +17,8 @@ export class NodeWork {
   readonly #parts: WorkParts
   readonly #end = new AbortController()
   readonly #waiting = new Map<Task, () => void>()
+  /** By group: why its last task failed. */
+  readonly #failures = new Map<number, string>()
   #queue: readonly Task[] = []
   #held: Held | null = null
   /** As the table has them; `null`: to be read. */
@@ -55,13 +57,14 @@ export class NodeWork {
   /** A task that follows from the store. Most of the time there is nothing to do. */
   suggest(task: Task): void {
     const isNeeded = !this.#rows || this.#held?.group === task.group || stepsOf(task, this.#rows, null).length > 0
-    if (isNeeded) this.#add(task)
+    if (isNeeded || this.#failures.has(task.group)) this.#add(task)
   }
 
-  /** @param groups those of which nobody has the lock */
-  noteLeaderless(groups: readonly number[]): void {
+  /** @param groups those that have a leader */
+  noteLed(groups: readonly number[]): void {
+    for (const group of this.#failures.keys()) if (!groups.includes(group)) this.#tell(group, null)
     if (!this.#held) return
-    this.#held = { ...this.#held, isLeaderless: groups.includes(this.#held.group) }
+    this.#held = { ...this.#held, isLeaderless: !groups.includes(this.#held.group) }
     this.#wake()
   }
 
@@ -144,7 +147,10 @@ export class NodeWork {
 
   #tell(group: number, failure: string | null): void {
     if (this.signal.aborted) return
-    this.#parts.report(failure && `pg_dist_node of the coordinator is not right for group ${group}: ${failure}`)
+    if (failure === null) this.#failures.delete(group)
+    else this.#failures.set(group, failure)
+    const lines = [...this.#failures].map(([one, why]) => `for group ${one}: ${why}`)
+    this.#parts.report(lines.length === 0 ? null : `pg_dist_node of the coordinator is not right ${lines.join('; ')}`)
   }
 }
 

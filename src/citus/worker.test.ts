@@ -57,3 +57,15 @@ test('a coordinator that is away keeps nobody from stopping', async () => {
   assert.deepEqual(await settled(), [])
   assert.deepEqual(world.log, ['The coordinator is not told of before_demote: it has no leader'])
 })
+
+test('that there is a primary is told until it arrives, since queries wait for it; the failure is logged once', async () => {
+  const { world, news, settled } = worker()
+  for (const status of [503, 503, 200]) {
+    world.status = status
+    news.announcePrimary()
+    assert.deepEqual(await settled(), [line('after_promote')])
+  }
+  news.announcePrimary()
+  assert.deepEqual(await settled(), [])
+  assert.equal(world.log.length, 1)
+})

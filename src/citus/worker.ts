@@ -31,6 +31,8 @@ export class WorkerNews implements Coordinator {
   readonly isThere = true
   readonly #parts: WorkerParts
   #told: WorkerEventType | null = null
+  /** The last failure that was logged; `null`: the last event arrived. */
+  #failure: string | null = null
   /** They arrive in their order. */
   #last: Promise<void> = Promise.resolve()
 
@@ -52,28 +54,36 @@ export class WorkerNews implements Coordinator {
 
   #tell(type: WorkerEventType, limitMs: number, signal: AbortSignal): Promise<void> {
     this.#told = type
-    const turn = this.#last.then(() =>
-      withBudget(this.#parts.clock, limitMs, signal, (budget) => this.#send(type, budget)),
-    )
+    const turn = this.#last.then(async () => {
+      const { clock, log } = this.#parts
+      const failure = await withBudget(clock, limitMs, signal, (budget) => this.#send(type, budget))
+      if (failure !== null && failure !== this.#failure) log.warning(failure)
+      this.#failure = failure
+      // Queries may wait for this event: the next cycle tells it again.
+      if (failure !== null && this.#told === type) this.#told = null
+    })
     this.#last = turn.catch((error: unknown) => this.#parts.log.error('The coordinator could not be told', error))
     return this.#last
   }
 
-  async #send(type: WorkerEventType, budget: Budget): Promise<void> {
+  /** @returns why it did not arrive */
+  async #send(type: WorkerEventType, budget: Budget): Promise<string | null> {
     const { ask, coordinator, group, log, name, settings } = this.#parts
     const read = await coordinator(budget)
     const apiUrl = read.kind === 'done' ? leaderMember(read.value)?.data.apiUrl : null
     if (!apiUrl) {
       const because = read.kind === 'done' ? 'it has no leader' : read.reason
-      return log.warning(`The coordinator is not told of ${type}: ${because}`)
+      return `The coordinator is not told of ${type}: ${because}`
     }
     const { ttlMs, retryTimeoutMs } = settings()
     const event = { type, group, leader: name, timeoutMs: ttlMs, cooldownMs: retryTimeoutMs }
     const request = { method: 'POST', endpoint: 'citus', body: printJson(printWorkerEvent(event)) } as const
     const answer = await ask(apiUrl, request, budget)
-    if (answer.kind === 'answered' && answer.status === 200)
-      return log.info(`Told the coordinator at ${apiUrl}: ${type}`)
+    if (answer.kind === 'answered' && answer.status === 200) {
+      log.info(`Told the coordinator at ${apiUrl}: ${type}`)
+      return null
+    }
     const because = answer.kind === 'answered' ? `it answered ${answer.status}` : answer.reason
-    log.warning(`The coordinator at ${apiUrl} was not told of ${type}: ${because}`)
+    return `The coordinator at ${apiUrl} was not told of ${type}: ${because}`
   }
 }

@@ -1,0 +1,49 @@
+import type { Member } from '../cluster/member.ts'
+import { memberAddress } from '../cluster/member-rows.ts'
+import { type ClusterView, lockOwner } from '../cluster/view.ts'
+
+/** The groups of a formation by their numbers. */
+export type Groups = ReadonlyMap<number, ClusterView>
+
+/** Citus takes 255 characters, and the row of a primary that stops gets a suffix. */
+const HOST = /^[\w.:%-]{1,247}$/
+const PORT_MAX = 65_535
+
+/**
+ * Leaves out the members whose addresses `pg_dist_node` would refuse. The rows of a group move in one transaction, so one such
+ * replica would keep the coordinator from a new primary. Of two members with one address a leader keeps it.
+ * @returns the groups without them, and a sentence for each
+ */
+export function withUsableAddresses(all: Groups): { readonly groups: Groups; readonly faults: readonly string[] } {
+  const members = [...all]
+    .flatMap(([group, view]) =>
+      view.members.map((member) => ({ group, member, leads: member.name === lockOwner(view) })),
+    )
+    .filter(({ member, leads }) => leads || member.data.state === 'running')
+    .sort((a, b) => Number(b.leads) - Number(a.leads))
+  const owners = new Map<string, string>()
+  const faults = new Map<Member, string>()
+  for (const { group, member } of members) {
+    const who = `${member.name} of group ${group}`
+    const address = usableAddress(member)
+    if (address !== null && !owners.has(address)) {
+      owners.set(address, who)
+      continue
+    }
+    const because =
+      address === null
+        ? 'conn_url in its key has no valid host and port'
+        : `${address} is the address of ${owners.get(address)}`
+    faults.set(member, `${who} is left out of pg_dist_node: ${because}`)
+  }
+  const groups = [...all].map(
+    ([group, view]) => [group, { ...view, members: view.members.filter((member) => !faults.has(member)) }] as const,
+  )
+  return { groups: new Map(groups), faults: [...faults.values()] }
+}
+
+function usableAddress(member: Member): string | null {
+  const { host, port } = memberAddress(member)
+  const isPort = port !== null && Number.isInteger(port) && port > 0 && port <= PORT_MAX
+  return isPort && HOST.test(host ?? '') ? `${host}:${port}` : null
+}
