@@ -1,5 +1,7 @@
+import { agentKind } from '../cluster/agent-kind.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
-import { MINIMUM_GUARDED_TIMING } from '../cluster/settings.ts'
+import type { Member } from '../cluster/member.ts'
+import { adjustedTiming, MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, TIMING_KEYS } from '../cluster/settings.ts'
 import { readDynamic } from '../config/dynamic.ts'
 import type { Finding } from '../config/section.ts'
 import { similarName } from '../config/similar-name.ts'
@@ -43,6 +45,18 @@ export function refuseUnusable(before: JsonObject, after: JsonObject): void {
 /** A typing error would change nothing and nobody would know why. */
 export function tellFindings(log: Log, before: JsonObject, after: JsonObject): void {
   for (const one of newFindings(before, after)) log.warning(print(one))
+}
+
+/** Patroni has no lease guard, and raises timings that are only safe with one. */
+export function tellTimingOfPatroni(log: Log, members: readonly Member[], document: JsonObject): void {
+  const names = members.filter(({ data }) => agentKind(data) === 'patroni').map(({ name }) => name)
+  if (names.length === 0) return
+  const ours = adjustedTiming(document, MINIMUM_GUARDED_TIMING).timing
+  const theirs = adjustedTiming(document, MINIMUM_TIMING).timing
+  for (const [key, field] of Object.entries(TIMING_KEYS)) {
+    if (ours[field] !== theirs[field])
+      log.warning(`${key}: Patroni (${names.join(', ')}) uses ${theirs[field]}, not ${ours[field]}`)
+  }
 }
 
 function print({ path, message }: Finding): string {

@@ -213,3 +213,14 @@ test('8.8 a parameter of PostgreSQL that is misspelled is refused, one that nobo
   assert.match(told.err, /of_our_own_build: PostgreSQL has no such parameter$/m)
   assert.equal(world.written.length, 1)
 })
+
+test('a timing that Patroni would raise is warned of while it runs a member', async () => {
+  const argv = ['edit-config', '-q', '--force', '-s', 'ttl=5', '-s', 'loop_wait=1', '-s', 'retry_timeout=2']
+  const ours = { version: '5.0.0' }
+  const mixed = { ...ORDERS, 'members/db1': ours, 'members/db2': ours }
+  const { err } = await testWorld({ orders: mixed }).run(...argv)
+  assert.match(err, /ttl: Patroni \(db3\) uses 20, not 5/)
+  assert.match(err, /retry_timeout: Patroni \(db3\) uses 3, not 2/)
+  assert.doesNotMatch(err, /loop_wait/)
+  assert.equal((await testWorld({ orders: { ...mixed, 'members/db3': ours } }).run(...argv)).err, '')
+})

@@ -2,7 +2,7 @@ import type { JsonObject } from '../../cluster/json.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text, texts } from '../cli/options.ts'
 import { changedConfig, isSameValue, parseMapping } from '../config-edit.ts'
-import { refuseUnusable, tellFindings } from '../config-findings.ts'
+import { refuseUnusable, tellFindings, tellTimingOfPatroni } from '../config-findings.ts'
 import { type EditedConfig, editConfig } from '../editing.ts'
 import { CtlError } from '../errors.ts'
 import { clusterName, groupOrConfigured, readSnapshot, tryStore } from '../reading.ts'
@@ -39,7 +39,7 @@ export default defineCommand({
     const { terminal, stores } = session
     const cluster = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
-    const { config } = (await readSnapshot(session, cluster, group)).groups[0].view
+    const { config, members } = (await readSnapshot(session, cluster, group)).groups[0].view
     if (!config) throw new CtlError(`The config key does not exist in the cluster ${cluster}`)
     const before = await yamlText(config.document)
     const after =
@@ -51,6 +51,7 @@ export default defineCommand({
     }
     if (!options.force) refuseUnusable(config.document, after.value)
     tellFindings(session.log, config.document, after.value)
+    tellTimingOfPatroni(session.log, members, after.value)
     if (!options.quiet) await showDiff(session, before, after.text)
     if (!(await mayApply(session, options))) return
     const written = await tryStore(session, { cluster, group }, (store, budget) =>

@@ -41,7 +41,7 @@ export default defineCommand({
       await takeStep(session, { cluster, group }, next.member, { to, force })
       return
     }
-    terminal.write(stepText(session, cluster, next, to))
+    terminal.write(stepText(session, { cluster, group }, next, to))
     if (next.kind === 'mend') session.noteFailure()
   },
 })

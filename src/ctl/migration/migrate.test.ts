@@ -111,6 +111,8 @@ test('--step pauses, waits for the other agent, and resumes; when it does not co
       return answer(sent)
     }
     found.onWait = (waitedMs) => {
+      // The store is away for a while.
+      found.storeAnswers = waitedMs > 10_000 && waitedMs < 40_000 ? 'unknown' : 'done'
       if (comes && waitedMs > 60_000 && waitedMs < 63_000)
         found.clusters.set('orders', paused([PATRONI, OURS, PATRONI]))
     }
@@ -137,4 +139,31 @@ test('status, why and backups do not take a healthy Patroni for an agent that is
   assert.match((await found.run('status')).out, /If it is Patroni, use matriarchctl list/)
   assert.doesNotMatch((await found.run('why')).out, /does not answer/)
   assert.match((await found.run('backups')).err, /run by Patroni, which makes no backups/)
+})
+
+test('--step asks to stop no agent that does not know of the pause: it would stop PostgreSQL', async () => {
+  const all = [PATRONI, PATRONI, PATRONI]
+  for (const status of [200, 401]) {
+    const found = world(keys(all))
+    const { answer } = found
+    found.answer = (sent) => {
+      if (sent.method !== 'PATCH') return answer(sent)
+      if (status === 200) found.clusters.set('orders', keys(all, { config: { pause: true } }))
+      return answered(status, '')
+    }
+    const { code, out, err } = await found.run('migrate', '--step', '--force')
+    assert.equal(code, 1)
+    assert.doesNotMatch(out, /systemctl stop/)
+    assert.match(err, status === 200 ? /db1, db2, db3 did not confirm the pause/ : /orders could not be paused/)
+  }
+})
+
+test('every command that is named for a group of Citus names that group', async () => {
+  const found = world({})
+  found.clusters.set('orders/2', keys([PATRONI, PATRONI, PATRONI]))
+  Object.assign(found.env, { PATRONI_CITUS_GROUP: '0', PATRONI_CITUS_DATABASE: 'shop' })
+  const { out } = await found.run('migrate', '--group', '2')
+  const commands = out.split('\n').filter((line) => /ctl (pause|resume|migrate) /.test(line))
+  assert.equal(commands.length, 4)
+  for (const line of commands) assert.match(line, / orders --group 2\b/)
 })

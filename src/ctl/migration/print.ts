@@ -31,7 +31,19 @@ export function hostText({ name, host }: MigratingMember): string {
   return host === null || host === name ? name : `${name} (${host})`
 }
 
-export function stepText({ program }: Session, cluster: string, step: NextStep, to: Destination): string {
+/** The cluster that migrates; of a Citus formation one group. */
+export interface Place {
+  readonly cluster: string
+  readonly group: number | null
+}
+
+/** As a command line names it. Without its group a command would act on the group of the configuration file. */
+export function placeText({ cluster, group }: Place): string {
+  return group === null ? cluster : `${cluster} --group ${group}`
+}
+
+export function stepText({ program }: Session, place: Place, step: NextStep, to: Destination): string {
+  const cluster = placeText(place)
   const other = to === 'matriarch' ? 'patroni' : 'matriarch'
   const planBack = `${program} migrate --to ${other} ${cluster}`
   switch (step.kind) {

@@ -5,18 +5,14 @@ import { LiveLine } from '../progress.ts'
 import { readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
+import { StoreAway } from '../without-store.ts'
 import { type MigratingMember, migratingMembers } from './members.ts'
 import { type Destination, TITLES } from './plan.ts'
-import { exchangeCommands, hostText } from './print.ts'
+import { exchangeCommands, hostText, type Place, placeText } from './print.ts'
 
 const POLL_MS = 2000
 /** For a person who has to log in to another host. */
 const LIMIT_MS = 1_800_000
-
-interface Place {
-  readonly cluster: string
-  readonly group: number | null
-}
 
 /**
  * Pauses the cluster, waits until a person has exchanged the agent of a member, looks whether PostgreSQL went on, and resumes.
@@ -29,9 +25,10 @@ export async function takeStep(
   { to, force }: { readonly to: Destination; readonly force: boolean },
 ): Promise<void> {
   const { terminal, program } = session
-  const question = `Pause ${place.cluster} until ${TITLES[to]} runs ${member.name}?`
+  const question = `Pause ${placeText(place)} until ${TITLES[to]} runs ${member.name}?`
   if (!force && !(await confirm(terminal, question))) throw new CtlError('Nothing was changed')
-  await setPause(session, true, { ...place, wait: true })
+  await setPause(session, true, { ...place, wait: false })
+  await pauseConfirmed(session, place)
   const commands = exchangeCommands(to).map((command) => `  ${command}\n`)
   terminal.write(
     `Now on ${hostText(member)}, with the same configuration file and as the same user:\n${commands.join('')}`,
@@ -40,12 +37,33 @@ export async function takeStep(
   if (after === null) {
     const back = to === 'matriarch' ? 'patroni' : 'matriarch'
     throw new CtlError(
-      `${member.name} is not run by ${TITLES[to]} after ${LIMIT_MS / 60_000} minutes. The cluster stays paused. To go back: start ${back} on ${hostText(member)} again, then: ${program} resume --wait ${place.cluster}`,
+      `${member.name} is not run by ${TITLES[to]} after ${LIMIT_MS / 60_000} minutes. The cluster stays paused. To go back: start ${back} on ${hostText(member)} again, then: ${program} resume --wait ${placeText(place)}`,
     )
   }
   const isSame = member.startedAt !== null && member.startedAt === after.startedAt
   terminal.write(`${member.name} is run by ${TITLES[to]}; PostgreSQL ${isSame ? 'went on' : 'was restarted'}\n`)
   await setPause(session, false, { ...place, wait: true })
+}
+
+/**
+ * An agent that does not know of the pause stops PostgreSQL when it ends, or takes over from a primary whose agent is away.
+ * @throws {CtlError} when not every member has said within `ttl` that it knows
+ */
+async function pauseConfirmed(session: Session, place: Place): Promise<void> {
+  const { clock, signal, program } = session
+  const since = clock.now()
+  for (;;) {
+    const [{ view, settings }] = (await readSnapshot(session, place.cluster, place.group)).groups
+    if (!settings.paused) throw new CtlError(`${placeText(place)} could not be paused. Stop no agent`)
+    const unaware = view.members.filter(({ data }) => !data.paused).map(({ name }) => name)
+    if (unaware.length === 0) return
+    if (clock.now() >= later(since, settings.ttlMs))
+      throw new CtlError(
+        `${unaware.join(', ')} did not confirm the pause. Stop no agent. To end the pause: ${program} resume --wait ${placeText(place)}`,
+      )
+    await clock.sleep(POLL_MS, signal)
+    signal.throwIfAborted()
+  }
 }
 
 /** @returns the member as it is then; `null`: it took too long */
@@ -61,7 +79,13 @@ async function exchanged(
   while (clock.now() < deadline) {
     await clock.sleep(POLL_MS, signal)
     signal.throwIfAborted()
-    const snapshot = await readSnapshot(session, cluster, group)
+    // To end here would leave the cluster paused while its operator is busy on another host.
+    const snapshot = await readSnapshot(session, cluster, group).catch((error: unknown) => {
+      if (!(error instanceof StoreAway)) throw error
+      line.show('the store does not answer')
+      return null
+    })
+    if (snapshot === null) continue
     const member = (await migratingMembers(session, snapshot.groups[0])).find(({ name }) => name === before.name)
     const isBack = member?.silence === null && member.startedAt !== null && member.isLeader === before.isLeader
     if (isBack && member.kind === to) {
