@@ -34,6 +34,10 @@ export class CopyReadiness {
     for (const name of names) this.#queue.set(name, null)
   }
 
+  keepOnly(isWanted: (name: string) => boolean): void {
+    for (const name of this.#queue.keys()) if (!isWanted(name)) this.#queue.delete(name)
+  }
+
   clear(): void {
     this.#queue.clear()
   }

@@ -91,6 +91,7 @@ export class ServerSlots implements ReplicationSlots {
       this.#readiness.clear()
       return []
     }
+    this.#readiness.keepOnly((one) => wanted.get(one)?.kind === 'logical')
     await this.#judgeCopies(situation, observation, signal)
     const missing = steps.flatMap((step) => (step.kind === 'copy-logical' ? [step.name] : []))
     const broken = this.#advance.takeBroken().filter((one) => wanted.get(one)?.kind === 'logical')
