@@ -5,11 +5,14 @@ import { type CtlResult, type RunOptions, run } from './ctl.ts'
 import type { Member } from './member.ts'
 import { isOpenToAll } from './programs.ts'
 
-const BUILT = '.build/packages/patroni-4.1.4'
+const CURRENT = '4.1.4'
 
 /** What `scripts/patroni.mjs` has made; `null`: it is not there, and tests that need it say so. */
-export function patroniFolder(): string | null {
-  const found = [process.env['PATRONI'], BUILT].find((folder) => folder && existsSync(join(folder, 'bin/patroni')))
+export function patroniFolder(version = CURRENT): string | null {
+  const given = version === CURRENT ? process.env['PATRONI'] : undefined
+  const found = [given, `.build/packages/patroni-${version}`].find(
+    (folder) => folder && existsSync(join(folder, 'bin/patroni')),
+  )
   return found === undefined ? null : resolve(found)
 }
 
@@ -23,11 +26,11 @@ export class Patroni {
   readonly #kinds = new Map<Member, Kind>()
 
   /** @throws when it is not there */
-  constructor(cluster: Cluster) {
-    const folder = patroniFolder()
+  constructor(cluster: Cluster, version = CURRENT) {
+    const folder = patroniFolder(version)
     if (folder === null) throw new Error('Patroni is not there: ./check --only patroni says why')
     this.#cluster = cluster
-    this.#folder = isOpenToAll(join(folder, 'bin/patroni')) ? folder : join(cluster.folder, 'patroni')
+    this.#folder = isOpenToAll(join(folder, 'bin/patroni')) ? folder : join(cluster.folder, `patroni-${version}`)
     if (this.#folder !== folder) cpSync(folder, this.#folder, { recursive: true, verbatimSymlinks: true })
     this.#python = join(this.#folder, 'bin/python3')
   }

@@ -13,7 +13,7 @@ import { findKubernetes } from './kubernetes.mjs'
 import { runLint } from './lint.mjs'
 import { findNewerPostgres } from './newer-postgres.mjs'
 import { MAJORS, otherPostgres } from './other-postgres.mjs'
-import { findPatroni } from './patroni.mjs'
+import { findPatroni, OLDER_PATRONIS } from './patroni.mjs'
 import { pathWithPromtool } from './promtool.mjs'
 import { globSources } from './sources.mjs'
 import { grouped, isPure } from './test-groups.mjs'
@@ -174,6 +174,10 @@ function runPatroni() {
     return { passed: 0, failed: 0, skipped: 1 }
   }
   if (FINDS[options.dcs]?.() === false) return { passed: 0, failed: 0, skipped: 1 }
+  for (const version of options.only.includes('patroni') ? OLDER_PATRONIS : []) {
+    const older = findPatroni(version)
+    if (!older.folder) process.stdout.write(`    no Patroni ${version} here: ${older.missing}\n`)
+  }
   const files = tests('test/patroni').filter(
     (file) => options.only.includes('patroni') || file.endsWith('/migration.test.js'),
   )

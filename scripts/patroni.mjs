@@ -5,13 +5,15 @@ import { join, resolve } from 'node:path'
 import { run } from './older-package.mjs'
 
 const VERSION = '4.1.4'
+/** Those of test/patroni/older.test.ts. */
+export const OLDER_PATRONIS = ['4.0.7', '3.3.8']
 /** The distribution's own Python first: one from a version manager lies in the home of its user, where no server can run it. */
 const PYTHONS = ['/usr/bin/python3', 'python3']
 
 /** @returns the folder of the environment; `{ missing }`: why there is none, in one line */
 export function findPatroni(version = VERSION) {
   const given = process.env.PATRONI
-  if (given && existsSync(join(given, 'bin/patroni'))) return { folder: given }
+  if (version === VERSION && given && existsSync(join(given, 'bin/patroni'))) return { folder: given }
   const folder = resolve(`.build/packages/patroni-${version}`)
   if (existsSync(folder)) return { folder }
   const making = `${folder}.making`

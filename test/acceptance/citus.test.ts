@@ -26,9 +26,9 @@ before(async () => {
       purpose: 'citus',
     },
     [
-      ['c1', 'c2'],
-      ['v1', 'v2'],
-      ['w1', 'w2'],
+      ['c1', 'c2', 'c3'],
+      ['v1', 'v2', 'v3'],
+      ['w1', 'w2', 'w3'],
     ],
   )
   await open(formation)
@@ -71,6 +71,40 @@ told('10.5 the host of a worker is lost: the coordinator finds the new primary, 
   await formation.knows([2], LIMIT_MS)
 })
 
+told('requests to /citus that no worker has sent cost clients no error, and a ttl at most', async (t) => {
+  const coordinator = await formation.leader(0, LIMIT_MS)
+  const { name } = await formation.leader(1, LIMIT_MS)
+  const event = { type: 'before_demote', group: 1, leader: name, timeout: 86_400, cooldown: 86_400 }
+  const cases = [
+    [{ type: 'drop' }, 400],
+    [{ group: '1; --' }, 400],
+    [{ timeout: -1 }, 400],
+    [{ group: 0 }, 200],
+    [{ group: 1e30 }, 200],
+    [{ leader: "x'\n" }, 200],
+    [{}, 200],
+  ] as const
+  const { errors } = await withClients(formation, async (clients) => {
+    for (const [change, status] of cases)
+      assert.equal((await coordinator.rest('POST', '/citus', { ...event, ...change }, LIMIT_MS))?.status, status)
+    await clients.goOn(LIMIT_MS)
+    t.diagnostic(`longest wait ${seconds(clients.longestMs())}`)
+  })
+  assert.deepEqual(errors, [])
+})
+
+told('a worker is switched over while the coordinator is away, which finds it when it is back', async () => {
+  const worker = await formation.healthy(1, LIMIT_MS)
+  const from = worker.logSize()
+  const coordinators = formation.groups[0] ?? []
+  await Promise.all(coordinators.map((member) => member.killHost()))
+  await switchOver(formation, 1)
+  assert.match(worker.logSince(from), /The coordinator .*not told of before_demote: /)
+  for (const member of coordinators) await member.start()
+  await formation.knows([0, 1, 2], LIMIT_MS)
+  assert.deepEqual((await withClients(formation, async () => {})).errors, [])
+})
+
 told('10.5 the coordinator is switched over: the new one knows all workers', async () => {
   await switchOver(formation, 0)
   await formation.knows([0, 1, 2], LIMIT_MS)
@@ -78,7 +112,7 @@ told('10.5 the coordinator is switched over: the new one knows all workers', asy
 })
 
 told('10.5 one more replica of a worker is known to the coordinator, and the tool shows all groups', async () => {
-  await (await formation.add('w3', 2)).start()
+  await (await formation.add('w4', 2)).start()
   await formation.knows([2], LIMIT_MS)
   const table = await order(formation, 'list', 'shop')
   assert.match(table, /^\+ Citus cluster: shop -/)

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
+import { sleep, until } from '../../lab/wait.ts'
+import { assertNoBug, assertNothingLost } from '../support/looks.ts'
+import { BOTH_KINDS, HEAL_MS, SHORT_LEASE, SideBySide } from '../support/side-by-side.ts'
+import { story } from '../support/story.ts'
+import { whileWriting } from '../support/writing.ts'
+
+let both: SideBySide
+const told = (title: string, tell: () => Promise<void>): void => story(title, () => both.cluster, tell, 4 * HEAL_MS)
+
+before(async () => {
+  both = await SideBySide.start('mpm', { storeOutages: true, dcs: { failsafe_mode: true } })
+})
+
+after(() => both?.cluster.destroy())
+
+async function storeStops(): Promise<void> {
+  await until(
+    'the failsafe key names all',
+    HEAL_MS,
+    async () => Object.keys(await both.document('failsafe')).length === 3,
+  )
+  // Each member has to read it.
+  await sleep(2 * SHORT_LEASE.loopWait * 1000)
+  await both.cluster.store.stop()
+}
+
+for (const kind of BOTH_KINDS) {
+  told(`a primary of ${kind} goes on without the store, on the consent of the other kind`, async () => {
+    const { leader } = await both.ledBy(kind)
+    const server = leader.postmasterPid()
+    await both.keepsLead(leader, async () => {
+      await storeStops()
+      await sleep(1.5 * SHORT_LEASE.ttl * 1000)
+      await both.cluster.store.start()
+    })
+    assert.equal(leader.postmasterPid(), server)
+  })
+}
+
+told(
+  'without the store and without an agent of Matriarch a primary of Patroni steps down, and loses nothing',
+  async () => {
+    const { cluster } = both
+    const { leader, other } = await both.ledBy('patroni')
+    const { writer } = await whileWriting(
+      cluster,
+      async () => {
+        await storeStops()
+        other.signalAgent('SIGKILL')
+        await until(
+          'it is a standby',
+          HEAL_MS,
+          async () => (await leader.sql('SELECT 1 WHERE pg_is_in_recovery()')).length === 1,
+        )
+        await cluster.revive()
+      },
+      () => cluster.healthy(HEAL_MS),
+    )
+    assertNothingLost(await writer.account())
+    assertNoBug(cluster)
+  },
+)

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Cluster } from '../../lab/cluster.ts'
+import { assertNoBug } from '../support/looks.ts'
+import { HEAL_MS, SideBySide } from '../support/side-by-side.ts'
+
+async function begin(cluster: Cluster): Promise<void> {
+  await Promise.all(cluster.members.map((member) => member.start()))
+  await cluster.healthy(HEAL_MS)
+}
+
+for (const kinds of ['mpm', 'pmp']) {
+  test(`three empty members (${kinds}) start at once: one of them begins the cluster`, async (t) => {
+    const { cluster } = await SideBySide.start(kinds, { begin })
+    t.after(() => cluster.destroy())
+    assert.equal(
+      cluster.members.filter((one) => one.logSince().includes('trying to bootstrap a new cluster')).length,
+      1,
+    )
+    assertNoBug(cluster)
+  })
+}

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
+import { ctl } from '../../lab/ctl.ts'
+import type { Member } from '../../lab/member.ts'
+import { sleep, until } from '../../lab/wait.ts'
+import { assertNoBug } from '../support/looks.ts'
+import { BOTH_KINDS, HEAL_MS, SHORT_LEASE, SideBySide } from '../support/side-by-side.ts'
+import { story } from '../support/story.ts'
+
+let both: SideBySide
+const told = (title: string, tell: () => Promise<void>): void => story(title, () => both.cluster, tell, 4 * HEAL_MS)
+
+before(async () => {
+  both = await SideBySide.start('pmm')
+})
+
+after(() => both?.cluster.destroy())
+
+told('a primary of Patroni that was left in pause is passed over neither by an order nor after a resume', async () => {
+  const { leader, other, third } = await both.ledBy('patroni')
+  const standsBack = (member: Member): Promise<boolean> => {
+    const from = member.logSize()
+    return until(`${member.name} stands back`, HEAL_MS, () => member.logSince(from).includes('it was left in pause'))
+  }
+  await both.keepsLead(leader, async () => {
+    await both.pause()
+    await leader.stop(HEAL_MS)
+    await both.lockEnds()
+    await Promise.all([standsBack(other), other.rest('POST', '/failover', { candidate: other.name })])
+    await both.cluster.store.delete(both.cluster.key('failover'))
+    await both.resume()
+    await Promise.all([other, third].map(standsBack))
+    await leader.start()
+  })
+})
+
+for (const [kind, next] of [
+  ['patroni', 'matriarch'],
+  ['matriarch', 'patroni'],
+] as const) {
+  told(`the primary is handed from ${kind} to ${next} in a pause that is longer than ttl`, async () => {
+    const { leader } = await both.become(`${kind[0]}mp`)
+    await both.keepsLead(leader, async () => {
+      await both.pause()
+      await leader.stop(HEAL_MS)
+      const refused = await ctl(both.cluster, ['resume', '--wait'])
+      assert.equal(refused.code, 1, refused.stdout)
+      assert.match(refused.stderr, /start its agent first: members that Patroni runs/)
+      await both.lockEnds()
+      await both.exchange(leader, next)
+      await until('it has the lock again', HEAL_MS, () => both.cluster.store.get(both.cluster.key('leader')))
+      await both.resume()
+    })
+  })
+}
+
+for (const kind of BOTH_KINDS) {
+  told(`in pause ${kind} hands over on request`, async () => {
+    const { leader, other } = await both.ledBy(kind)
+    await both.pause()
+    assert.equal(await both.losesLead(leader, () => both.switchTo(other)), other)
+    await both.resume()
+  })
+
+  told(`in pause ${kind} leaves a killed primary stopped; after the resume there is one again`, async () => {
+    const { leader } = await both.ledBy(kind)
+    await both.pause()
+    leader.killPostmaster()
+    await both.lockEnds()
+    await sleep(2 * SHORT_LEASE.loopWait * 1000)
+    assert.deepEqual([leader.postmasterPid(), await both.cluster.leader()], [null, null])
+    await both.order('matriarch', 'resume', '--force')
+    await both.cluster.healthy(HEAL_MS)
+    assertNoBug(both.cluster)
+  })
+}

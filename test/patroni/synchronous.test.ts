@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
+import type { Member } from '../../lab/member.ts'
+import { until } from '../../lab/wait.ts'
+import { assertNoBug } from '../support/looks.ts'
+import { BOTH_KINDS, HEAL_MS, SHORT_LEASE, SideBySide } from '../support/side-by-side.ts'
+import { story } from '../support/story.ts'
+
+let both: SideBySide
+const told = (title: string, tell: () => Promise<void>): void => story(title, () => both.cluster, tell, 4 * HEAL_MS)
+
+before(async () => {
+  both = await SideBySide.start('mpm', { timing: { ...SHORT_LEASE, loopWait: 1 } })
+})
+
+after(() => both?.cluster.destroy())
+
+/** The `sync` key and PostgreSQL name the same standbys: these, or else all. */
+async function synchronous(state: 'sync' | 'quorum', only?: Member): Promise<void> {
+  const leader = await both.cluster.healthy(HEAL_MS)
+  const names = (only ? [only] : both.cluster.members.filter((one) => one !== leader)).map(({ name }) => name)
+  await until(`${names.join()} are ${state}`, HEAL_MS, async () => {
+    const key = await both.document('sync')
+    assert.deepEqual([key['leader'], String(key['sync_standby']).split(',').sort()], [leader.name, names])
+    const rows = await leader.sql(
+      'SELECT application_name AS name FROM pg_stat_replication WHERE sync_state = $1 ORDER BY 1',
+      [state],
+    )
+    assert.deepEqual(
+      rows.map(({ name }) => name),
+      names,
+    )
+    return true
+  })
+}
+
+const MODES = [
+  { title: 'quorum', mode: 'quorum', count: 1, strict: false },
+  { title: 'two synchronous standbys', mode: true, count: 2, strict: false },
+  { title: 'two synchronous standbys, strict', mode: true, count: 2, strict: true },
+] as const
+
+for (const { title, mode, count, strict } of MODES) {
+  const state = mode === 'quorum' ? 'quorum' : 'sync'
+  for (const kind of BOTH_KINDS) {
+    told(
+      `${title}, led by ${kind}: no row is lost with the host${strict ? '' : ', a switchover or the agent'}`,
+      async () => {
+        await both.configure({ synchronous_mode: mode, synchronous_node_count: count, synchronous_mode_strict: strict })
+        const { leader } = await both.ledBy(kind)
+        await synchronous(state)
+        const next = await both.losesLead(leader, () => leader.killHost())
+        await synchronous(state)
+        if (strict) return
+        await both.losesLead(next, () => both.switchTo(leader))
+        await synchronous(state)
+        await both.losesLead(leader, () => leader.stop(HEAL_MS))
+        await synchronous(state)
+      },
+    )
+  }
+}
+
+for (const kind of BOTH_KINDS) {
+  told(`${kind} obeys the tag nosync of the other kind`, async () => {
+    await both.configure({ synchronous_mode: true, synchronous_node_count: 2, synchronous_mode_strict: false })
+    const { other, third } = await both.ledBy(kind)
+    await synchronous('sync')
+    await both.tag(other, { nosync: true })
+    await synchronous('sync', third)
+    await both.tag(other, {})
+    assertNoBug(both.cluster)
+  })
+}
