@@ -53,6 +53,9 @@ async function pauseConfirmed(session: Session, place: Place): Promise<void> {
   const { clock, signal, program } = session
   const since = clock.now()
   for (;;) {
+    // Also before the first read: the server of the store that answers may be a moment behind.
+    await clock.sleep(POLL_MS, signal)
+    signal.throwIfAborted()
     const [{ view, settings }] = (await readSnapshot(session, place.cluster, place.group)).groups
     if (!settings.paused) throw new CtlError(`${placeText(place)} could not be paused. Stop no agent`)
     const unaware = view.members.filter(({ data }) => !data.paused).map(({ name }) => name)
@@ -61,8 +64,6 @@ async function pauseConfirmed(session: Session, place: Place): Promise<void> {
       throw new CtlError(
         `${unaware.join(', ')} did not confirm the pause. Stop no agent. To end the pause: ${program} resume --wait ${placeText(place)}`,
       )
-    await clock.sleep(POLL_MS, signal)
-    signal.throwIfAborted()
   }
 }
 
