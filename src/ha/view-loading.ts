@@ -1,8 +1,9 @@
 import type { JsonObject } from '../cluster/json.ts'
+import { memberAddress } from '../cluster/member-rows.ts'
 import { adjustedTiming, clusterSettings, type Timing } from '../cluster/settings.ts'
 import type { Instant } from '../cluster/time.ts'
 import { LONG_AGO } from '../cluster/time.ts'
-import { type ClusterView, isLocked, lockOwner } from '../cluster/view.ts'
+import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import { withPromisedLeader } from './failsafe.ts'
 import { forgetLease } from './lease.ts'
 import type { Memory } from './memory.ts'
@@ -72,7 +73,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     view: read,
     viewAt: clock.now(),
     lastSeen: Math.floor(clock.wallMs() / 1000),
-    lockedView: isLocked(read) ? read : (before.lockedView ?? read),
+    lockedView: isLocked(read) ? withLeaderAddress(read, before.lockedView) : (before.lockedView ?? read),
     owner,
   })
   if (owner !== name) forgetLease(memory)
@@ -80,6 +81,15 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     saw(ha, 'leader', { from: before.owner, to: owner, ttlMs: memory.settings.ttlMs })
   learnSettings(ha, view)
   return view
+}
+
+/** A leader's key without an address does not replace the one before: its server has to be asked when the lock ends. */
+function withLeaderAddress(read: ClusterView, before: ClusterView | null): ClusterView {
+  const leader = leaderMember(read)
+  if (!leader || !before || memberAddress(leader).host !== null) return read
+  const known = memberNamed(before, leader.name)
+  if (!known || memberAddress(known).host === null) return read
+  return { ...read, members: read.members.map((member) => (member === leader ? known : member)) }
 }
 
 /** The last valid document stays in force when the key is missing or malformed: the store may have been wiped. */

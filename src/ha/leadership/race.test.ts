@@ -583,3 +583,12 @@ test('11 a failover that is ordered in pause waits while the old primary takes w
   lost.server.remoteRole = 'unknown'
   assert.equal((await lost.cycle()).rule, 'promote-by-acquiring', 'a lost host delays no order')
 })
+
+test('6.2 a leader whose key has become nonsense is asked at the address that it had before', async () => {
+  const s = (await withoutGuard()).leader('b').member('b', { conn_url: [] })
+  s.server.streams = false
+  await s.cycle()
+  s.leader(null)
+  assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
+  assert.ok(s.said('WARNING Primary (b) is still alive without an agent'))
+})
