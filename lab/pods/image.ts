@@ -1,5 +1,6 @@
 import { dirname, join } from 'node:path'
 import type { Programs } from '../programs.ts'
+import type { NewerPostgres } from '../upgrade/installation.ts'
 import type { Image } from './container.ts'
 
 /** The image of packaging/image, made of what this machine has. */
@@ -34,4 +35,14 @@ export function memberImage({ agent, node, postgresBin }: Programs): Image {
       chown postgres /run /home/postgres
     `,
   }
+}
+
+/** The image of a member with one more major version. */
+export function withPostgres(image: Image, { binDir, major }: NewerPostgres): Image {
+  const place = `/usr/lib/postgresql/${major}`
+  const setUp = `${image.setUp}
+    [ -d ${place} ] || ln -s ${dirname(binDir)} ${place}
+    echo ${major} >> /usr/lib/matriarch-image/majors
+  `
+  return { ...image, setUp }
 }

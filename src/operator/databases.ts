@@ -9,7 +9,7 @@ import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
 import { type Look, messageOf } from './parts/look.ts'
 
-interface Access {
+export interface Access {
   readonly host: string
   readonly user: string
   readonly password: string
@@ -126,7 +126,11 @@ async function provide(client: Client, provisions: readonly Provision[]): Promis
   return made
 }
 
-async function inDatabase<T>(access: Access, database: string, work: (client: Client) => Promise<T>): Promise<T> {
+export async function inDatabase<T>(
+  access: Access,
+  database: string,
+  work: (client: Client) => Promise<T>,
+): Promise<T> {
   const client = await connect(access, database)
   try {
     return await work(client)

@@ -27,6 +27,8 @@ import { keepStatefulSet } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
 import { keepFinalizer, remove } from './removal.ts'
 import { agentPassword, passwords } from './secrets.ts'
+import { readStore } from './store.ts'
+import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
 import { growVolumes } from './volumes.ts'
 
 type Deps = Pick<Look, 'api' | 'clock' | 'log' | 'settings'>
@@ -77,7 +79,8 @@ export class Reconciler {
       return null
     }
     const outcome =
-      (await keepFinalizer(scope, object)) ?? (await make({ ...scope, manifest: parsed.manifest }, report))
+      (await keepFinalizer(scope, object)) ??
+      (await make({ ...scope, manifest: parsed.manifest }, report, textAt(object, 'status', 'majorVersion')))
     if (typeof outcome !== 'string') return outcome
     await report.tell((previous, now) => failedStatus({ generation, previous }, outcome, now))
     return RETRY_MS
@@ -86,13 +89,16 @@ export class Reconciler {
 
 /**
  * Everything that the cluster consists of, and then the next step for its members.
+ * @param lastVersion the major version that was last seen running
  * @returns when to look again; as text: why the look has ended early
  */
-async function make(look: Look, report: Report): Promise<number | null | string> {
+async function make(look: Look, report: Report, lastVersion: string): Promise<number | null | string> {
   const { api, manifest, settings, budget } = look
   const { namespace, name, spec } = manifest
   if (settings.docker_image === '' && spec.image === null) return NO_IMAGE
-  const lacking = await prepareOrigin({ api, namespace, budget }, manifest, settings)
+  const store = await readStore(look)
+  if (typeof store === 'string') return store
+  const lacking = await prepareOrigin(look, store)
   if (lacking !== null) return lacking
   const [known, agents, certificates, pods] = await Promise.all([
     passwords(api, manifest, settings, budget),
@@ -110,7 +116,7 @@ async function make(look: Look, report: Report): Promise<number | null | string>
     ...budgets(manifest, settings),
   ])
   if (trouble !== undefined) return trouble
-  const set = await keepStatefulSet(look, pods.items)
+  const set = await keepStatefulSet({ ...look, manifest: withVersionOfData(manifest, store, lastVersion) }, pods.items)
   if (typeof set === 'string') return set
   const seen = await observe(look, { pods: pods.items, revision: set.revision, password: agents.password })
   if (await answerSwitchover(api, manifest, seen, budget)) return SOON_MS
@@ -118,8 +124,7 @@ async function make(look: Look, report: Report): Promise<number | null | string>
   const volumes = await growVolumes(look, seen.pods)
   const databases = await keepDatabases(look, seen, known)
   const { poolers, failures: ofPoolers } = await keepPoolers(look)
-  const failures = [configured, volumes.failure, databases, ...ofPoolers].filter((one) => typeof one === 'string')
-  const step: RolloutStep =
+  const usual: RolloutStep =
     set.revision === null
       ? { kind: 'wait', reason: 'Kubernetes has not looked at the new template yet' }
       : nextStep({
@@ -130,9 +135,17 @@ async function make(look: Look, report: Report): Promise<number | null | string>
           isInWindow: isInWindow(spec.windows, look.clock.wallMs()),
           isSpreading: typeof configured === 'string' || configured.isSpreading,
         })
-  const facts = { ...seen, manifest, step, failures, poolers, volumeSize: volumes.size }
+  const upgrade = await keepVersion(look, { store, seen, step: usual, passwords: known })
+  const { step, majorVersion, previousMajorVersion } = upgrade
+  const failures = [configured, volumes.failure, databases, ...ofPoolers, upgrade.failure].filter(
+    (one) => typeof one === 'string',
+  )
+  const facts = { ...seen, majorVersion, manifest, step, failures, poolers, volumeSize: volumes.size }
   // Before the step: a switchover is answered when it is over.
-  await report.tell((previous, now) => clusterStatus({ ...facts, previous }, now), stepEvent(step))
+  await report.tell(
+    (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion }),
+    stepEvent(step),
+  )
   const failure = await perform(look, step, seen)
   if (failure !== null || failures.length > 0) return failure ?? RETRY_MS
   if (waitsFor(facts) !== null) return SOON_MS

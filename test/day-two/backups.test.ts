@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import { answers, applyCluster, ask, run, running, statusSays, story, WITH_BACKUPS } from './site.ts'
+import { answers, applyCluster, ask, run, running, statusSays, story, useKubernetes, WITH_BACKUPS } from './site.ts'
+
+useKubernetes()
 
 const NOTES = "SELECT string_agg(word, ' ' ORDER BY word) FROM notes"
 const { additionalVolumes } = WITH_BACKUPS

@@ -6,6 +6,7 @@ import { kubernetesProgram } from '../../lab/kubernetes.ts'
 import { CLUSTERS, ManagedCluster } from '../../lab/operator/managed-cluster.ts'
 import { type OperatorLab, startImageLab } from '../../lab/operator/operator-lab.ts'
 import { whyNoPods } from '../../lab/pods/permission.ts'
+import type { NewerPostgres } from '../../lab/upgrade/installation.ts'
 import { sleep, until } from '../../lab/wait.ts'
 import type { JsonObject } from '../../src/cluster/json.ts'
 import { isObserved } from '../../src/kubectl/status.ts'
@@ -31,13 +32,15 @@ let site: OperatorLab
 let kubeconfig: string
 let hasFailed = false
 
-before(async () => {
-  if (skip) return
-  site = await startImageLab()
-  kubeconfig = await site.lab.api.kubeconfig()
-})
-
-after(() => site?.close())
+/** Gives the stories of a file their Kubernetes. @param other a second major version in the image */
+export function useKubernetes(other?: NewerPostgres): void {
+  before(async () => {
+    if (skip) return
+    site = await startImageLab(other)
+    kubeconfig = await site.lab.api.kubeconfig()
+  })
+  after(() => site?.close())
+}
 
 /** A test in the Kubernetes of this file. Each goes on where the one before has ended. */
 export function story(title: string, tell: () => Promise<void>): void {
@@ -68,7 +71,7 @@ export function applyCluster(name: string, spec: object): Promise<string> {
     numberOfInstances: 1,
     postgresql: { version: site.major },
     volume: { size: '1Gi' },
-    patroni: { loop_wait: 2 },
+    patroni: { loop_wait: 3, ttl: 120, retry_timeout: 40 },
   }
   const manifest = {
     apiVersion: 'acid.zalan.do/v1',

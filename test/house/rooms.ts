@@ -85,9 +85,9 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   },
   'src/router/core': { rooms: PURE, packages: [] },
   'src/router': { rooms: [...BORDER, 'system', 'router/core'], packages: ['node:', 'pg'] },
-  'src/operator/core': { rooms: PURE, packages: [] },
+  'src/operator/core': { rooms: [...PURE, 'upgrade/core'], packages: [] },
   'src/operator': {
-    rooms: [...BORDER, 'system', 'client', 'dcs', 'postgres', 'operator/core'],
+    rooms: [...BORDER, 'system', 'client', 'dcs', 'postgres', 'upgrade/core', 'operator/core'],
     packages: ['node:', 'pg'],
   },
   'src/kubectl': { rooms: [...PURE, 'system', 'ctl', 'operator/core'], packages: ['node:'] },

@@ -30,6 +30,7 @@ const DEFAULTS = {
   pod_environment_secret: '',
   wal_s3_bucket: '',
   wal_gs_bucket: '',
+  major_version_upgrade_mode: 'manual',
   storage_resize_mode: 'pvc',
   enable_pod_disruption_budget: true,
   enable_pod_antiaffinity: true,

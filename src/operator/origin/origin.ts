@@ -11,7 +11,8 @@ import { statefulSet } from '../core/objects/stateful-set.ts'
 import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
 import { hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
-import { messageOf } from '../parts/look.ts'
+import { type Look, messageOf } from '../parts/look.ts'
+import type { Store } from '../store.ts'
 import { readData, readObject, readPlace, type Scope, writeSecret } from './variables.ts'
 
 const CLUSTER = { apiVersion: API_VERSION, kind: 'postgresql' }
@@ -28,12 +29,16 @@ interface NewCluster {
  * no source any more.
  * @returns why the pods cannot be made yet
  */
-export async function prepareOrigin(scope: Scope, manifest: Manifest, settings: Settings): Promise<string | null> {
+export async function prepareOrigin(
+  { api, budget, manifest, settings }: Pick<Look, 'api' | 'budget' | 'manifest' | 'settings'>,
+  { system }: Store,
+): Promise<string | null> {
+  const scope = { api, budget, namespace: manifest.namespace }
   const { clone, standby } = manifest.spec
   const name = originSecretOf(manifest.name)
   const cluster = { scope, manifest, settings }
   try {
-    const isNew = (clone !== null || standby !== null) && !(await isInitialized(cluster))
+    const isNew = system === ''
     if (isNew && standby) await sharePasswords(cluster, standby.host)
     const before = await readData(scope, 'Secret', name)
     if (!isNew || !clone) {
@@ -56,13 +61,6 @@ export async function prepareOrigin(scope: Scope, manifest: Manifest, settings: 
   } catch (error) {
     return messageOf(error)
   }
-}
-
-/** The first leader writes the identifier of its data into the store. */
-async function isInitialized({ scope, manifest, settings }: NewCluster): Promise<boolean> {
-  const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
-  const store = await readObject(scope, { apiVersion: 'v1', kind }, `${manifest.name}-config`)
-  return textAt(store, 'metadata', 'annotations', 'initialize') !== ''
 }
 
 /** A standby cluster has the roles of its source. Where that is a cluster of this namespace, it gets copies of their Secrets. */
@@ -108,7 +106,7 @@ async function fromServer(
   if (!source || password === undefined)
     return `spec.clone.cluster is ${name}: expected another cluster that runs in this namespace`
   return (
-    otherVersion(manifest, textAt(source, 'spec', 'postgresql', 'version')) ?? {
+    otherVersion(manifest, textAt(source, 'status', 'majorVersion')) ?? {
       CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',
       CLONE_SCOPE: name,
       CLONE_HOST: name,
@@ -135,7 +133,7 @@ async function fromArchive(
     return `spec.clone.uid is missing: the path of the backups has the metadata.uid that ${cluster} had`
   const known = Object.keys(given).length === 0 ? source : null
   return (
-    otherVersion(manifest, textAt(known, 'spec', 'postgresql', 'version')) ??
+    otherVersion(manifest, textAt(known, 'status', 'majorVersion')) ??
     tooEarly(timestamp, textAt(known, 'status', 'backup', 'restorableFrom')) ??
     missingVolume(place, wantedSet(manifest, settings)) ??
     restoreVariables(place, { timestamp })

@@ -328,6 +328,9 @@ spec:
                 majorVersion:
                   type: string
                   maxLength: 32
+                previousMajorVersion:
+                  type: string
+                  maxLength: 32
                 volumeSize:
                   type: string
                   maxLength: 32
@@ -338,7 +341,7 @@ spec:
               message: a volume cannot shrink
               fieldPath: .spec.volume.size
               messageExpression: "'a volume cannot shrink from ' + oldSelf.spec.volume.size + ' to ' + self.spec.volume.size"
-            - rule: int(self.spec.postgresql.version) >= int(oldSelf.spec.postgresql.version) || (has(oldSelf.status) && has(oldSelf.status.majorVersion) && int(self.spec.postgresql.version) >= int(oldSelf.status.majorVersion)) || (has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])
+            - rule: int(self.spec.postgresql.version) >= int(oldSelf.spec.postgresql.version) || (has(oldSelf.status) && has(oldSelf.status.majorVersion) && int(self.spec.postgresql.version) >= int(oldSelf.status.majorVersion)) || (has(oldSelf.status) && has(oldSelf.status.previousMajorVersion) && self.spec.postgresql.version == oldSelf.status.previousMajorVersion) || (has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])
               message: PostgreSQL cannot go back to an older major version
               fieldPath: .spec.postgresql.version
               messageExpression: "'PostgreSQL cannot go back from ' + oldSelf.spec.postgresql.version + ' to ' + self.spec.postgresql.version"

@@ -128,7 +128,12 @@ export function clusterDefinition(): JsonObject {
                 kind: text,
                 metadata: { type: 'object' },
                 spec: { ...SPEC, 'x-kubernetes-validations': SPEC_RULES },
-                status: map({ PostgresClusterStatus: short, majorVersion: short, volumeSize: short }),
+                status: map({
+                  PostgresClusterStatus: short,
+                  majorVersion: short,
+                  previousMajorVersion: short,
+                  volumeSize: short,
+                }),
               },
               'x-kubernetes-validations': OBJECT_RULES,
             },

@@ -34,8 +34,9 @@ export const OBJECT_RULES: readonly JsonObject[] = [
     },
   ),
   rule(
-    // A cluster that has never run has no data that an older version could not read.
+    // A cluster that has never run has no data that an older version could not read. An unfinished upgrade still has the old ones.
     `${eitherOf('spec.postgresql.version', 'majorVersion', (now, before) => `int(${now}) >= int(${before})`)} || ` +
+      '(has(oldSelf.status) && has(oldSelf.status.previousMajorVersion) && self.spec.postgresql.version == oldSelf.status.previousMajorVersion) || ' +
       "(has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])",
     'PostgreSQL cannot go back to an older major version',
     {

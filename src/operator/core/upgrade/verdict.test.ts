@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { InPlacePhase, InPlaceRecord } from '../../../upgrade/core/in-place/record.ts'
+import { judgeUpgrade, mayGoOn, type UpgradeFacts } from './verdict.ts'
+
+const RAISED: UpgradeFacts = {
+  namespace: 'shop',
+  name: 'orders',
+  wanted: 17,
+  running: 15,
+  consent: '',
+  record: null,
+  system: '1',
+  primary: 'orders-0',
+  candidates: ['orders-1', 'orders-2'],
+  hasWayBack: true,
+  isSettled: true,
+  isInWindow: true,
+  statistics: null,
+  obstacle: null,
+  reservation: null,
+}
+
+const at = (phase: InPlacePhase): InPlaceRecord => ({
+  step: 7,
+  phase,
+  old: { major: 15, binDir: null, system: '1' },
+  new: { major: 17, binDir: null, system: '2' },
+  leader: 'orders-0',
+  kept: 'orders-2',
+  ready: [],
+  reason: null,
+})
+
+/** The phase that is written, or else the kind of the verdict. */
+function outcome(facts: Partial<UpgradeFacts>): string {
+  const verdict = judgeUpgrade({ ...RAISED, ...facts })
+  return (verdict.kind === 'under way' && verdict.write?.phase) || verdict.kind
+}
+
+test('an upgrade begins when the version is raised and the cluster is whole', () => {
+  assert.equal(outcome({}), 'preparing')
+  assert.equal(outcome({ isSettled: false }), 'nothing')
+  assert.equal(outcome({ isInWindow: false }), 'under way')
+  assert.equal(outcome({ wanted: 15 }), 'nothing')
+  assert.equal(outcome({ wanted: 14, consent: 'begin-0' }), 'refused')
+  assert.equal(outcome({ obstacle: 'a standby', consent: 'begin-0' }), 'refused')
+})
+
+test('without a way back, or after an earlier attempt, it begins only with a consent for this attempt', () => {
+  for (const doubt of [{ candidates: [] }, { reservation: 'off' }]) {
+    assert.equal(outcome(doubt), 'refused')
+    assert.equal(outcome({ ...doubt, consent: 'begin-0' }), 'preparing')
+  }
+  for (const record of [at('called off'), at('returned')]) {
+    assert.equal(outcome({ record, consent: 'begin-0' }), 'refused')
+    assert.equal(outcome({ record, consent: 'begin-7' }), 'preparing')
+  }
+})
+
+test('the old version in the manifest calls an upgrade off while that loses nothing; later it needs consent and the old data', () => {
+  assert.equal(outcome({ record: at('converting'), wanted: 15 }), 'called off')
+  const late = { record: at('upgraded'), running: 17, wanted: 15, consent: 'back-7' }
+  assert.equal(outcome(late), 'returning')
+  assert.equal(outcome({ ...late, primary: null }), 'returning')
+  for (const lack of [{ consent: 'back-3' }, { consent: 'finish-7' }, { hasWayBack: false }, { wanted: 17 }])
+    assert.equal(outcome({ ...late, ...lack }), 'under way')
+})
+
+test('the way back is given up only with consent, and while the new version runs', () => {
+  const done = { record: at('upgraded'), running: 17, consent: 'finish-7' }
+  assert.equal(outcome(done), 'finished')
+  for (const lack of [{ consent: 'finish-3' }, { primary: null }, { record: at('starting') }])
+    assert.equal(outcome({ ...done, ...lack }), 'under way')
+})
+
+test('during an upgrade no pod is taken away, and the converting leader is not moved', () => {
+  assert.deepEqual(
+    [0, 2, 4].map((to) => mayGoOn({ kind: 'scale', to }, at('upgraded'), 3)),
+    [true, false, true],
+  )
+  assert(!mayGoOn({ kind: 'switchover', from: 'a', to: 'b', reason: '' }, at('converting'), 3))
+})

@@ -1,0 +1,144 @@
+import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
+import type { RolloutStep } from '../steps/rollout.ts'
+
+/**
+ * The annotation by which a user agrees to a step, such as `finish-7`. The number is that of the record, so an annotation that stays in a
+ * manifest agrees to nothing in a later upgrade.
+ */
+export const CONSENT = 'operator.matriarch/upgrade'
+
+export interface UpgradeFacts {
+  readonly namespace: string
+  readonly name: string
+  /** Major versions: of the manifest, and of the data that count. */
+  readonly wanted: number
+  readonly running: number
+  readonly consent: string
+  /** Of the last upgrade; `null`: there was none. */
+  readonly record: InPlaceRecord | null
+  /** The system identifier in the store. */
+  readonly system: string
+  /** `null`: no primary runs. */
+  readonly primary: string | null
+  /** Replicas that stream and may lead, by the numbers of their pods. */
+  readonly candidates: readonly string[]
+  /** The kept replica says that it has the old data. */
+  readonly hasWayBack: boolean
+  /** All members stream, and no other change is under way. */
+  readonly isSettled: boolean
+  readonly isInWindow: boolean
+  /** Why the planner has no statistics yet. */
+  readonly statistics: string | null
+  /** Why this cluster cannot be upgraded in place. */
+  readonly obstacle: string | null
+  /** Why the operator does not choose the moment itself. */
+  readonly reservation: string | null
+}
+
+export type UpgradeVerdict =
+  | { readonly kind: 'nothing' }
+  /** The cluster is looked after as usual, on the version that it has. */
+  | { readonly kind: 'refused'; readonly reason: string }
+  /** @param write the next record, for the agents */
+  | { readonly kind: 'under way'; readonly reason: string; readonly write: InPlaceRecord | null }
+
+const underWay = (reason: string, write: InPlaceRecord | null = null): UpgradeVerdict => ({
+  kind: 'under way',
+  reason,
+  write,
+})
+
+/** What a `spec.postgresql.version` other than the running one leads to. The agents do the work; the operator begins and ends it. */
+export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
+  const { record, wanted } = facts
+  if (!record || isOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
+  if (record.phase === 'returning') return underWay(`${record.kept} takes over with PostgreSQL ${record.old.major}`)
+  if (!canBeCalledOff(record)) return wanted === record.old.major ? goBack(facts, record) : finish(facts, record)
+  if (wanted === record.new.major)
+    return underWay(`${record.leader} is ${record.phase} its data for PostgreSQL ${wanted}`)
+  const reason = `spec.postgresql.version was ${wanted}`
+  return underWay('the upgrade is called off', nextStep(record, { phase: 'called off', reason }))
+}
+
+function begin(facts: UpgradeFacts): UpgradeVerdict {
+  const { record, wanted, running, primary, system, obstacle } = facts
+  const refused = (why: string): UpgradeVerdict => ({
+    kind: 'refused',
+    reason: `spec.postgresql.version is ${wanted}, and ${running} runs: ${why}`,
+  })
+  if (wanted < running) return refused(`there is no way back. Set it to ${running}, or clone a Backup of that version`)
+  if (obstacle !== null) return refused(obstacle)
+  if (!facts.isSettled || primary === null || system === '') return { kind: 'nothing' }
+  const kept = facts.candidates.at(-1) ?? null
+  const doubts = [
+    earlierAttempt(facts),
+    facts.reservation,
+    kept === null ? 'no replica can keep the old data as the way back' : null,
+  ].filter((doubt) => doubt !== null)
+  if (doubts.length > 0 && !agrees(facts, 'begin'))
+    return refused(`${doubts.join('; ')}. To upgrade now: ${command(facts, 'begin')}`)
+  if (!facts.isInWindow && !agrees(facts, 'begin'))
+    return underWay(
+      `the upgrade begins in the next of spec.maintenanceWindows. To upgrade now: ${command(facts, 'begin')}`,
+    )
+  return underWay(`the upgrade to PostgreSQL ${wanted} begins`, {
+    step: (record?.step ?? 0) + 1,
+    phase: 'preparing',
+    old: { major: running, binDir: null, system },
+    new: { major: wanted, binDir: null, system: null },
+    leader: primary,
+    kept,
+    ready: [],
+    reason: null,
+  })
+}
+
+/** Each attempt may stop the primary, so none is repeated by itself. */
+function earlierAttempt({ record, wanted }: UpgradeFacts): string | null {
+  if (record?.new.major !== wanted) return null
+  return record.phase === 'returned'
+    ? 'the cluster went back from that version'
+    : `the upgrade was called off (${record.reason})`
+}
+
+function finish(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
+  const version = `PostgreSQL ${record.new.major}`
+  if (record.phase === 'starting' || facts.primary === null) return underWay(`${version} starts`)
+  if (facts.statistics !== null) return underWay(`${version} runs; ${facts.statistics}`)
+  if (record.kept === null || agrees(facts, 'finish'))
+    return underWay('the upgrade is finished', nextStep(record, { phase: 'finished' }))
+  return underWay(
+    `${version} runs. ${record.kept} keeps the data of ${record.old.major} as the way back, and cannot take over. To finish: ${command(facts, 'finish')}`,
+  )
+}
+
+/** A reverted commit of a manifest must not be enough to lose data. */
+function goBack(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
+  const { kept, old, leader } = record
+  const stay = `To stay, set spec.postgresql.version to ${record.new.major}`
+  if (!facts.hasWayBack)
+    return underWay(`no running member says that it has the data of PostgreSQL ${old.major}. ${stay}`)
+  if (!agrees(facts, 'back'))
+    return underWay(
+      `going back to PostgreSQL ${old.major} LOSES all that was written since the upgrade. ${stay}. To go back: ${command(facts, 'back')}`,
+    )
+  return underWay(
+    `${kept} takes over with PostgreSQL ${old.major}`,
+    nextStep(record, { phase: 'returning', leader: facts.primary ?? leader }),
+  )
+}
+
+type Decision = 'begin' | 'finish' | 'back'
+
+const wordOf = ({ record }: UpgradeFacts, decision: Decision): string => `${decision}-${record?.step ?? 0}`
+const agrees = (facts: UpgradeFacts, decision: Decision): boolean => facts.consent === wordOf(facts, decision)
+
+function command(facts: UpgradeFacts, decision: Decision): string {
+  return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${CONSENT}=${wordOf(facts, decision)}`
+}
+
+/** During an upgrade pods are neither replaced nor taken away. The cluster may still grow or stop, and leave a drained node afterwards. */
+export function mayGoOn(step: RolloutStep, record: InPlaceRecord | null, pods: number): boolean {
+  if (step.kind === 'scale') return step.to === 0 || step.to > pods
+  return step.kind === 'switchover' && record?.phase === 'upgraded'
+}

@@ -1,0 +1,135 @@
+import { isTruthy } from '../../cluster/values.ts'
+import {
+  generationInForce,
+  type InPlaceRecord,
+  inPlaceRecordOf,
+  isOver,
+  withInPlaceRecord,
+} from '../../upgrade/core/in-place/record.ts'
+import { textAt } from '../core/fields.ts'
+import type { Manifest } from '../core/manifest/manifest.ts'
+import { isInWindow } from '../core/manifest/windows.ts'
+import type { RolloutStep } from '../core/steps/rollout.ts'
+import { CONSENT, judgeUpgrade, mayGoOn, type UpgradeFacts } from '../core/upgrade/verdict.ts'
+import type { Observation } from '../observation.ts'
+import type { Look } from '../parts/look.ts'
+import { type Store, writeConfiguration } from '../store.ts'
+import { gatherStatistics } from './statistics.ts'
+
+/** What an upgrade makes of one look. */
+interface UpgradeOutcome {
+  readonly step: RolloutStep
+  readonly failure: string | null
+  readonly majorVersion: string | null
+  /** The version to which the manifest may still be set back. */
+  readonly previousMajorVersion: string | null
+}
+
+interface Situation {
+  readonly store: Store
+  readonly seen: Observation
+  /** What the pods would need next without an upgrade. */
+  readonly step: RolloutStep
+  /** By user. */
+  readonly passwords: ReadonlyMap<string, string>
+}
+
+/**
+ * The manifest for the template of the pods. A new pod has to copy the data that there are, so it gets a new version only when the upgrade
+ * is finished.
+ * @param known `status.majorVersion`
+ */
+export function withVersionOfData(manifest: Manifest, store: Store, known: string): Manifest {
+  const record = recordOf(store)
+  const version = record ? String((record.phase === 'finished' ? record.new : record.old).major) : known
+  return version === '' ? manifest : { ...manifest, spec: { ...manifest.spec, version } }
+}
+
+function recordOf({ configuration, system }: Store): InPlaceRecord | null {
+  const record = inPlaceRecordOf(configuration)
+  return record && (!isOver(record) || generationInForce(record).system === system) ? record : null
+}
+
+/** Makes the major version follow the manifest. */
+export async function keepVersion(look: Look, situation: Situation): Promise<UpgradeOutcome> {
+  const { store, seen, step } = situation
+  const record = recordOf(store)
+  const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
+  const previousMajorVersion = record && !isOver(record) ? String(record.old.major) : null
+  const usual = { step, failure: null, majorVersion, previousMajorVersion }
+  if (majorVersion === null || (previousMajorVersion === null && majorVersion === look.manifest.spec.version))
+    return usual
+  const facts = await gatherFacts(look, situation, record)
+  const verdict = facts && judgeUpgrade({ ...facts, running: Number(majorVersion) })
+  if (verdict?.kind === 'nothing') return usual
+  if (verdict?.kind === 'refused') return { ...usual, failure: verdict.reason }
+  const waiting = { ...usual, step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const }
+  if (!verdict?.write) return mayGoOn(step, record, seen.pods.length) ? usual : waiting
+  look.log.info(`${look.manifest.namespace}/${look.manifest.name}: ${verdict.reason}`)
+  return {
+    ...waiting,
+    failure: await writeConfiguration(look, store, withInPlaceRecord(store.configuration, verdict.write)),
+  }
+}
+
+/** @returns `null`: the agent that has answered a moment ago does not */
+async function gatherFacts(
+  look: Look,
+  situation: Situation,
+  record: InPlaceRecord | null,
+): Promise<Omit<UpgradeFacts, 'running'> | null> {
+  const { manifest, budget } = look
+  const { store, seen, step } = situation
+  const members = seen.agent ? (await seen.agent.cluster({ signal: budget.signal }).catch(() => null))?.members : []
+  if (!members) return null
+  const primary = members.find(({ role, state }) => role === 'leader' && state === 'running')?.name ?? null
+  const fit = members.filter(({ state, tags }) => state === 'streaming' && !tags?.['nofailover'])
+  const needsStatistics = record?.phase === 'upgraded' && primary !== null
+  return {
+    namespace: manifest.namespace,
+    name: manifest.name,
+    wanted: Number(manifest.spec.version),
+    consent: manifest.annotations[CONSENT] ?? '',
+    record,
+    system: store.system,
+    primary,
+    candidates: seen.pods.map(({ name }) => name).filter((pod) => fit.some(({ name }) => name === pod)),
+    hasWayBack: members.some(
+      ({ name, problems }) => name === record?.kept && problems?.some(({ code }) => code === 'way_back'),
+    ),
+    isSettled: step.kind === 'nothing',
+    isInWindow: isInWindow(manifest.spec.windows, look.clock.wallMs()),
+    statistics: needsStatistics ? await keepStatistics(look, situation) : null,
+    obstacle: obstacleOf(manifest, situation),
+    reservation: reservationOf(look),
+  }
+}
+
+async function keepStatistics(
+  { manifest, settings, recent, clock }: Look,
+  { store, seen, passwords }: Situation,
+): Promise<string | null> {
+  if (!settings.enable_database_access) return null
+  if (seen.leaderIp === null) return 'the address of the leader is not known'
+  const access = {
+    host: seen.leaderIp,
+    user: settings.super_username,
+    password: passwords.get(settings.super_username) ?? '',
+  }
+  return recent.unlessDone(`${manifest.uid} statistics`, store.system, () => gatherStatistics(access, clock))
+}
+
+function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | null {
+  if (spec.standby)
+    return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
+  if (textAt(store.configuration, 'backup', 'tool') === 'wal-g')
+    return 'WAL-G would write the WAL of both versions into one archive. Add BACKUP_TOOL=pgbackrest to spec.env first'
+  if (seen.isPaused) return 'the cluster is paused'
+  if (isTruthy(store.configuration['synchronous_mode_strict']))
+    return 'each commit would wait until a replica is copied anew. Set spec.patroni.synchronous_mode_strict to false for the upgrade'
+  return null
+}
+
+function reservationOf({ settings: { major_version_upgrade_mode: mode } }: Look): string | null {
+  return mode === 'manual' || mode === 'full' ? null : `the setting major_version_upgrade_mode is ${mode}`
+}
