@@ -47,6 +47,16 @@ test('a repository is read with all digits, without the backups of an earlier da
   for (const text of ['', '{}', '[]', '[5]', 'ERROR']) assert.equal(parseRepository(text), null, text)
 })
 
+test('the backups from before a major upgrade are found by their version', () => {
+  const old = entry('old', 'full', '2026-01-01T00:00:00Z', { database: { id: 1 } })
+  const text = JSON.stringify([{ backup: [old, FULL], db: [{ ...database, id: 1, version: '13' }, database] }])
+  assert.deepEqual(
+    parseRepository(text, '13')?.backups.map(({ label }) => label),
+    ['old'],
+  )
+  assert.equal(parseRepository(text, '14')?.database?.version, '15')
+})
+
 test('what is due is what the repository lacks, for every leader alike', () => {
   const plan = parseBackupPlan({ full: 'sunday 02:00', incremental: 'daily 02:00', test_restore: 'daily 06:00' })
   assert.ok(plan)

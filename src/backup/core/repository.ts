@@ -43,16 +43,17 @@ const NO_STANZA = 1
 
 /**
  * Reads `pgbackrest info --output=json` for one stanza.
+ * @param major the last database of this version, if the stanza has had one; else that of today
  * @returns `null`: it is something else
  */
-export function parseRepository(text: string): Repository | null {
+export function parseRepository(text: string, major?: string): Repository | null {
   // The identifier has more digits than a number can hold.
   const document = parseJson(text.replace(/"system-id":\s*(\d+)/g, '"system-id":"$1"'))
   const [stanza] = Array.isArray(document) ? (document as readonly Json[]) : []
   if (!isObject(stanza)) return null
   const status = isObject(stanza['status']) ? stanza['status'] : {}
   const databases = objects(stanza['db'])
-  const current = databases.at(-1)
+  const current = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
   const code = Number(status['code'] ?? 0)
   const message = inOneLine(textForm(status['message']), 200)
   return {

@@ -11,10 +11,10 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
   return {
     name: 'pgbackrest',
     stanza,
-    async list(signal) {
+    async list(signal, major) {
       const outcome = await run(['--output=json', 'info'], { limitMs: QUESTION_LIMIT_MS, signal })
       if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
-      const repository = parseRepository(outcome.output)
+      const repository = parseRepository(outcome.output, major)
       return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
     },
     createStanza: (source, signal, how = 'create') =>

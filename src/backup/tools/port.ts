@@ -38,7 +38,8 @@ export interface BackupTool {
   readonly name: BackupToolName
   /** The name of the cluster in the repository. WAL-G has one cluster in each place, and only messages use the name. */
   readonly stanza: string
-  list(signal: AbortSignal): Promise<RepositoryOutcome>
+  /** @param major for the backups from before an upgrade, where one repository has several versions */
+  list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>
   /** Missing where the repository needs no preparation. */
   createStanza?(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
   backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<BackupOutcome>

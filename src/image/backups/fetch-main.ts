@@ -16,7 +16,7 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
   const { values, positionals: command } = parseArgs({ options, allowPositionals: true })
   const { scope, major, into, before, name } = values
   const tool = backupTool({ tool: parseBackupTool(values.tool) ?? 'pgbackrest', command }, scope)
-  const read = await tool.list(signal)
+  const read = await tool.list(signal, major)
   if (read.kind === 'unknown') return `the repository cannot be read: ${read.reason}`
   const { database, backups, problem } = read.repository
   if (!database && problem === null)
