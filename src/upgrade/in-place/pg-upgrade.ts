@@ -29,7 +29,7 @@ const LIMIT_MS = 60_000
 /** The servers of pg_upgrade need these as the cluster has them; standbys too, if the old version goes on after all. */
 const SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_settings WHERE name IN (
   'shared_preload_libraries', 'max_connections', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_worker_processes',
-  'max_replication_slots', 'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp')`
+  'max_replication_slots', 'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type')`
 /** What operators wrote themselves. From its own file the agent leaves out what a version does not know. */
 const FOREIGN_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
   WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file)$' ORDER BY seqno`
