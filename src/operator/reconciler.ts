@@ -11,6 +11,7 @@ import { access } from './core/objects/access.ts'
 import { budgets } from './core/objects/budgets.ts'
 import { services } from './core/objects/services.ts'
 import { clusterStatus, deletingStatus, failedStatus, invalidStatus, waitsFor } from './core/status.ts'
+import { otherStore } from './core/steps/other-store.ts'
 import { nextStep, type RolloutStep } from './core/steps/rollout.ts'
 import { keepDatabases } from './databases.ts'
 import { observe } from './observation.ts'
@@ -109,7 +110,8 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
   if (typeof known === 'string') return known
   if (typeof agents === 'string') return agents
   if (typeof pods === 'string') return pods
-  if (certificates !== null) return certificates
+  const obstacle = certificates ?? otherStore(pods.items, settings)
+  if (obstacle !== null) return obstacle
   const [trouble] = await applyObjects(look, [
     ...access(manifest, settings, Math.max(spec.instances, podCount(pods.items, name))),
     ...services(manifest, settings),

@@ -1,0 +1,23 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { listAt, textAt } from '../fields.ts'
+import type { Settings } from '../settings.ts'
+
+/**
+ * Pods of another operator, or of earlier settings, may keep their lock in another place. A new pod would find no leader there, and become
+ * a second primary.
+ * @returns why the cluster must not be touched
+ */
+export function otherStore(pods: readonly JsonObject[], settings: Settings): string | null {
+  for (const pod of pods) {
+    const name = textAt(pod, 'metadata', 'name')
+    const variables = listAt(listAt(pod, 'spec', 'containers')[0], 'env')
+    const has = (variable: string): boolean =>
+      variables.some((one) => textAt(one, 'name') === variable && textAt(one, 'value') !== '')
+    const [isHere, usesMaps] = [has('DCS_ENABLE_KUBERNETES_API'), has('KUBERNETES_USE_CONFIGMAPS')]
+    if (!isHere && has('ETCD_HOST'))
+      return `pod ${name} keeps its lock in etcd: this operator needs Kubernetes as the store`
+    if (isHere && usesMaps !== settings.kubernetes_use_configmaps)
+      return `the setting kubernetes_use_configmaps is ${!usesMaps}: expected ${usesMaps}, since pod ${name} keeps its lock in ${usesMaps ? 'ConfigMaps' : 'Endpoints'}`
+  }
+  return null
+}
