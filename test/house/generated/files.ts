@@ -19,7 +19,8 @@ const RULES_MARK = '<!-- Made from the sources: `npm run generate`. -->\n'
 export const GENERATED_FILES: readonly GeneratedFile[] = [
   { path: 'src/client/rest-types.ts', make: clientTypes },
   { path: 'examples/operator/install.yaml', make: installFile },
-  { path: 'examples/operator/chart/crds/definitions.yaml', make: definitionsFile },
+  { path: 'examples/operator/chart/crds/definitions.yaml', make: () => definitionsFile('others') },
+  { path: 'examples/operator/chart/crds/settings.yaml', make: () => definitionsFile('settings') },
   { path: 'examples/operator/chart/files/rules.yaml', make: rulesFile },
   {
     path: 'docs/configuration.md',

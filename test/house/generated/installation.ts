@@ -1,14 +1,21 @@
 import { readFileSync } from 'node:fs'
 import { parseAllDocuments, stringify } from 'yaml'
 import { definitions } from '../../../src/operator/core/definitions.ts'
+import { textAt } from '../../../src/operator/core/fields.ts'
 
 const SOURCE = 'examples/operator/operator.yaml'
 const MARK = `# Made from ${SOURCE} and the sources: \`npm run generate\`.\n`
 
-export function definitionsFile(): string {
+/** The kind of the settings has a file of its own in the chart: Zalando's operator needs the defaults that its definition has. */
+export function definitionsFile(part: 'all' | 'settings' | 'others'): string {
   return (
     MARK +
     definitions()
+      .filter(
+        (one) =>
+          part === 'all' ||
+          part === (textAt(one, 'spec', 'names', 'kind') === 'OperatorConfiguration' ? 'settings' : 'others'),
+      )
       .map((one) => stringify(one, { aliasDuplicateObjects: false, lineWidth: 0, version: '1.1' }))
       .join('---\n')
   )
@@ -25,5 +32,5 @@ export function rulesFile(): string {
 /** Everything for one `kubectl apply`. */
 export function installFile(): string {
   const operator = readFileSync(SOURCE, 'utf8').replace(/^(#.*\n)+/, '')
-  return `# The operator with its kinds. Put in the name of your image: at docker_image and at image, near the end.\n${definitionsFile()}---\n${operator}`
+  return `# The operator with its kinds. Put in the name of your image: at docker_image and at image, near the end.\n${definitionsFile('all')}---\n${operator}`
 }
