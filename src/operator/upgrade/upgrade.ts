@@ -93,6 +93,7 @@ async function gatherFacts(
     record,
     system: store.system,
     primary,
+    instances: manifest.spec.instances,
     candidates: seen.pods.map(({ name }) => name).filter((pod) => fit.some(({ name }) => name === pod)),
     hasWayBack: members.some(
       ({ name, problems }) => name === record?.kept && problems?.some(({ code }) => code === 'way_back'),

@@ -15,6 +15,7 @@ const RAISED: UpgradeFacts = {
   candidates: ['orders-1', 'orders-2'],
   hasWayBack: true,
   isSettled: true,
+  instances: 3,
   isInWindow: true,
   statistics: null,
   obstacle: null,
@@ -48,7 +49,7 @@ test('an upgrade begins when the version is raised and the cluster is whole', ()
 })
 
 test('without a way back, or after an earlier attempt, it begins only with a consent for this attempt', () => {
-  for (const doubt of [{ candidates: [] }, { reservation: 'off' }]) {
+  for (const doubt of [{ candidates: [], instances: 1 }, { reservation: 'off' }]) {
     assert.equal(outcome(doubt), 'refused')
     assert.equal(outcome({ ...doubt, consent: 'begin-0' }), 'preparing')
   }
@@ -56,6 +57,10 @@ test('without a way back, or after an earlier attempt, it begins only with a con
     assert.equal(outcome({ record, consent: 'begin-0' }), 'refused')
     assert.equal(outcome({ record, consent: 'begin-7' }), 'preparing')
   }
+})
+
+test('a replica that does not stream for a moment does not cost the way back', () => {
+  assert.equal(outcome({ record: at('called off'), consent: 'begin-7', candidates: [] }), 'under way')
 })
 
 test('the old version in the manifest calls an upgrade off while that loses nothing; later it needs consent and the old data', () => {

@@ -20,6 +20,7 @@ export interface UpgradeFacts {
   readonly system: string
   /** `null`: no primary runs. */
   readonly primary: string | null
+  readonly instances: number
   /** Replicas that stream and may lead, by the numbers of their pods. */
   readonly candidates: readonly string[]
   /** The kept replica says that it has the old data. */
@@ -70,6 +71,8 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
   if (obstacle !== null) return refused(obstacle)
   if (!facts.isSettled || primary === null || system === '') return { kind: 'nothing' }
   const kept = facts.candidates.at(-1) ?? null
+  if (kept === null && facts.instances > 1)
+    return underWay('the upgrade needs a replica that streams and may lead, as the way back')
   const doubts = [
     earlierAttempt(facts),
     facts.reservation,
