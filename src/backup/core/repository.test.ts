@@ -49,7 +49,10 @@ test('a repository is read with all digits, without the backups of an earlier da
 
 test('the backups from before a major upgrade are found by their version', () => {
   const old = entry('old', 'full', '2026-01-01T00:00:00Z', { database: { id: 1 } })
-  const text = JSON.stringify([{ backup: [old, FULL], db: [{ ...database, id: 1, version: '13' }, database] }])
+  const older = { id: 1, version: '13', 'system-id': 'OLD' }
+  const text = JSON.stringify([
+    { backup: [old, FULL], db: [older, database, { ...older, id: 3 }, { ...database, id: 4 }] },
+  ])
   assert.deepEqual(
     parseRepository(text, '13')?.backups.map(({ label }) => label),
     ['old'],

@@ -54,12 +54,17 @@ export function parseRepository(text: string, major?: string): Repository | null
   const status = isObject(stanza['status']) ? stanza['status'] : {}
   const databases = objects(stanza['db'])
   const current = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
+  // A database that came back from an upgrade is in the list twice.
+  const same = databases.filter((one) =>
+    major === undefined ? one === current : one['system-id'] === current?.['system-id'],
+  )
+  const ids = new Set(same.map(({ id }) => id))
   const code = Number(status['code'] ?? 0)
   const message = inOneLine(textForm(status['message']), 200)
   return {
     backups: objects(stanza['backup'])
       .slice(-BACKUPS_MAX)
-      .filter((one) => isObject(one['database']) && one['database']['id'] === current?.['id'])
+      .filter((one) => isObject(one['database']) && ids.has(one['database']['id']))
       .flatMap((one) => parseBackup(one) ?? []),
     database: current
       ? { systemIdentifier: textForm(current['system-id']), version: textForm(current['version']) }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { inPlaceRecordOf } from '../../upgrade/core/in-place/record.ts'
 import { type ApiOutcome, referenceOf } from '../api.ts'
 import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
 import { hasExpired, isOpen, nextBackupStep, phaseOf } from '../core/backups/progress.ts'
@@ -105,8 +106,11 @@ async function readRepository(scope: Scope, { pod, agent }: Leader): Promise<Rep
     signal: scope.budget.signal,
   })
   if (typeof number !== 'number') throw new Error('PostgreSQL of the leader does not run')
+  // After the way back from an upgrade the identifier is the old one, and the report lacks the backups from before.
+  const configuration: unknown = await agent.configuration({ signal: scope.budget.signal })
+  const record = isObject(configuration) ? inPlaceRecordOf(configuration) : null
   const series = createHash('sha256')
-    .update(`${identifier}\n${addressOf(place)}`)
+    .update(`${identifier} ${record?.new.system ?? ''}\n${addressOf(place)}`)
     .digest('hex')
     .slice(0, 16)
   return { place, version: String(Math.floor(number / 10_000)), series }
