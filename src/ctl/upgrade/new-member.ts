@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { isObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { printYaml } from '../../config/yaml-print.ts'
-import { inspectSource } from '../../upgrade/check/inspect.ts'
+import { inspectSource, MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
 import { type Login, trySchema } from '../../upgrade/check/schema-trial.ts'
 import { collationVersion, findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
@@ -41,11 +41,13 @@ export async function writeMemberFile(session: Session, scope: string, options: 
   if (!('binDir' in target)) throw new CtlError(`PostgreSQL ${to} is not installed on this host: ${target.join(', ')}`)
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const server = leaderServer(session, scope, group)
-  const { version } = await inspectSource(server).finally(() => server.close())
+  const sql = `SELECT current_setting('server_version_num'), left(rolpassword, 3) FROM pg_catalog.pg_authid WHERE rolname = current_user`
+  const [[version, hash] = []] = await server.rows(MAINTENANCE_DATABASE, sql).finally(() => server.close())
   const { record, config: dynamic } = stored
   const document = newMemberDocument(config.document, {
     ...options,
-    from: Math.floor(version / 10_000),
+    from: Math.floor(Number(version) / 10_000),
+    hashesByMd5: hash === 'md5',
     old: scope,
     binDir: target.binDir,
     dynamic: dynamic.document,

@@ -15,6 +15,8 @@ export interface NewMember {
   /** The dynamic configuration of the old cluster. */
   readonly dynamic: JsonObject
   readonly slots: Readonly<Record<string, string>>
+  /** The superuser of the old cluster has such a hash. */
+  readonly hashesByMd5?: boolean
   /** What makes the data of the first member. */
   readonly command: string
 }
@@ -43,7 +45,9 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   const { to, from, old, binDir, dynamic, slots, command } = member
   const postgresql = sectionOf(document, 'postgresql')
   const restapi = sectionOf(document, 'restapi')
-  const parameters = withoutArchive(sectionOf(postgresql, 'parameters'))
+  // From 14 on the default is another one. The agents would hash their passwords anew, and a pooler with the old hashes could not log in.
+  const hashing = member.hashesByMd5 ? { password_encryption: 'md5' } : {}
+  const parameters = { ...hashing, ...withoutArchive(sectionOf(postgresql, 'parameters')) }
   const dataDir = member.dataDir ?? besides(textForm(postgresql['data_dir'] ?? ''), from, to)
   const { virtual_ip: _address, watchdog: _watchdog, bootstrap: _bootstrap, ...others } = document
   const kept = Object.fromEntries(Object.entries(postgresql).filter(([key]) => !LEFT_OUT.includes(key)))
