@@ -12,13 +12,22 @@ export class LeaderServer implements Server {
   readonly login: Login
   readonly #session: Session
   readonly #open = new Map<string, SqlSession>()
+  /** A connection runs one statement at a time. */
+  readonly #last = new Map<string, Promise<Rows>>()
 
   constructor(session: Session, login: Login) {
     this.#session = session
     this.login = login
   }
 
-  async rows(database: string, sql: string): Promise<Rows> {
+  rows(database: string, sql: string): Promise<Rows> {
+    const run = (): Promise<Rows> => this.#run(database, sql)
+    const answer = this.#last.get(database)?.then(run, run) ?? run()
+    this.#last.set(database, answer)
+    return answer
+  }
+
+  async #run(database: string, sql: string): Promise<Rows> {
     const connection = this.#open.get(database) ?? (await this.#connect(database))
     const answer = await connection.run(sql)
     if (answer.kind === 'failed') {
