@@ -30,13 +30,13 @@ export function kills(wanted: number, say: Say): Promise<void> {
       killer.allow(8)
       const volume = { size: '1Gi', storageClass: 'growing' }
       await createOrders(place, { numberOfInstances: 2, volume, patroni: { loop_wait: 3 } })
-      await orders.settled()
+      await outlast(orders, killer)
       say(`created: ${killer.kills} kills`)
       for (let round = 1; killer.kills < wanted; round += 1) {
         for (const change of changes(place, orders, round)) {
           await carryOut(orders, killer, change)
           say(`${change.what}: in force, done to the primary: ${change.needs}; ${killer.kills} kills so far`)
-          if (round > 1 && killer.kills >= wanted) break
+          if (killer.kills >= wanted) break
         }
       }
     } finally {
@@ -51,15 +51,26 @@ async function carryOut(
   { what, spec, needs, isInForce }: Change,
 ): Promise<void> {
   const before = await stateOf(orders)
-  killer.allow(needs === 'nothing' ? 5 : 15)
+  killer.allow(needs === 'nothing' ? 6 : 12)
   await orders.change(spec)
-  await orders.settled()
+  await outlast(orders, killer)
   killer.allow(0)
   const after = await stateOf(orders)
   for (const { metadata } of await orders.pods()) assert(await isInForce(metadata.name), `${what}: ${metadata.name}`)
   assert.equal(after.timeline - before.timeline, needs === 'switchover' ? 1 : 0, `${what}: promotions`)
   assert.equal(after.started === before.started, needs === 'nothing', `${what}: the start of the primary`)
   if (needs !== 'switchover') assert.deepEqual(after.pods.slice(0, 2), before.pods.slice(0, 2), `${what}: pods`)
+}
+
+/** Waits until the cluster is as its manifest says. The time limit is for an operator that is left alive. */
+async function outlast(orders: ManagedCluster, killer: Killer): Promise<void> {
+  const { kills: before } = killer
+  try {
+    await orders.settled()
+  } catch (error) {
+    if (killer.kills === before) throw error
+    await outlast(orders, killer)
+  }
 }
 
 async function stateOf(orders: ManagedCluster): Promise<{ started: string; timeline: number; pods: string[] }> {
@@ -87,6 +98,13 @@ function changes({ lab }: OperatorLab, orders: ManagedCluster, round: number): r
   })
   const [size, image, user] = [`${round + 1}Gi`, `image${round}`, `user${round}`]
   return [
+    { ...parameter('max_locks_per_transaction', String(100 + round)), needs: 'restart' },
+    {
+      what: 'a new image',
+      spec: { dockerImage: image },
+      needs: 'switchover',
+      isInForce: has('pod/', '.spec.containers[0].image', image),
+    },
     { ...parameter('work_mem', '9MB'), needs: 'nothing' },
     {
       what: 'larger volumes',
@@ -102,13 +120,6 @@ function changes({ lab }: OperatorLab, orders: ManagedCluster, round: number): r
       isInForce: answers(`SELECT '${user}'::regrole`, user),
     },
     members(3),
-    { ...parameter('max_locks_per_transaction', String(100 + round)), needs: 'restart' },
     members(2),
-    {
-      what: 'a new image',
-      spec: { dockerImage: image },
-      needs: 'switchover',
-      isInForce: has('pod/', '.spec.containers[0].image', image),
-    },
   ]
 }
