@@ -27,7 +27,7 @@ export async function withPods(work: (place: OperatorLab, orders: ManagedCluster
     await work(place, orders)
   } catch (error) {
     const object = await orders.read().catch(() => null)
-    throw new Error([String(error), object?.status?.reason, place.lab.logTails(30)].join('\n'), { cause: error })
+    throw new Error([String(error), object?.status?.reason, place.lab.logTails(400)].join('\n'), { cause: error })
   } finally {
     await place.close()
   }
