@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { filterScript } from './network.ts'
+import { filterScript, Network } from './network.ts'
+import { command } from './shell.ts'
 
 test('a filter drops all packets of one host and some of another, and replaces what was there', () => {
   const addresses: Readonly<Record<string, string>> = { n2: '10.0.0.2', n3: '10.0.0.3' }
@@ -14,4 +15,24 @@ test('a filter drops all packets of one host and some of another, and replaces w
   assert.match(script, /^table inet chaos\ndelete table inet chaos\n/)
   assert.match(script, /^ {4}ip saddr 10\.0\.0\.2 drop$/m)
   assert.match(script, /^ {4}ip saddr 10\.0\.0\.3 numgen random mod 1000 < 250 drop$/m)
+})
+
+test('hosts come and go, and the hardware addresses that their neighbours remember stay right', async (t) => {
+  const network = await Network.open().catch((error: unknown) => t.skip(`no network of our own: ${String(error)}`))
+  if (!network) return
+  t.after(() => network.close())
+  const hardware = async (address: string, ip: readonly string[]): Promise<string> => {
+    const devices = (await command([...ip, 'address'])).split(/^(?=\d)/m)
+    const device = devices.find((text) => text.includes(`inet ${address}/`))
+    return /link\/ether (\S+)/.exec(device ?? '')?.[1] ?? assert.fail(`no device has ${address}`)
+  }
+  const bridge = await hardware(network.address, ['ip'])
+  const visit = async (name: string): Promise<readonly string[]> => {
+    const { address } = await network.addHost(name)
+    assert.equal(await hardware(network.address, ['ip']), bridge)
+    const own = await hardware(address, ['ip', '-n', network.namespaceOf(name)])
+    await network.removeHost(name)
+    return [address, own]
+  }
+  assert.deepEqual(await visit('n1'), await visit('n2'))
 })

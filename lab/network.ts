@@ -43,7 +43,7 @@ export class Network {
     )
     if (!subnet) throw new Error('no free network below 10.213.0.0/16')
     const network = new Network(`mc${process.pid}`, subnet)
-    await command(['ip', 'link', 'add', network.#bridge, 'type', 'bridge'])
+    await command(['ip', 'link', 'add', network.#bridge, 'address', hardwareAddress(network.address), 'type', 'bridge'])
     await command(['ip', 'address', 'add', `${subnet}.1/24`, 'dev', network.#bridge])
     await command(['ip', 'link', 'set', network.#bridge, 'up'])
     return network
@@ -79,7 +79,7 @@ export class Network {
     await command(['ip', 'link', 'add', namespace, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace])
     await command(['ip', 'link', 'set', namespace, 'master', this.#bridge, 'up'])
     await command(['ip', '-n', namespace, 'address', 'add', `${host.address}/24`, 'dev', 'eth0'])
-    await command(['ip', '-n', namespace, 'link', 'set', 'eth0', 'up'])
+    await command(['ip', '-n', namespace, 'link', 'set', 'eth0', 'address', hardwareAddress(address), 'up'])
     await command(['ip', '-n', namespace, 'link', 'set', 'lo', 'up'])
     return host
   }
@@ -181,4 +181,12 @@ export function filterScript(drops: readonly Drop[], addressOf: (host: string) =
     '}',
     '',
   ].join('\n')
+}
+
+/**
+ * The same for an IP address at all times. By itself a bridge takes the lowest one of its ports, and changes it when a host comes or
+ * goes: the other hosts then cannot reach this machine until their ARP entries have expired.
+ */
+function hardwareAddress(address: string): string {
+  return ['02', '00', ...address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'))].join(':')
 }
