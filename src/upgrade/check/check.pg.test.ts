@@ -61,6 +61,22 @@ test('the look into a database finds what logical replication does not carry', a
   await cluster.sql("ROLLBACK PREPARED 'tx1'")
 })
 
+test('REPLICA IDENTITY FULL is no key for a table with a column that cannot be compared', async () => {
+  const incomparable = ['json', 'xml', 'point', 'box', 'json[]', 'document', 'pair[]']
+  const comparable = ['jsonb', 'varchar', 'cidr', 'name', 'int[]', 'mood', 'int4range', 'json, id int PRIMARY KEY']
+  const tables = [...incomparable, ...comparable].map(
+    (type) => `CREATE TABLE typed."of ${type}" (body ${type}); ALTER TABLE typed."of ${type}" REPLICA IDENTITY FULL;`,
+  )
+  await cluster.sql(`CREATE SCHEMA typed; CREATE DOMAIN document AS json; CREATE TYPE pair AS (a int, b document);
+    CREATE TYPE mood AS ENUM ('good'); ${tables.join('')}`)
+  const [database] = (await inspectSource(server)).databases
+  const found = database?.tablesWithoutKey.filter(({ name }) => name.startsWith('typed.'))
+  assert.deepEqual(
+    found?.map(({ name, incomparableColumn }) => `${name}.${incomparableColumn}`).sort(),
+    incomparable.map((type) => `typed."of ${type}".body`).sort(),
+  )
+})
+
 test('definitions that a release does not know are found without copying a row', async () => {
   await cluster.sql(`CREATE DATABASE "${ODD}"`)
   const { icuVersion } = await inspectSource(server)

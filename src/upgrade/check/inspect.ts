@@ -48,13 +48,25 @@ const USER_TABLE = `NOT EXISTS (SELECT FROM pg_catalog.pg_namespace AS system WH
   AND (system.nspname ~ '^pg_' OR system.nspname = 'information_schema'))`
 const FULL_NAME = `format('%s.%I', relnamespace::regnamespace, relname)`
 
+/** A column of the table `class` whose type has no equality, such as json or point; also inside a domain, an array or a composite type. */
+const INCOMPARABLE_COLUMN = `(WITH RECURSIVE part(name, type) AS (
+    SELECT attname, atttypid FROM pg_catalog.pg_attribute WHERE attrelid = class.oid AND attnum > 0 AND NOT attisdropped
+    UNION SELECT name, inside FROM part JOIN pg_catalog.pg_type AS whole ON whole.oid = type, LATERAL (
+      SELECT typbasetype UNION SELECT typelem WHERE typlen = -1
+      UNION SELECT atttypid FROM pg_catalog.pg_attribute WHERE attrelid = typrelid AND attnum > 0) AS parts(inside))
+  SELECT min(quote_ident(name)) FROM part JOIN pg_catalog.pg_type AS base ON base.oid = type
+  WHERE typtype = 'b' AND NOT (typlen = -1 AND typelem <> 0) AND NOT EXISTS (
+    SELECT FROM pg_catalog.pg_opclass JOIN pg_catalog.pg_am AS method ON method.oid = opcmethod
+    WHERE opcdefault AND amname IN ('btree', 'hash') AND (opcintype = type OR opcintype IN (
+      SELECT casttarget FROM pg_catalog.pg_cast WHERE castsource = type AND castmethod = 'b' AND castcontext = 'i'))))`
+
 const DATABASE = `SELECT json_build_object(
-  'without_key', (SELECT coalesce(json_agg(json_build_object('name', name, 'bytes', bytes, 'changes', changes)), '[]') FROM (
-    SELECT ${FULL_NAME} AS name, pg_catalog.pg_table_size(class.oid) AS bytes,
+  'without_key', (SELECT coalesce(json_agg(tables), '[]') FROM (
+    SELECT ${FULL_NAME} AS name, pg_catalog.pg_table_size(class.oid) AS bytes, ${INCOMPARABLE_COLUMN} AS incomparable,
       coalesce(pg_catalog.pg_stat_get_tuples_updated(class.oid) + pg_catalog.pg_stat_get_tuples_deleted(class.oid), 0) AS changes
     FROM pg_catalog.pg_class AS class
     WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_TABLE} AND (relreplident = 'n'
-      OR relreplident = 'd' AND NOT EXISTS (SELECT FROM pg_catalog.pg_index
+      OR (relreplident = 'd' OR relreplident = 'f' AND ${INCOMPARABLE_COLUMN} IS NOT NULL) AND NOT EXISTS (SELECT FROM pg_catalog.pg_index
         WHERE indrelid = class.oid AND indisprimary AND indimmediate AND indisvalid))
     ORDER BY 2 DESC LIMIT ${NAMES_MAX}) AS tables),
   'large_objects', (SELECT count(*) FROM pg_catalog.pg_largeobject_metadata),
@@ -111,6 +123,7 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
       name: text(table['name']),
       bytes: number(table['bytes']),
       changes: number(table['changes']),
+      incomparableColumn: typeof table['incomparable'] === 'string' ? table['incomparable'] : null,
     })),
     largeObjects: number(facts['large_objects']),
     unloggedTables: namedOf(facts['unlogged']),

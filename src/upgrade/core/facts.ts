@@ -5,6 +5,8 @@ export interface TableWithoutKey {
   readonly bytes: number
   /** Rows updated and deleted since the statistics began. */
   readonly changes: number
+  /** A column without equality, such as one of json: `REPLICA IDENTITY FULL` does not help then. */
+  readonly incomparableColumn: string | null
 }
 
 /** Some names out of many: lists are cut, numbers are not. */

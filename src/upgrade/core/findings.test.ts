@@ -56,7 +56,7 @@ type Case = readonly [
   target?: Partial<Extract<TargetFacts, { kind: 'installed' }>>,
 ]
 const within = (changes: Partial<DatabaseFacts>): Partial<SourceFacts> => ({ databases: [{ ...APP, ...changes }] })
-const KEYLESS = { name: 'public.log', bytes: 2e9, changes: 5 }
+const KEYLESS = { name: 'public.log', bytes: 2e9, changes: 5, incomparableColumn: null }
 
 const CASES: readonly Case[] = [
   [
@@ -87,6 +87,11 @@ const CASES: readonly Case[] = [
     'a table without a key',
     { weight: 'stops', what: /^1 table has no primary key/, todo: /^ALTER TABLE public.log REPLICA IDENTITY FULL;$/ },
     within({ tablesWithoutKey: [KEYLESS] }),
+  ],
+  [
+    'a table whose rows cannot be compared',
+    { weight: 'stops', what: /^1 table has no primary key/, todo: /^Give public.log a primary key.* column body$/ },
+    within({ tablesWithoutKey: [{ ...KEYLESS, incomparableColumn: 'body' }] }),
   ],
   ['large objects', { weight: 'stops', what: /^3 large objects/ }, within({ largeObjects: 3 })],
   ['triggers', { weight: 'stops', what: /second time .*: t on x/ }, within({ eagerTriggers: some('t on x') })],

@@ -113,7 +113,7 @@ function ofServer(source: SourceFacts): readonly Finding[] {
   if (source.walLevel !== 'logical')
     found.push(
       stops(null, `wal_level is ${source.walLevel}`, [
-        'matriarchctl edit-config -s postgresql.parameters.wal_level=logical, then restart the members: matriarchctl restart --pending',
+        'matriarchctl edit-config -s postgresql.parameters.wal_level=logical, then restart the members: matriarchctl restart CLUSTER_NAME --pending',
       ]),
     )
   const free = source.maxSlots - source.usedSlots
@@ -185,7 +185,11 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
       stops(
         name,
         `${count(tablesWithoutKey.length, 'table has', 'tables have')} no primary key, so changed rows cannot be followed`,
-        tablesWithoutKey.map((table) => `ALTER TABLE ${table.name} REPLICA IDENTITY FULL;`),
+        tablesWithoutKey.map(({ name: table, incomparableColumn }) =>
+          incomparableColumn === null
+            ? `ALTER TABLE ${table} REPLICA IDENTITY FULL;`
+            : `Give ${table} a primary key. REPLICA IDENTITY FULL does not help: PostgreSQL cannot compare its column ${incomparableColumn}`,
+        ),
       ),
     )
     const slow = tablesWithoutKey.filter(({ bytes, changes }) => bytes > LARGE_BYTES && changes > MANY_CHANGES)
