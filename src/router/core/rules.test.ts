@@ -165,3 +165,11 @@ test('an upgrade leads clients to another cluster whatever its timeline, and no 
   assert.equal(action.kind === 'point' && action.to.member, 'b')
   assert.equal(step(facts([seen('a', null), seen('b', 9, { systemIdentifier: '9' })])).action.kind, 'none')
 })
+
+test('a router that found the primary before that knew its system identifier follows an upgrade', () => {
+  const after = (route: Route, ...members: MemberSeen[]): Route =>
+    step({ members, route, now: at(91_000), holdLimitMs: HOLD_LIMIT_MS }).route
+  const early = after(NEW, seen('a', 1, { systemIdentifier: null }))
+  const moved = after(after(early, seen('a', 1)), seen('a', null), seen('b', 1, { systemIdentifier: '9', epoch: 3 }))
+  assert.equal(moved.target?.member, 'b')
+})
