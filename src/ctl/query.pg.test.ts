@@ -92,3 +92,13 @@ test('8.4 the database defaults to the name of the user', async () => {
   connected.session.close()
   assert.deepEqual(answer.kind === 'rows' && answer.rows, [['postgres', 'postgres']])
 })
+
+test('statements that are given at once run in order, and the driver prints no warning', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning')
+  const answers = await Promise.all(['select 1', 'select 1/0', 'select 3'].map((sql) => session.run(sql)))
+  assert.deepEqual(
+    answers.map(({ kind }) => kind),
+    ['rows', 'failed', 'rows'],
+  )
+  assert.equal(warn.mock.callCount(), 0)
+})

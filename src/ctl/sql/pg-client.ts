@@ -110,14 +110,15 @@ async function open(
 }
 
 function sessionOn(client: pg.Client): SqlSession {
+  // The driver prints a warning when it has to queue statements itself.
+  let last: Promise<unknown> = Promise.resolve()
   return {
-    run: async (text) => {
-      try {
-        const answer = await client.query<(string | null)[]>({ text, rowMode: 'array', types: RAW })
-        return lastOf(answer)
-      } catch (error) {
-        return failure(error)
-      }
+    run: (text) => {
+      const answer = last
+        .then(() => client.query<(string | null)[]>({ text, rowMode: 'array', types: RAW }))
+        .then(lastOf, failure)
+      last = answer
+      return answer
     },
     close: () => {
       client.end().catch(() => {})

@@ -61,7 +61,7 @@ export async function changeSides(
     const tree = await openTree(session, scope)
     const moved = await moveClients({ clock, tree, sides, limitMs, signal }, stored)
     if (moved.kind === 'called off')
-      throw new CtlError(`Clients go on on ${sides[otherSide(to)].scope}: ${moved.reason}`)
+      throw new CtlError(`Clients stay on ${sides[otherSide(to)].scope}: ${moved.reason}`)
     if (moved.kind === 'not open yet')
       throw new CtlError(`Clients belong to ${name} now, and go on when its agent opens it: ${moved.reason}`)
     for (const { name: step, tookMs } of moved.steps) session.log.info(`${step}: ${Math.round(tookMs)} ms`)

@@ -64,7 +64,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     terminal.write(
       `${scope} is prepared. Next, on each host of the new cluster:\n` +
         `  matriarchctl upgrade member ${scope} --to ${options.to} --file /etc/matriarch/${record.peer}.yml\n` +
-        `Start an agent with that file. When it leads ${record.peer}, run this command again\n`,
+        `Start an agent with that file. When it leads ${record.peer}, run upgrade prepare again\n`,
     )
     return false
   }

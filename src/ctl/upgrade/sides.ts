@@ -1,5 +1,5 @@
 import { withBudget } from '../../ports/clock.ts'
-import type { Side, UpgradeRecord } from '../../upgrade/core/record.ts'
+import { parseUpgradePointer, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import type { MovingSide } from '../../upgrade/moving/move.ts'
 import { readRecord, type StoredRecord, type Tree } from '../../upgrade/moving/record-store.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
@@ -24,12 +24,17 @@ export async function openTree({ stores, clock, signal }: Session, scope: string
   return withBudget(clock, STORE_LIMIT_MS, signal, (budget) => stores.open(scope, null, budget))
 }
 
-/** @throws {CtlError} when the store does not answer */
+/** @throws {CtlError} when the store does not answer, or `scope` is the new cluster of an upgrade that is under way */
 export async function recordOf(session: Session, scope: string): Promise<StoredRecord | null> {
   const tree = await openTree(session, scope)
   const found = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) => readRecord(tree, budget))
   if (found.kind !== 'done') throw new CtlError(`${session.stores.description} did not answer: ${found.reason}`)
-  return found.value
+  if (found.value) return found.value
+  const { view } = (await readSnapshot(session, scope, null)).groups[0]
+  const pointer = parseUpgradePointer(view.config?.document['upgrade'])
+  if (pointer?.finishedAt === null)
+    throw new CtlError(`${scope} is the new cluster of an upgrade. Name the old one in this command: ${pointer.of}`)
+  return null
 }
 
 /** @throws {CtlError} where nobody leads it */

@@ -85,6 +85,10 @@ export function statusText(scope: string, status: UpgradeStatus): string {
   lines.push(
     obstacles.length === 0 ? `Clients can move: matriarchctl upgrade ${command} ${scope}` : 'Clients cannot move now',
   )
+  if (!record.isFinished && known.some(({ isActive }) => !isActive))
+    lines.push(
+      `If ${other} has never followed, run upgrade prepare again. Otherwise the log of PostgreSQL on its leader says why it has stopped`,
+    )
   return `${lines.join('\n')}\n`
 }
 

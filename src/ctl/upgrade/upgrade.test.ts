@@ -53,3 +53,9 @@ test('upgrade says what it needs: a version, a leader, a server that answers', a
   answering(world, { postgres: 'nonsense' })
   assert.match(await error('--to', '17'), /an answer that cannot be read/)
 })
+
+test('upgrade names the old cluster to a user who gives it the new one', async () => {
+  const world = testWorld({ next: { ...ORDERS, config: { upgrade: { of: 'orders' } } } })
+  for (const action of ['status', 'back', 'finish'])
+    assert.match((await world.run('upgrade', action, 'next')).err, /Name the old one in this command: orders\n/)
+})

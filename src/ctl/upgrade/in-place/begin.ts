@@ -37,7 +37,9 @@ export async function upgradeInPlace(session: Session, scope: string, options: I
   const backups = done.group.settings.backup
     ? 'The leader makes a full backup: matriarchctl backups'
     : 'Make a full backup: the old ones do not fit the new version'
-  session.terminal.write(`Success: ${inPlaceText(done)}Set postgresql.bin_dir in the file of each member. ${backups}\n`)
+  session.terminal.write(
+    `Success: ${inPlaceText(done)}After finish, set postgresql.bin_dir in the file of each member. ${backups}\n`,
+  )
 }
 
 async function begin(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
