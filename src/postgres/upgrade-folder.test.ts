@@ -89,3 +89,18 @@ test('a folder of that name that an operator has made is left alone', async () =
   await new UpgradeFolder(data).settle(null, systemClock, signal)
   await assert.rejects(new UpgradeFolder(data).make(), /is in the way/)
 })
+
+test('folders of the operator stay, even with names like those of PostgreSQL', async () => {
+  const data = await converted()
+  const folder = new UpgradeFolder(data)
+  for (const name of ['pg_archive', 'pg_xact']) mkdirSync(join(folder.oldData, name))
+  await folder.settle('17', systemClock, signal)
+  assert.deepEqual(readdirSync(data), ['global', 'pg_archive', 'pg_hba.conf', 'pg_wal'])
+})
+
+test('the only data are not deleted after the new cluster was removed by hand', async () => {
+  const folder = new UpgradeFolder(await converted())
+  rmSync(folder.newData, { recursive: true })
+  await assert.rejects(folder.settle(null, systemClock, signal), /may have the only data/)
+  assert.deepEqual(readdirSync(join(folder.oldData, 'global')), ['pg_control.old'])
+})

@@ -9,7 +9,7 @@ import { processIds, signalProcess, titleOf, workingDirectoryOf } from './proces
 
 /** In a data directory these belong to one version. All else is the operator's: configuration, certificates, logs. */
 const OF_ONE_VERSION =
-  /^(?:base|global|PG_VERSION|pg_(?!hba|ident|log$)[a-z_]+|pg_upgrade_output\.d|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
+  /^(?:base|global|PG_VERSION|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact)|pg_upgrade_output\.d|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
 /** Not the shell of an operator who looks around there. */
 const CONVERTERS = /\b(?:postgres|initdb|pg_\w+|vacuumdb|psql)\b/
 const KILL_ROUNDS = 100
@@ -74,6 +74,8 @@ export class UpgradeFolder {
       await (isDecided ? this.#useNew() : this.#useOld())
       await this.#sync()
     }
+    if ((await exists(this.oldData)) && (await peekSystemIdentifier(this.#dataDir)) === null)
+      throw new Error(`${this.oldData} may have the only data: move it to ${this.#dataDir}, or delete it`)
     const names = (await readdir(this.path)).filter((name) => name !== basename(this.#mark))
     for (const name of names) await rm(join(this.path, name), { recursive: true, force: true })
     await rm(this.path, { recursive: true })
@@ -135,7 +137,7 @@ export class UpgradeFolder {
 /** Also while the link leads nowhere. */
 function linkTarget(path: string): string {
   try {
-    return resolve(dirname(path), readlinkSync(path))
+    return resolve(dirname(path), readlinkSync(resolve(path)))
   } catch {
     return resolve(path)
   }
