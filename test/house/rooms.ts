@@ -40,7 +40,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/backup/core': { rooms: PURE, packages: [] },
   'src/backup': { rooms: [...PURE, 'backup/core'], packages: ['node:'] },
   'src/upgrade/core': { rooms: PURE, packages: [] },
-  'src/upgrade': { rooms: [...PURE, 'backup', 'upgrade/core'], packages: ['node:'] },
+  'src/upgrade': { rooms: [...PURE, 'backup', 'backup/core', 'upgrade/core'], packages: ['node:'] },
   'src/peers': { rooms: BORDER, packages: ['node:'] },
   'src/fence': { rooms: BORDER, packages: ['node:', 'koffi'] },
   'src/client': { rooms: [], packages: ['node:'] },

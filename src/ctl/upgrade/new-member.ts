@@ -5,11 +5,11 @@ import { printYaml } from '../../config/yaml-print.ts'
 import { inspectSource, MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
 import { type Login, trySchema } from '../../upgrade/check/schema-trial.ts'
 import { collationVersion, findInstallation, type Installation } from '../../upgrade/check/target.ts'
-import { makeNewData } from '../../upgrade/copy/new-data.ts'
+import { copyAccessFiles, makeNewData } from '../../upgrade/copy/new-data.ts'
 import type { SourceFacts } from '../../upgrade/core/facts.ts'
 import { newMemberDocument } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer } from '../../upgrade/core/record.ts'
-import { alignSlots } from '../../upgrade/following/following.ts'
+import { alignSlots, unsubscribed } from '../../upgrade/following/following.ts'
 import { notePosition, setSide } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
 import { readSnapshot } from '../reading.ts'
@@ -82,6 +82,9 @@ export async function copyCluster(
   const group = (await readSnapshot(session, pointer.of, null)).groups[0]
   const server = leaderServer(session, pointer.of, group)
   try {
+    // A copy moves the slots on: a cluster that follows already would miss what lies between.
+    if (record.isFinished || (await unsubscribed(server, record.slots)).length < Object.keys(record.slots).length)
+      throw new CtlError(`${record.peer} was copied already. To begin anew: matriarchctl upgrade abort ${pointer.of}`)
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
     const here = await collationVersion(signal)
@@ -117,6 +120,7 @@ export async function copyCluster(
       signal,
     )
     if (made.kind === 'failed') throw new CtlError(`The copy has failed at ${made.step}: ${made.reason}`)
+    await copyAccessFiles(server, member.dataDir)
     for (const { name, tookMs } of made.steps) log.info(`${name}: ${(tookMs / 1000).toFixed(1)} s`)
   } finally {
     server.close()

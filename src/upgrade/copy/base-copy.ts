@@ -1,6 +1,8 @@
 import { appendFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type CopyPlace, startCopy } from '../../backup/copy.ts'
+import type { CopyPlace } from '../../backup/copy.ts'
+import { escapeSetting } from '../../backup/core/recovery-settings.ts'
+import { startIsolated } from '../../backup/isolation.ts'
 import { runTool } from '../../backup/tool.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Login } from '../check/schema-trial.ts'
@@ -46,14 +48,14 @@ export async function recoverTo(
     .map(([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`)
     .join(' ')
   const lines = [
-    `primary_conninfo = '${conninfo.replaceAll("'", "''")}'`,
+    `primary_conninfo = '${escapeSetting(conninfo)}'`,
     `recovery_target_lsn = '${position}'`,
     'recovery_target_inclusive = off',
     'recovery_target_action = promote',
   ]
   await appendFile(join(place.dataDir, 'postgresql.auto.conf'), `${lines.join('\n')}\n`)
   await writeFile(join(place.dataDir, 'standby.signal'), '')
-  return startCopy(place, clock, signal)
+  return startIsolated(place, clock, signal)
 }
 
 export function passwordOf({ password }: Login): Readonly<Record<string, string>> {

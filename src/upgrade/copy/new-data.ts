@@ -1,11 +1,14 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type CopyPlace, makeFolder, startCopy, stopCopy, withSocketFolder } from '../../backup/copy.ts'
+import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../backup/copy.ts'
+import { startIsolated } from '../../backup/isolation.ts'
 import { runTool } from '../../backup/tool.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import type { Login } from '../check/schema-trial.ts'
 import type { Installation } from '../check/target.ts'
+import type { Server } from '../server.ts'
 import { recoverTo, takeBaseCopy } from './base-copy.ts'
 import { convert } from './convert.ts'
 import { withPrivateServer } from './private-server.ts'
@@ -78,7 +81,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       [
         'recovery',
         async () => {
-          if (!position) return startCopy(copy, clock, signal)
+          if (!position) return startIsolated(copy, clock, signal)
           const { lsn, primary } = await position()
           return recoverTo(lsn, primary, copy, clock, signal)
         },
@@ -120,4 +123,13 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       await rm(workDir, { recursive: true, force: true })
     }
   })
+}
+
+/** The files of initdb trust every local client and know no other, and an agent without `postgresql.pg_hba` keeps them. @throws {ServerRefused} */
+export async function copyAccessFiles(from: Server, dataDir: string): Promise<void> {
+  for (const kind of ['hba', 'ident']) {
+    const sql = `SELECT encode(pg_catalog.pg_read_binary_file(current_setting('${kind}_file')), 'hex')`
+    const [row] = await from.rows(MAINTENANCE_DATABASE, sql)
+    await writeFile(join(dataDir, `pg_${kind}.conf`), Buffer.from(row?.[0] ?? '', 'hex'))
+  }
 }

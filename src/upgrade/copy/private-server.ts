@@ -18,7 +18,7 @@ export async function withPrivateServer(
 ): Promise<string | null> {
   const pgCtl = (...words: readonly string[]): Promise<ToolOutcome> =>
     runTool([join(binDir, 'pg_ctl'), '-D', dataDir, '-w', '-t', '3600', ...words], { limitMs: START_MS, signal })
-  const options = `-c listen_addresses='' -c unix_socket_directories='${socketDir}' -c port=${port} -c archive_mode=off`
+  const options = `-c listen_addresses='' -c unix_socket_directories='${socketDir}' -c port=${port} -c archive_mode=off -c max_logical_replication_workers=0`
   const started = await pgCtl('-l', logFile, '-o', options, 'start')
   if (started.kind === 'failed') return started.reason
   try {

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { appendFile, mkdir, readdir, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { leaveRoot, newCluster } from '../../../test/support/postgres.ts'
+import { systemClock } from '../../system/clock.ts'
+import { copyAccessFiles, makeNewData } from './new-data.ts'
+
+test('the copy writes nothing into the archive of the cluster, and lets in only the clients that the cluster does', async (t) => {
+  await leaveRoot()
+  const cluster = await newCluster()
+  t.after(() => cluster.remove())
+  const { root, binDir } = cluster
+  const [archive, dataDir] = [join(root, 'archive'), join(root, 'new')]
+  await mkdir(archive)
+  const bySystem = `archive_mode = on\narchive_command = 'touch ${archive}/%f'\n`
+  await appendFile(join(cluster.dataDir, 'postgresql.auto.conf'), bySystem)
+  await appendFile(join(cluster.dataDir, 'pg_hba.conf'), 'host all intruder all reject\n')
+  await cluster.start()
+  const from = { host: '127.0.0.1', port: String(cluster.port), user: 'postgres', password: "it's" }
+  const major = Number.parseInt(await cluster.sql('SHOW server_version'), 10)
+  const made = await makeNewData(
+    {
+      from,
+      old: { binDir },
+      target: { binDir, major, release: '' },
+      user: 'postgres',
+      dataDir,
+      workDir: join(root, 'work'),
+      position: async () => {
+        const lsn = await cluster.sql('SELECT pg_current_wal_lsn()')
+        await cluster.sql('CREATE TABLE later ()')
+        return { lsn, primary: from }
+      },
+      finish: async () => null,
+      reindexes: false,
+      onStep: () => {},
+    },
+    systemClock,
+    AbortSignal.timeout(300_000),
+  )
+  assert.equal(made.kind, 'made', JSON.stringify(made))
+  assert.doesNotMatch((await readdir(archive)).join(), /history/)
+  await copyAccessFiles({ rows: async (_database, sql) => [[await cluster.sql(sql)]] }, dataDir)
+  assert.match(await readFile(join(dataDir, 'pg_hba.conf'), 'utf8'), /intruder/)
+})
