@@ -23,12 +23,17 @@ export class ServerRefused extends Error {
 
 /**
  * Of every session of an upgrade: it may write to a side that is closed and change definitions, and no statement of it, some of which have a
- * password, gets into the log of the server.
+ * password, gets into the log or the statistics of the server.
  */
 export const SESSION_OPTIONS = [
+  // The owner of a database can set defaults for it, and make functions in it: they must not steer a superuser.
+  'search_path=pg_catalog',
+  'role=none',
+  'standard_conforming_strings=on',
   'default_transaction_read_only=off',
   'statement_timeout=0',
   'matriarch_upgrade.ddl=on',
+  'pg_stat_statements.track=none',
   'log_statement=none',
   'log_min_duration_statement=-1',
   'log_min_error_statement=panic',

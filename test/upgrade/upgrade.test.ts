@@ -107,7 +107,7 @@ told(
     const settings = { default_transaction_read_only: 'off', 'matriarch_upgrade.ddl': 'on' }
     const insisting = { ...next.server, settings }
     await query(insisting, 'CREATE TABLE late (id int PRIMARY KEY)')
-    assert.match((await newer.upgrade('status')).stdout, /rows of late are not followed/)
+    assert.match((await newer.upgrade('status')).stdout, /rows of public.late are not followed/)
     await query(insisting, 'ALTER SUBSCRIPTION matriarch_upgrade REFRESH PUBLICATION WITH (copy_data = true)')
     await until('the row has come', LIMIT_MS, async () => (await next.sql('SELECT id FROM late')).length === 1)
   },

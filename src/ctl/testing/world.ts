@@ -44,7 +44,7 @@ export interface TestWorld {
   /** Called before each write into the store. */
   onWrite: () => void
   /** Answers connections to PostgreSQL. */
-  connect: (keywords: Keywords) => Awaited<ReturnType<SqlClient['connect']>>
+  connect: (keywords: Keywords) => ReturnType<SqlClient['connect']> | Awaited<ReturnType<SqlClient['connect']>>
   /** The embedded Raft group. */
   raft: RaftGroup
   /** What a browser does while the tool serves its page. */

@@ -2,7 +2,7 @@ import { later } from '../../cluster/time.ts'
 import { otherSide, type Side } from '../../upgrade/core/record.ts'
 import { unfollowedTables } from '../../upgrade/following/compare.ts'
 import { resubscribe } from '../../upgrade/following/following.ts'
-import { acceptLeader } from '../../upgrade/following/side.ts'
+import { acceptLeader, carryRights } from '../../upgrade/following/side.ts'
 import { moveClients } from '../../upgrade/moving/move.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
@@ -55,6 +55,7 @@ export async function changeSides(
     const { server: left } = sides[record.clients]
     for (const database of Object.keys(record.slots))
       if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)
+    await carryRights(left, sides[to].server)
     const stored = await recordOf(session, scope)
     if (stored?.record.step !== record.step)
       throw new CtlError('Somebody else has changed the upgrade meanwhile: try again')

@@ -1,8 +1,9 @@
 import { isObject, type JsonObject } from '../../cluster/json.ts'
+import type { DynamicConfig } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { printUpgradeRecord, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { printUpgradeRecord, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { removeTraces, unsubscribe } from '../../upgrade/following/following.ts'
-import { setSide } from '../../upgrade/following/side.ts'
+import { setSide, sideState } from '../../upgrade/following/side.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
 import type { Session } from '../session.ts'
@@ -10,21 +11,9 @@ import { type ClusterSide, openSide, openTree, recordOf } from './sides.ts'
 
 /** Ends the upgrade on the new version: from then on there is no way back. The old cluster stays closed, with its data. */
 export async function finish(session: Session, scope: string): Promise<void> {
-  const record = await settledRecord(session, scope)
-  if (record.clients === 'old')
-    throw new CtlError(`Clients are still on ${scope}: matriarchctl upgrade switch ${scope}, or upgrade abort ${scope}`)
-  const step = record.step + 1
-  // First the new cluster forgets the old one: the other way round nobody would tell it that it is open.
-  await changeConfig(session, record.peer, (document) => ({
-    ...withoutSlots(document, record),
-    upgrade: { of: scope, finished: step },
-  }))
-  await changeConfig(session, scope, (document) => ({
-    ...withoutSlots(document, record),
-    upgrade: printUpgradeRecord({ ...record, step, isFinished: true }),
-  }))
+  const record = await lastRecord(session, scope, 'new')
+  await keepSide(session, record.peer, record, record.routedAs ?? scope)
   const databases = Object.keys(record.slots)
-  await withSide(session, record.peer, ({ server }) => removeTraces(server, databases))
   // The old cluster may be gone already.
   await withSide(session, scope, ({ server }) => unsubscribe(server, databases)).catch((error: unknown) =>
     session.log.warning(`${scope} could not be told: ${messageOf(error)}`),
@@ -37,27 +26,42 @@ export async function finish(session: Session, scope: string): Promise<void> {
 
 /** Ends the upgrade on the old version, as if there had been none. */
 export async function abort(session: Session, scope: string): Promise<void> {
-  const record = await settledRecord(session, scope)
-  if (record.clients === 'new')
-    throw new CtlError(`Clients are on ${record.peer}: matriarchctl upgrade back ${scope}, or upgrade finish ${scope}`)
-  await withSide(session, scope, async ({ server }) => {
-    await setSide(server, { step: record.step, isOpen: true })
-    await removeTraces(server, Object.keys(record.slots))
-  })
-  await changeConfig(session, scope, (document) => {
-    const { upgrade: _upgrade, ...others } = withoutSlots(document, record)
-    return others
-  })
+  const record = await lastRecord(session, scope, 'old')
+  await keepSide(session, scope, record, record.routedAs ?? scope)
   session.terminal.write(
     `Success: ${scope} is as before. ${record.peer} is not needed any more: stop its agents, then matriarchctl remove ${record.peer}\n`,
   )
 }
 
-async function settledRecord(session: Session, scope: string): Promise<UpgradeRecord> {
+/** Writes down that clients stay on that side. This comes first: a move that begins at the same time either wins or is refused. */
+async function lastRecord(session: Session, scope: string, side: Side): Promise<UpgradeRecord> {
   const stored = await recordOf(session, scope)
   if (!stored) throw new CtlError(`${scope} is not being upgraded`)
-  if (stored.record.isMoving) throw new CtlError('Clients are being moved: try again in a moment')
-  return stored.record
+  const { record, config } = stored
+  if (record.isMoving) throw new CtlError('Clients are being moved: try again in a moment')
+  if (record.clients !== side)
+    throw new CtlError(
+      side === 'new'
+        ? `Clients are still on ${scope}: matriarchctl upgrade switch ${scope}, or upgrade abort ${scope}`
+        : `Clients are on ${record.peer}: matriarchctl upgrade back ${scope}, or upgrade finish ${scope}`,
+    )
+  if (record.isFinished) return record
+  const last = { ...record, step: record.step + 1, isFinished: true }
+  await writeSection(session, scope, config, last, printUpgradeRecord(last))
+  return last
+}
+
+/** Makes the side with the clients a cluster like any other. Routers go on knowing it by its name, and remember the step. */
+function keepSide(session: Session, scope: string, record: UpgradeRecord, routedAs: string): Promise<void> {
+  return withSide(session, scope, async ({ server, follow }) => {
+    // Its agent lets go of clients that still wait. If the agent is away, the side has to open all the same.
+    await follow()
+    if (await sideState(server)) await setSide(server, { step: record.step, isOpen: true })
+    await removeTraces(server)
+    const { config } = (await readSnapshot(session, scope, null)).groups[0].view
+    if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
+    await writeSection(session, scope, config, record, { of: routedAs, finished: record.step })
+  })
 }
 
 async function withSide(session: Session, scope: string, work: (side: ClusterSide) => Promise<void>): Promise<void> {
@@ -69,16 +73,17 @@ async function withSide(session: Session, scope: string, work: (side: ClusterSid
   }
 }
 
-async function changeConfig(
+/** Also gives up the slots of the upgrade. */
+async function writeSection(
   session: Session,
   scope: string,
-  change: (document: JsonObject) => JsonObject,
+  config: DynamicConfig,
+  record: UpgradeRecord,
+  upgrade: JsonObject,
 ): Promise<void> {
-  const { config } = (await readSnapshot(session, scope, null)).groups[0].view
-  if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
   const tree = await openTree(session, scope)
   const written = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) =>
-    tree.writeConfig(change(config.document), config.version, budget),
+    tree.writeConfig({ ...withoutSlots(config.document, record), upgrade }, config.version, budget),
   )
   if (written.kind !== 'done')
     throw new CtlError(`The configuration of ${scope} was not changed: ${written.reason}. Run this again`)

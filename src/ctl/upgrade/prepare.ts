@@ -16,7 +16,7 @@ import {
   subscribe,
   unsubscribed,
 } from '../../upgrade/following/following.ts'
-import { acceptLeader, notedPosition } from '../../upgrade/following/side.ts'
+import { acceptLeader, attemptOf, notedPosition } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
@@ -44,6 +44,10 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   const { terminal } = session
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const record = (await recordOf(session, scope))?.record ?? (await begin(session, scope, group, options))
+  if (record.isFinished)
+    throw new CtlError(
+      `This upgrade has ended: matriarchctl upgrade ${record.clients === 'old' ? 'abort' : 'finish'} ${scope} does the rest`,
+    )
   if (record.peer !== newScope(scope, options.to))
     throw new CtlError(`${scope} moves to ${record.peer} already: matriarchctl upgrade abort ${scope} ends that`)
   const server = leaderServer(session, scope, group)
@@ -69,6 +73,10 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     return false
   }
   await withSides(session, scope, record, async ({ old, new: next }) => {
+    if ((await attemptOf(next.server)) !== (await attemptOf(old.server)))
+      throw new CtlError(
+        `${next.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${next.scope}`,
+      )
     if ((await unsubscribed(next.server, record.slots)).length > 0) await connect(record, old, next)
     else if ((await unsubscribed(old.server, record.slots)).length > 0) await connect(record, old, next)
     for (const side of [old, next]) {
@@ -91,6 +99,9 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   if (others.length > 0)
     throw new CtlError(`These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`)
   if (!view.config) throw new CtlError(`${scope} has no dynamic configuration`)
+  const earlier = parseUpgradePointer(view.config.document['upgrade'])
+  if (earlier?.finishedAt === null)
+    throw new CtlError(`${scope} is the new side of another upgrade: matriarchctl upgrade status ${earlier.of}`)
   const inPlace = inPlaceRecordOf(view.config.document)
   if (inPlace && !isOver(inPlace))
     throw new CtlError(`An upgrade in place is not finished: matriarchctl upgrade status ${scope}`)
@@ -103,11 +114,12 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   const record: UpgradeRecord = {
     peer: newScope(scope, options.to),
     // Routers remember the steps of earlier upgrades.
-    step: Math.max(inPlace?.step ?? 0, parseUpgradePointer(view.config.document['upgrade'])?.finishedAt ?? 0) + 1,
+    step: Math.max(inPlace?.step ?? 0, earlier?.finishedAt ?? 0) + 1,
     clients: 'old',
     isMoving: false,
     slots,
     isFinished: false,
+    ...(earlier ? { routedAs: earlier.of } : {}),
   }
   const { document, version } = view.config
   const changed = withUpgrade(document, record)

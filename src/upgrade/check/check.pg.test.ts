@@ -77,8 +77,20 @@ test('REPLICA IDENTITY FULL is no key for a table with a column that cannot be c
   )
 })
 
+test('a replica identity whose index was dropped is no key', async () => {
+  await cluster.sql(`
+    CREATE TABLE orphan (a int NOT NULL); CREATE UNIQUE INDEX gone ON orphan (a);
+    ALTER TABLE orphan REPLICA IDENTITY USING INDEX gone; DROP INDEX gone`)
+  const [database] = (await inspectSource(server)).databases
+  assert.ok(database?.tablesWithoutKey.some(({ name }) => name === 'public.orphan'))
+})
+
 test('definitions that a release does not know are found without copying a row', async () => {
   await cluster.sql(`CREATE DATABASE "${ODD}"`)
+  // The trial runs the expression of an index, and has to do so as the owner of the table.
+  await cluster.sql(`CREATE ROLE app; CREATE SCHEMA AUTHORIZATION app; SET ROLE app; CREATE TABLE bait (a int PRIMARY KEY);
+    CREATE FUNCTION who() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN ASSERT current_user = 'app', current_user; RETURN 1; END $$;
+    CREATE INDEX ON bait ((a + who()))`)
   const { icuVersion } = await inspectSource(server)
   const source = { host: cluster.socketDir, port: String(cluster.port), user: 'postgres', password: null }
   assert.deepEqual(await trySchema(source, ['postgres', ODD], installed, signal), {

@@ -66,6 +66,7 @@ const DATABASE = `SELECT json_build_object(
       coalesce(pg_catalog.pg_stat_get_tuples_updated(class.oid) + pg_catalog.pg_stat_get_tuples_deleted(class.oid), 0) AS changes
     FROM pg_catalog.pg_class AS class
     WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_TABLE} AND (relreplident = 'n'
+      OR relreplident = 'i' AND NOT EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = class.oid AND indisreplident)
       OR (relreplident = 'd' OR relreplident = 'f' AND ${INCOMPARABLE_COLUMN} IS NOT NULL) AND NOT EXISTS (SELECT FROM pg_catalog.pg_index
         WHERE indrelid = class.oid AND indisprimary AND indimmediate AND indisvalid))
     ORDER BY 2 DESC LIMIT ${NAMES_MAX}) AS tables),

@@ -49,7 +49,8 @@ export async function trySchema(
       for (const database of databases) {
         const own = `trial_${databases.indexOf(database)}`
         await run('createdb', '-h', folder, '-U', 'trial', own)
-        const kept = ['--no-owner', '--no-privileges', '--no-tablespaces', '--no-publications', '--no-subscriptions']
+        // Owners stay: expressions of indexes run with their rights.
+        const kept = ['--no-privileges', '--no-tablespaces', '--no-publications', '--no-subscriptions']
         const dump = ['pg_dump', '--schema-only', '--lock-wait-timeout=5000', ...kept, '-d', connection(database)]
         const output = await handOver(dump, own)
         if (typeof output !== 'string') return impossible(`${database}: ${output.reason}`)

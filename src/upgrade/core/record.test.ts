@@ -33,6 +33,8 @@ test('a record is read as it was written, and anything else is none', () => {
     { ...document, clients: 'both' },
     { ...document, step: 'x' },
     { ...document, peer: 'a/b' },
+    { ...document, slots: { app: "'; DROP TABLE orders; --" } },
+    { ...document, slots: { app: 'debezium' } },
   ])
     assert.equal(parseUpgradeRecord(wrong), null)
   assert.deepEqual(parseUpgradePointer({ of: 'orders' }), { of: 'orders', finishedAt: null })

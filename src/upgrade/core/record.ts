@@ -19,24 +19,29 @@ export interface UpgradeRecord {
   readonly slots: Readonly<Record<string, string>>
   /** There is no way back any more: neither side follows. */
   readonly isFinished: boolean
+  /** The name by which routers know the cluster since an earlier upgrade. */
+  readonly routedAs?: string
 }
 
-/** The same section in the new cluster: where the record is. */
+/** The same section in the new cluster: where the record is. After the end it is in the cluster that has the clients. */
 export interface UpgradePointer {
-  /** Scope of the old cluster. */
+  /** Scope of the old cluster; after the end, the name that routers know. */
   readonly of: string
   /** The step with which the upgrade was finished: the old cluster is not asked any more. `null`: it is not finished. */
   readonly finishedAt: number | null
 }
 
 const NAME = /^[^/\s]{1,200}$/
+/** Names of slots go into SQL, and the slots are advanced. */
+const SLOT = /^matriarch_upgrade_\d{1,9}$/
 
 export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | null {
   if (!isObject(section)) return null
-  const { peer, step, clients, moving, slots } = section
+  const { peer, step, clients, moving, slots, routed_as: routedAs } = section
   if (typeof peer !== 'string' || !NAME.test(peer) || !Number.isSafeInteger(step)) return null
   if ((clients !== 'old' && clients !== 'new') || typeof moving !== 'boolean' || !isObject(slots)) return null
   const named = Object.entries(slots).filter((entry): entry is [string, string] => typeof entry[1] === 'string')
+  if (named.some(([, slot]) => !SLOT.test(slot))) return null
   return {
     peer,
     step: step as number,
@@ -44,11 +49,21 @@ export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | n
     isMoving: moving,
     slots: Object.fromEntries(named),
     isFinished: section['finished'] === true,
+    ...(typeof routedAs === 'string' ? { routedAs } : {}),
   }
 }
 
-export function printUpgradeRecord({ peer, step, clients, isMoving, slots, isFinished }: UpgradeRecord): JsonObject {
-  return { peer, step, clients, moving: isMoving, slots, ...(isFinished ? { finished: true } : {}) }
+export function printUpgradeRecord(record: UpgradeRecord): JsonObject {
+  const { peer, step, clients, isMoving, slots, isFinished, routedAs } = record
+  return {
+    peer,
+    step,
+    clients,
+    moving: isMoving,
+    slots,
+    ...(isFinished ? { finished: true } : {}),
+    ...(routedAs ? { routed_as: routedAs } : {}),
+  }
 }
 
 export function parseUpgradePointer(section: Json | undefined): UpgradePointer | null {

@@ -34,6 +34,18 @@ const DEFINITIONS = `SELECT line FROM (
       FROM unnest(relacl) AS item WHERE item::text !~ '^postgres='))
     FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
     WHERE relacl IS NOT NULL AND relkind IN ('r', 'p', 'v', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
+  UNION ALL
+  SELECT format('right %s on %s for %s', privilege_type, name, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) FROM (
+    SELECT format('schema %I', nspname) AS name, nspowner AS owner, nspacl AS rights FROM pg_catalog.pg_namespace WHERE ${OWN}
+    UNION ALL
+    SELECT format('function %s', function.oid::regprocedure), proowner, coalesce(proacl, pg_catalog.acldefault('f', proowner))
+      FROM pg_catalog.pg_proc AS function JOIN pg_catalog.pg_namespace AS schema ON schema.oid = pronamespace
+      WHERE ${OWN} AND ${notOfExtension('pg_proc', 'function.oid')}
+    UNION ALL
+    SELECT format('column %I.%I.%I', nspname, relname, attname), relowner, attacl FROM pg_catalog.pg_attribute
+      JOIN pg_catalog.pg_class AS class ON class.oid = attrelid JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
+      WHERE NOT attisdropped AND ${OWN}
+    ) AS objects, pg_catalog.aclexplode(nullif(rights, '{}')) WHERE grantee <> owner
 ) AS lines WHERE line IS NOT NULL ORDER BY line COLLATE "C"`
 
 /**
@@ -43,7 +55,8 @@ const DEFINITIONS = `SELECT line FROM (
 const clusterSql = (
   agents: readonly string[],
 ): string => `SELECT format('role %I (%s, password %s)', rolname, concat_ws(' ', CASE WHEN rolcanlogin THEN 'login' END,
-      CASE WHEN rolsuper THEN 'superuser' END, CASE WHEN rolcreaterole THEN 'createrole' END, CASE WHEN rolcreatedb THEN 'createdb' END),
+      CASE WHEN rolsuper THEN 'superuser' END, CASE WHEN rolcreaterole THEN 'createrole' END, CASE WHEN rolcreatedb THEN 'createdb' END,
+      CASE WHEN rolbypassrls THEN 'bypassrls' END, 'until ' || to_char(rolvaliduntil AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI')),
       CASE WHEN rolname IN (${agents.map((name) => `'${name.replaceAll("'", "''")}'`).join(', ')}) THEN 'of agents' ELSE left(md5(coalesce(rolpassword, '')), 6) END)
     FROM pg_catalog.pg_authid WHERE rolname !~ '^pg_' AND rolname <> '${UPGRADE_ROLE}'
   UNION ALL
@@ -51,7 +64,15 @@ const clusterSql = (
     JOIN pg_catalog.pg_roles AS own ON own.oid = member JOIN pg_catalog.pg_roles AS whole ON whole.oid = roleid
     WHERE own.rolname !~ '^pg_'
   UNION ALL
-  SELECT format('database %I', datname) FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate`
+  -- Values may be secret, and pg_upgrade quotes lists in its own way.
+  SELECT format('setting %s of %s (%s)', lower(split_part(setting, '=', 1)), concat_ws(' in ', nullif(setrole, 0)::regrole, datname),
+      left(md5(lower(translate(setting, '" ', ''))), 6))
+    FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database ON oid = setdatabase, unnest(setconfig) AS setting
+    WHERE setting !~ '^default_transaction_read_only=' AND (setrole <> 0 OR setdatabase <> 0)
+  UNION ALL
+  SELECT format('database %I', datname) FROM (${DATABASES}) AS bases`
+
+const DATABASES = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
 
 /** Tables of which the rows would not arrive. */
 const UNFOLLOWED = `SELECT format('rows of %s are not followed', class.oid::regclass)
@@ -71,6 +92,9 @@ export async function compareSides(
   { databases, agents }: { readonly databases: readonly string[]; readonly agents: readonly string[] },
 ): Promise<readonly Differences[]> {
   const found = [differencesOf(null, ...(await linesOf(there, here, MAINTENANCE_DATABASE, clusterSql(agents))))]
+  const newer = texts(await there.rows(MAINTENANCE_DATABASE, DATABASES)).filter((name) => !databases.includes(name))
+  for (const name of newer)
+    found.push(differencesOf(name, [`rows of database ${name}, which is newer than the upgrade`], []))
   for (const database of databases) {
     found.push(differencesOf(database, ...(await linesOf(there, here, database, DEFINITIONS))))
     found.push(differencesOf(database, [], await unfollowedTables(here, database)))

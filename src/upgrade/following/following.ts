@@ -200,18 +200,14 @@ export async function unsubscribe(server: Server, databases: readonly string[]):
       )
 }
 
-/** Takes everything away that an upgrade has made, but no data. @throws {ServerRefused} */
-export async function removeTraces(server: Server, databases: readonly string[]): Promise<void> {
+/** Takes everything away that an upgrade has made, but no data. May be run again. @throws {ServerRefused} */
+export async function removeTraces(server: Server): Promise<void> {
+  // Databases may have been dropped, renamed or copied since the upgrade began. -2 marks one whose DROP was interrupted.
+  const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2'
+  const databases = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => String(name))
   await unsubscribe(server, databases)
-  for (const database of databases) {
-    await server.rows(database, `DROP PUBLICATION IF EXISTS ${NAME}; ${NO_GUARD}`)
-    await server.rows(database, `ALTER ROLE ${NAME} IN DATABASE ${identifier(database)} RESET ALL`)
-  }
+  for (const database of databases) await server.rows(database, `DROP PUBLICATION IF EXISTS ${NAME}; ${NO_GUARD}`)
   await server.rows(MAINTENANCE_DATABASE, `DROP ROLE IF EXISTS ${NAME}`)
-}
-
-function identifier(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`
 }
 
 /** All members are named: the subscription finds the primary by itself after a failover. */

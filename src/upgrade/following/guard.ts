@@ -15,12 +15,17 @@ const ALLOWED = HARMLESS.map((tag) => `'${tag}'`).join(', ')
 /** By this setting a session says that it knows what it does; ours do. */
 export const DDL_SETTING = `${UPGRADE_ROLE}.ddl`
 
+export const NO_GUARD = `DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
+DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_drop;
+DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`
+
 /**
  * Refuses changes of definitions while one side follows the other: rows of a table that only one of them has are lost without a word.
- * Temporary tables and indexes go through.
+ * Temporary tables and indexes go through. It is always made anew: a function that was there before would keep its owner.
  */
-export const GUARD = `CREATE SCHEMA IF NOT EXISTS ${UPGRADE_ROLE};
-CREATE OR REPLACE FUNCTION ${UPGRADE_ROLE}.refuse_changes() RETURNS event_trigger LANGUAGE plpgsql AS $guard$
+export const GUARD = `${NO_GUARD};
+CREATE SCHEMA ${UPGRADE_ROLE};
+CREATE FUNCTION ${UPGRADE_ROLE}.refuse_changes() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $guard$
 DECLARE
   named text;
 BEGIN
@@ -37,11 +42,5 @@ BEGIN
       USING HINT = 'matriarchctl upgrade status says how far that is. After upgrade finish, or upgrade abort, it is possible again.';
   END IF;
 END $guard$;
-DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
-DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_drop;
 CREATE EVENT TRIGGER ${UPGRADE_ROLE}_ddl ON ddl_command_end EXECUTE FUNCTION ${UPGRADE_ROLE}.refuse_changes();
 CREATE EVENT TRIGGER ${UPGRADE_ROLE}_drop ON sql_drop EXECUTE FUNCTION ${UPGRADE_ROLE}.refuse_changes()`
-
-export const NO_GUARD = `DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
-DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_drop;
-DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`

@@ -77,13 +77,32 @@ export async function setSide(server: Server, { step, isOpen }: SideState): Prom
   await server.rows(MAINTENANCE_DATABASE, sideSql({ step, isOpen }))
 }
 
-/** Sessions that an upgrade leaves alone: its own, and those of agents. */
-const CLIENTS = `backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()
-  AND application_name !~ '^(Patroni |matriarch)'`
-
-/** Who may read any file is the agents' user for pg_rewind: standbys need him on a side that is closed, too. */
+/** A role that may read any file is the agents' user for pg_rewind: standbys need it on a side that is closed, too. */
+const READS_FILES = `pg_catalog.has_function_privilege(oid, 'pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')`
 const AGENTS = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CONNECT', false)) FROM pg_catalog.pg_roles
-  WHERE NOT rolsuper AND pg_catalog.has_function_privilege(oid, 'pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')`
+  WHERE NOT rolsuper AND ${READS_FILES}`
+
+/** All sessions but those of the upgrade and of agents. Any client can choose its name, so its role counts too. */
+const CLIENTS = `backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()
+  AND NOT (application_name ~ '^(Patroni |matriarch)' AND usesysid IN (SELECT oid FROM pg_catalog.pg_roles WHERE ${READS_FILES}))`
+
+/** Databases that their owners have made read-only. */
+const READ_ONLY = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database ON oid = setdatabase
+  WHERE setrole = 0 AND EXISTS (SELECT FROM unnest(setconfig) AS setting WHERE setting ~* '^default_transaction_read_only=(on|[ty1])')`
+
+/** The closed side will open with the rights on databases that the open one has now: they cannot be changed there. @throws {ServerRefused} */
+export async function carryRights(open: Server, closed: Server): Promise<void> {
+  const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex') FROM pg_catalog.pg_database
+    WHERE datallowconn AND (${SIDE_COMMENT}::jsonb->>'open')::boolean`
+  const [row] = await open.rows(MAINTENANCE_DATABASE, sql)
+  if (row?.[0]) await note(closed, 'rights', `convert_from(decode('${row[0]}', 'hex'), 'UTF8')::jsonb`)
+}
+
+/** Tells upgrades of one cluster apart: each makes the role anew, and pg_upgrade keeps its number. @throws {ServerRefused} */
+export async function attemptOf(server: Server): Promise<string | null> {
+  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_catalog.to_regrole('${UPGRADE_ROLE}')::oid::text`)
+  return row?.[0] ?? null
+}
 
 /** Rights are exchanged as a whole, so that they come back just as they were. */
 function sideSql({ step, isOpen }: SideState): string {
@@ -98,11 +117,13 @@ BEGIN
   kept := coalesce(known->'rights', '{}');
   leads := (known->>'timeline')::int;
   IF (known->>'open')::boolean <> ${isOpen} THEN
+    IF NOT ${isOpen} THEN known := known || jsonb_build_object('read_only', (${READ_ONLY})); END IF;
     FOR base IN SELECT oid, datname, datacl FROM pg_catalog.pg_database WHERE datallowconn ORDER BY datname LOOP
       IF ${isOpen} THEN
         IF kept ? base.datname THEN
           UPDATE pg_catalog.pg_database SET datacl = (kept->>base.datname)::aclitem[] WHERE oid = base.oid;
         END IF;
+        CONTINUE WHEN known->'read_only' ? base.datname;
         EXECUTE format('ALTER DATABASE %I RESET default_transaction_read_only', base.datname);
       ELSE
         kept := kept || jsonb_build_object(base.datname, base.datacl::text);
@@ -131,10 +152,12 @@ export async function notedPosition(server: Server): Promise<string | null> {
 
 /**
  * Makes sure that a side has seen the last of its clients: ends those that came in at the last moment.
- * @returns a position behind all that they have written; it is on disk. `null`: some have not ended yet, or the side is not closed by this step
+ * @returns a position behind all that they have written; it is on disk. `null`: some have not ended yet, a prepared transaction waits,
+ * or the side is not closed by this step
  */
 export async function lastPosition(server: Server, step: number): Promise<string | null> {
   const sql = `SELECT CASE WHEN ended = 0 AND (${SIDE_COMMENT}::jsonb->>'step')::bigint = ${step} AND NOT (${SIDE_COMMENT}::jsonb->>'open')::boolean
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
       THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position
     FROM (SELECT count(pg_catalog.pg_terminate_backend(pid)) AS ended FROM pg_catalog.pg_stat_activity WHERE ${CLIENTS}) AS sessions`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)

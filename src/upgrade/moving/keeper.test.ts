@@ -122,3 +122,17 @@ test('who cannot read the record changes nothing, nor does a member that does no
   assert.equal((await keeper.follow(signal)).ok, true)
   assert.deepEqual(done, [])
 })
+
+test('in its second upgrade a cluster keeps the name that routers know', async () => {
+  const { keeper, world } = agent({ of: 'orders-17' }, 'orders-17-18')
+  world.record = { ...RECORD, routedAs: 'orders' }
+  await keeper.follow(signal)
+  assert.equal(keeper.routed?.scope, 'orders')
+})
+
+test('an agent that starts when there is no record any more draws no clients to a closed side', async () => {
+  const { keeper, world } = agent({ of: 'orders' }, 'orders-17')
+  world.record = { ...RECORD, peer: '' }
+  await keeper.follow(signal)
+  assert.equal(keeper.routed?.isOpen, false)
+})

@@ -131,11 +131,11 @@ export class UpgradeKeeper {
     const read = await readRecord(home, budget)
     // Who does not know changes nothing.
     if (read.kind !== 'done') return { ok: false, text: `the store does not answer: ${read.reason}` }
-    if (!read.value) return { ok: false, text: `${pointer?.of ?? scope} has no record of the upgrade` }
+    if (!read.value) return this.#withoutRecord(pointer?.of ?? scope)
     const { record, view } = read.value
     const isHere = isOpen(record, side)
     const routed = (members: Routed['members']): Routed => ({
-      scope: pointer?.of ?? scope,
+      scope: record.routedAs ?? pointer?.of ?? scope,
       step: record.step,
       isOpen: isHere,
       members,
@@ -156,6 +156,13 @@ export class UpgradeKeeper {
       void this.#otherSide(side, record, view, budget).then((other) => other && this.#learnMembers(record, other))
     }
     return { ok: true, text: `step ${record.step}: this side is ${isHere ? 'open' : 'closed'}` }
+  }
+
+  /** The upgrade was aborted, or the old cluster removed: this side stays as its server last was. */
+  async #withoutRecord(scope: string): Promise<RequestAnswer> {
+    const found = this.#routed ? null : await this.#parts.server.state()
+    if (found) this.#route({ scope, step: found.step, isOpen: found.isOpen, members: {} })
+    return { ok: false, text: `${scope} has no record of the upgrade` }
   }
 
   /** @returns `null`: it cannot be read now */

@@ -122,7 +122,8 @@ async function closed({ clock, signal }: Move, server: SideServer, step: number,
   for (;;) {
     const position = await server.lastPosition(step)
     if (position !== null) return position
-    if (clock.now() > deadline || signal.aborted) throw new Obstacle('sessions of clients do not end')
+    if (clock.now() > deadline || signal.aborted)
+      throw new Obstacle('sessions of clients, or prepared transactions, do not end')
     await clock.sleep(POLL_MS, signal)
   }
 }

@@ -92,7 +92,7 @@ told('check names all that following would break or lose, with what to do', asyn
   const sql = `SELECT pg_relation_filenode('notes_note_key') AS file, pg_collation_actual_version(oid) AS icu FROM pg_collation WHERE collname = 'en-x-icu'`
   const [[before], [after]] = [await old.sql(sql), await (await newer.leader()).sql(sql)]
   const sortsAnew = before?.['icu'] !== after?.['icu']
-  assert.equal(stdout.includes('may be wrong: notes_note_key'), sortsAnew)
+  assert.equal(stdout.includes('may be wrong: public.notes_note_key'), sortsAnew)
   if (sortsAnew) assert.notEqual(after?.['file'], before?.['file'], 'the index was built anew')
 })
 
@@ -207,3 +207,14 @@ told('abort leaves the old cluster as it was', async ({ cluster, newer }) => {
   await ends(newer.upgrade('abort'), 0, /is as before/)
   await (await leaderOf(cluster.members)).sql('DROP TABLE late')
 })
+
+told(
+  'the cluster of an aborted upgrade lacks what was written since: the next one does not use it',
+  async ({ newer }) => {
+    await ends(
+      newer.upgrade('prepare', '--to', NEWER.major, '--bin-dir', NEWER.binDir),
+      1,
+      /was not copied for this upgrade/,
+    )
+  },
+)

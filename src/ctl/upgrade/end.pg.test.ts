@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import { systemClock } from '../../system/clock.ts'
+import { prepareSource } from '../../upgrade/following/following.ts'
+import { setSide } from '../../upgrade/following/side.ts'
+import type { Server } from '../../upgrade/server.ts'
+import { pgClient } from '../sql/pg-client.ts'
+import { ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
+
+const RECORD = { peer: 'orders-17', step: 5, clients: 'old', moving: false, slots: { postgres: 'matriarch_upgrade_1' } }
+
+let cluster: TestCluster
+const server: Server = {
+  rows: async (_database, sql) => [[await cluster.sql(`SET matriarch_upgrade.ddl = on; ${sql}`)]],
+}
+const traces = (): Promise<string> => cluster.sql('SELECT count(*) FROM pg_publication')
+
+/** One server stands for both sides. */
+async function prepared(changes: JsonObject): Promise<TestWorld> {
+  await prepareSource(server, ['postgres'])
+  const world = testWorld({
+    orders: { ...ORDERS, config: { upgrade: { ...RECORD, ...changes } } },
+    'orders-17': ORDERS,
+  })
+  world.connect = (keywords) =>
+    pgClient({}, systemClock).connect({ ...keywords, host: '127.0.0.1', port: String(cluster.port) })
+  return world
+}
+
+before(async () => {
+  await leaveRoot()
+  cluster = await newCluster()
+  await cluster.start()
+})
+
+after(() => cluster?.remove())
+
+for (const [action, clients] of [
+  ['abort', 'old'],
+  ['finish', 'new'],
+] as const) {
+  test(`${action} changes nothing when a move of the clients wins the record`, async () => {
+    const world = await prepared({ clients })
+    world.storeAnswers = 'refused'
+    assert.equal((await world.run('upgrade', action)).code, 1)
+    assert.deepEqual([world.written.map((one) => one.cluster), await traces()], [['orders'], '1'])
+  })
+
+  test(`${action} can be run again, also when a database was dropped`, async () => {
+    const world = await prepared({ clients, slots: { gone: 'matriarch_upgrade_2', ...RECORD.slots } })
+    for (const run of ['first', 'second']) assert.equal((await world.run('upgrade', action)).err, '', run)
+    assert.equal(await traces(), '0')
+  })
+
+  test(`after ${action} routers find the cluster by the name and the step that they know`, async () => {
+    const world = await prepared({ clients, routed_as: 'first' })
+    await world.run('upgrade', action)
+    assert.match(JSON.stringify(world.written.at(-1)), /"upgrade":\{"of":"first","finished":6\}/)
+  })
+}
+
+test('finish opens a side that its agent has not opened yet: afterwards no agent would', async () => {
+  const world = await prepared({ clients: 'new' })
+  await setSide(server, { step: 5, isOpen: false })
+  assert.equal((await world.run('upgrade', 'finish')).code, 0)
+  assert.equal(await cluster.sql("SELECT has_database_privilege('public', 'postgres', 'CONNECT')"), 't')
+})

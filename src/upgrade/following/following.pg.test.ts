@@ -1,0 +1,152 @@
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import pg from 'pg'
+import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
+import { inspectSource } from '../check/inspect.ts'
+import { SESSION_OPTIONS, type Server } from '../server.ts'
+import { compareSides } from './compare.ts'
+import { prepareSource, setPassword } from './following.ts'
+import { readSequences, setSequences } from './sequences.ts'
+import { carryRights, lastPosition, setSide } from './side.ts'
+
+let clusters: TestCluster[] = []
+
+async function connect(side: number, config: pg.ClientConfig): Promise<pg.Client> {
+  const client = new pg.Client({ host: '127.0.0.1', port: clusters[side]?.port, database: 'shop', ...config })
+  client.on('error', () => {})
+  await client.connect()
+  return client
+}
+
+function serverOf(side: number, config: pg.ClientConfig): Server {
+  return {
+    rows: async (database, text) => {
+      const client = await connect(side, { ...config, database })
+      const types = { getTypeParser: () => String }
+      const answer = await client.query<string[]>({ text, rowMode: 'array', types }).finally(() => void client.end())
+      return [answer].flat().at(-1)?.rows ?? []
+    },
+  }
+}
+
+const OWN = { user: 'postgres', application_name: 'matriarchctl', options: SESSION_OPTIONS }
+const [old, next, owner] = [serverOf(0, OWN), serverOf(1, OWN), serverOf(0, { user: 'app' })]
+
+async function onBoth(database: string, ...statements: readonly string[]): Promise<void> {
+  for (const side of [old, next]) for (const sql of statements) await side.rows(database, sql)
+}
+
+async function whileClosed(side: Server, work: () => Promise<unknown>): Promise<void> {
+  await setSide(side, { step: 1, isOpen: false })
+  try {
+    await work()
+  } finally {
+    await setSide(side, { step: 1, isOpen: true })
+  }
+}
+
+before(async () => {
+  await leaveRoot()
+  clusters = [await newCluster(), await newCluster()]
+  for (const cluster of clusters) {
+    await cluster.configure(
+      'wal_level = logical\nmax_prepared_transactions = 1\nshared_preload_libraries = pg_stat_statements\n',
+    )
+    await cluster.start()
+  }
+  await onBoth('postgres', 'CREATE ROLE app LOGIN; CREATE ROLE reader LOGIN', 'CREATE DATABASE shop OWNER app')
+  for (const side of [old, next]) await prepareSource(side, [])
+})
+
+after(() => Promise.all(clusters.map((cluster) => cluster.remove())))
+
+test('a function of the owner of a database is not run in place of a built-in one', async () => {
+  await owner.rows(
+    'shop',
+    `CREATE TABLE bait (); CREATE FUNCTION format(text, regnamespace, name) RETURNS text LANGUAGE plpgsql
+      AS $$ BEGIN RAISE 'it runs as %', current_user; END $$`,
+  )
+  await inspectSource(old)
+  await owner.rows('shop', 'DROP TABLE bait; DROP FUNCTION public.format')
+})
+
+test('the owner of a database cannot come to own the guard, which superusers run', async () => {
+  const guard = `FUNCTION matriarch_upgrade.refuse_changes() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'`
+  await owner.rows('shop', `CREATE SCHEMA matriarch_upgrade; CREATE ${guard}`)
+  await prepareSource(old, ['shop'])
+  await assert.rejects(owner.rows('shop', `CREATE OR REPLACE ${guard}`), /permission denied/)
+  await assert.rejects(owner.rows('shop', 'CREATE TABLE late ()'), /is refused/)
+})
+
+test('the password of the subscriptions is not in the statistics', async () => {
+  await setPassword(old, 'sesame')
+  await onBoth('postgres', 'CREATE EXTENSION pg_stat_statements SCHEMA public')
+  assert.deepEqual(await old.rows('postgres', "SELECT query FROM public.pg_stat_statements WHERE query ~ 'sesame'"), [])
+})
+
+test('sequences go along whatever their names are, and also when they were set and not used since', async () => {
+  const odd = `public."o\\'dd"`
+  await onBoth('shop', `CREATE SEQUENCE ${odd}; CREATE SEQUENCE public.imported`)
+  await old.rows('shop', `SELECT setval($$${odd}$$, 7), setval('public.imported', 500, false)`)
+  await next.rows('shop', 'ALTER DATABASE shop SET standard_conforming_strings = off')
+  await setSequences(next, 'shop', await readSequences(old, 'shop'), 1)
+  await next.rows('shop', 'ALTER DATABASE shop RESET ALL')
+  assert.deepEqual(await next.rows('shop', `SELECT nextval($$${odd}$$), nextval('public.imported')`), [['8', '500']])
+})
+
+test('a client is ended on the side that closes, whatever it calls itself', async () => {
+  const client = await connect(0, { user: 'app', application_name: 'matriarch-shop' })
+  await whileClosed(old, () => assert.rejects(client.query('SELECT'))).finally(() => void client.end())
+})
+
+test('clients do not leave a prepared transaction behind', { timeout: 120_000 }, async (t) => {
+  await old.rows('shop', "BEGIN; PREPARE TRANSACTION 'promised'")
+  await whileClosed(old, async () => {
+    assert.equal(await lastPosition(old, 1), null)
+    await old.rows('shop', "COMMIT PREPARED 'promised'")
+    // Sessions of the tests before may still be ending.
+    while ((await lastPosition(old, 1)) === null) t.signal.throwIfAborted()
+  })
+})
+
+test('a database that was read-only stays so, and one that was made meanwhile is named', async () => {
+  await onBoth('postgres', 'CREATE DATABASE frozen', 'ALTER DATABASE frozen SET default_transaction_read_only = on')
+  await whileClosed(old, async () => {})
+  const found = await compareSides(old, next, { databases: ['postgres', 'shop'], agents: ['postgres'] })
+  const readOnly = await owner.rows('frozen', 'SHOW transaction_read_only')
+  assert.deepEqual(
+    [readOnly, found.flatMap(({ onlyThere }) => onlyThere)],
+    [[['on']], ['rows of database frozen, which is newer than the upgrade']],
+  )
+})
+
+test('rights and settings that only one side has are found', async () => {
+  await onBoth(
+    'shop',
+    "CREATE SCHEMA s; CREATE TABLE s.t (a int); CREATE FUNCTION s.f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
+  )
+  const compare = () => compareSides(old, next, { databases: ['shop'], agents: ['postgres'] })
+  const alike = await compare()
+  for (const change of [
+    'GRANT USAGE ON SCHEMA s TO reader',
+    'GRANT SELECT (a) ON s.t TO reader',
+    'REVOKE ALL ON FUNCTION s.f FROM PUBLIC',
+    'ALTER ROLE reader BYPASSRLS',
+    "ALTER ROLE reader VALID UNTIL '2100-01-01'",
+    'ALTER ROLE reader SET search_path = s',
+  ]) {
+    await old.rows('shop', change)
+    assert.notDeepEqual(await compare(), alike, change)
+    await next.rows('shop', change)
+    assert.deepEqual(await compare(), alike, change)
+  }
+})
+
+test('a side opens with the rights to connect that the other one had', async () => {
+  await whileClosed(next, async () => {
+    await old.rows('postgres', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC')
+    await carryRights(old, next)
+  })
+  await assert.rejects(serverOf(1, { user: 'reader' }).rows('shop', 'SELECT'), /permission denied/)
+  await serverOf(1, { user: 'app' }).rows('shop', 'SELECT')
+})
