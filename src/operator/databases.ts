@@ -1,4 +1,4 @@
-import { Client } from 'pg'
+import type { Client } from 'pg'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
 import { poolerLookup } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
@@ -7,6 +7,7 @@ import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
 import { isLoginOf, loginProvisions } from './core/databases/rotation.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
+import { guardedClient } from './parts/connection.ts'
 import { type Look, messageOf } from './parts/look.ts'
 
 export interface Access {
@@ -144,7 +145,7 @@ const NO_TLS = 'The server does not support SSL connections'
 /** Encrypted where the server can. Its certificate may be its own: the password is proved (SCRAM) without being sent. */
 async function connect(access: Access, database: string): Promise<Client> {
   const attempt = async (ssl: false | { rejectUnauthorized: false }): Promise<Client> => {
-    const client = new Client({
+    const client = guardedClient({
       ...access,
       ssl,
       database,

@@ -18,7 +18,7 @@ import { observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { configure } from './parts/configuration.ts'
 import type { Look } from './parts/look.ts'
-import { applyObjects } from './parts/objects.ts'
+import { applyObjects, takenName } from './parts/objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Report } from './parts/report.ts'
@@ -97,7 +97,7 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
   const { api, manifest, settings, budget } = look
   const { namespace, name, spec } = manifest
   if (settings.docker_image === '' && spec.image === null) return NO_IMAGE
-  const store = await readStore(look)
+  const store = (await takenName(look)) ?? (await readStore(look))
   if (typeof store === 'string') return store
   const lacking = await prepareOrigin(look, store)
   if (lacking !== null) return lacking

@@ -1,4 +1,4 @@
-import { parseJson } from '../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import { troubleOf } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
@@ -15,6 +15,10 @@ const LOOP_WAIT_S = 10
 /** For an agent to reload PostgreSQL and to publish what came of it. */
 const PUBLISH_MS = 3000
 
+/** An old manifest that is applied again after a promotion must not be enough to lose data. */
+const NO_DEMOTION =
+  'spec.standby is set, and this cluster takes writes: as a standby it would lose all that its source lacks. Remove the section, or run matriarchctl demote-cluster in a pod'
+
 export interface Configured {
   /** Not every agent has had a cycle since the last change: it is not known yet who has to restart. */
   readonly isSpreading: boolean
@@ -26,6 +30,7 @@ export async function configure(
   { agent, configuration }: Pick<Observation, 'agent' | 'configuration'>,
 ): Promise<Configured | string> {
   if (!agent || !configuration) return { isSpreading: agent !== null }
+  if (manifest.spec.standby && takesWrites(configuration)) return NO_DEMOTION
   const { namespace, name } = manifest
   const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
   const found = await api.get(reference, budget)
@@ -55,4 +60,10 @@ export async function configure(
   const loopWait = configuration['loop_wait']
   const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
   return trouble ?? { isSpreading: Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS }
+}
+
+/** A cluster that is being made has no configuration yet. */
+function takesWrites(configuration: JsonObject): boolean {
+  const follows = ['host', 'restore_command'].some((key) => textAt(configuration, 'standby_cluster', key) !== '')
+  return Object.keys(configuration).length > 0 && !follows
 }

@@ -1,6 +1,8 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { type Reference, referenceOf, troubleOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
+import { certificateSecret } from '../core/names.ts'
+import { changeableNames } from '../core/objects/access.ts'
 import type { Look } from './look.ts'
 
 type Scope = Pick<Look, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
@@ -15,11 +17,8 @@ export async function applyObjects(scope: Scope, objects: readonly JsonObject[])
   for (const object of objects) {
     const reference = referenceOf(object)
     const failure = await recent.unlessDone(keyOf(scope, reference), object, async () => {
-      if (isOwn(scope, object)) {
-        const found = await api.get(reference, budget)
-        if (found.kind === 'done' && !isOwn(scope, found.object)) return foreign(scope, reference)
-        if ('reason' in found) return troubleOf(reference, found)
-      }
+      const obstacle = isOwn(scope, object) ? await obstacleAt(scope, reference) : null
+      if (obstacle !== null) return obstacle
       const outcome = await api.apply(object, budget)
       return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
     })
@@ -39,6 +38,32 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
     }),
   )
   return (await Promise.all(failures)).filter((failure) => failure !== null)
+}
+
+/**
+ * The application `shop` may well have a ConfigMap `shop-config`. The agents of a cluster of that name would take it over, and it would be
+ * deleted with the cluster. @returns which object is in the way
+ */
+export function takenName(scope: Scope): Promise<string | null> {
+  const { recent, manifest, settings } = scope
+  const { namespace, name, spec } = manifest
+  const { keys, members } = changeableNames(name, settings, spec.instances)
+  const references = [
+    { apiVersion: 'apps/v1', kind: 'StatefulSet', name },
+    ...keys.map((key) => ({ kind: settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints', name: key })),
+    ...members.map((member) => ({ kind: 'Pod', name: member })),
+    ...(spec.pod.tls ? [] : [{ kind: 'Secret', name: certificateSecret(name) }]),
+  ].map((one) => ({ apiVersion: 'v1', namespace, ...one }))
+  return recent.unlessDone(`${manifest.uid} names`, references, async () => {
+    const obstacles = await Promise.all(references.map((reference) => obstacleAt(scope, reference)))
+    return obstacles.find((one) => one !== null) ?? null
+  })
+}
+
+async function obstacleAt(scope: Scope, reference: Reference): Promise<string | null> {
+  const found = await scope.api.get(reference, scope.budget)
+  if ('reason' in found) return troubleOf(reference, found)
+  return found.kind === 'done' && !isOwn(scope, found.object) ? foreign(scope, reference) : null
 }
 
 export function isOwn({ manifest, settings }: Pick<Look, 'manifest' | 'settings'>, object: JsonObject): boolean {

@@ -1,6 +1,7 @@
 import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { DATA_MOUNT } from '../core/manifest/manifest.ts'
 import { podCount } from '../core/names.ts'
 import { applianceConfiguration } from '../core/objects/pod-environment.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
@@ -36,6 +37,9 @@ export async function keepStatefulSet(scope: Scope, pods: readonly JsonObject[])
     replicas,
     firstConfiguration: firstConfiguration(template, applianceConfiguration(manifest, settings)),
   })
+  const folder = manifest.spec.volume.subPath ?? ''
+  if (template && dataFolder(template) !== folder)
+    return `spec.volume.subPath is "${folder}": expected "${dataFolder(template)}", where the data of the members are`
   const trial = trialPod(mapAt(wanted, 'spec', 'template'), manifest.namespace)
   const refusal = await scope.recent.unlessDone(`${manifest.uid} trial`, trial, () => whyNoPod(scope, trial))
   if (refusal !== null) return refusal
@@ -60,6 +64,13 @@ async function whyNoPod({ api, budget }: Scope, pod: JsonObject): Promise<string
   // A replacement takes the share of the pod before it. The API has no code for this refusal.
   if (!('reason' in outcome) || outcome.reason.includes('exceeded quota')) return null
   return `Kubernetes would not make the pods: ${outcome.reason}`
+}
+
+/** Within the volume. */
+function dataFolder(pod: JsonObject): string {
+  const mounts = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'volumeMounts'))
+  const mount = mounts.find((one) => textAt(one, 'mountPath') === DATA_MOUNT)
+  return textAt(mount, 'subPath') || textAt(mount, 'subPathExpr')
 }
 
 function trialPod(template: JsonObject, namespace: string): JsonObject {

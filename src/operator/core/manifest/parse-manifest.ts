@@ -119,9 +119,14 @@ function readResources(resources: FieldReader): JsonObject {
   return Object.fromEntries(parts)
 }
 
+const SET_BY_FIELD = new Map([
+  ['standby_cluster', 'spec.standby'],
+  ['upgrade', 'spec.postgresql.version'],
+  ['upgrade_in_place', 'spec.postgresql.version'],
+])
+
 function readHa(patroni: FieldReader): HaSpec {
   const dynamic: Record<string, Json | undefined> = {
-    ...patroni.map('dynamicConfig'),
     ttl: patroni.number('ttl'),
     loop_wait: patroni.number('loop_wait'),
     retry_timeout: patroni.number('retry_timeout'),
@@ -133,7 +138,12 @@ function readHa(patroni: FieldReader): HaSpec {
     synchronous_node_count: patroni.number('synchronous_node_count') || undefined,
     failsafe_mode: patroni.flag('failsafe_mode'),
   }
-  const set = Object.entries(dynamic).filter((entry): entry is [string, Json] => entry[1] !== undefined)
+  const free = patroni.map('dynamicConfig') ?? {}
+  for (const key of Object.keys(free)) {
+    const field = Object.hasOwn(dynamic, key) ? `spec.patroni.${key}` : SET_BY_FIELD.get(key)
+    if (field) patroni.complain(`dynamicConfig.${key}`, `cannot be set here: use ${field}`)
+  }
+  const set = Object.entries({ ...free, ...dynamic }).filter((entry): entry is [string, Json] => entry[1] !== undefined)
   return {
     initdb: patroni.textMap('initdb') ?? {},
     pgHba: patroni.texts('pg_hba') ?? null,

@@ -1,7 +1,8 @@
 import type { JsonObject } from '../../../cluster/json.ts'
-import { usersOf } from '../databases/roles.ts'
+import { rightsOf, usersOf } from '../databases/roles.ts'
 import { rotationWay } from '../databases/rotation.ts'
 import { mapAt, textAt } from '../fields.ts'
+import { secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import type { ClusterSpec, Manifest, ManifestOutcome } from './manifest.ts'
 import { amountOf } from './quantity.ts'
@@ -16,6 +17,7 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
     const message = `is ${spec.pooler.user}: expected a user for the pooler alone, since it may read the passwords of others`
     problems.push({ key: 'spec.connectionPooler.user', message })
   }
+  problems.push(...sharedSecrets(manifest, settings))
   if (problems.length > 0) return { kind: 'invalid', problems }
   const most = settings.max_instances < 0 ? Number.POSITIVE_INFINITY : settings.max_instances
   const instances = Math.min(most, Math.max(settings.min_instances, spec.instances))
@@ -78,4 +80,19 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
     ...small.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
     ...unrotated.map(([user]) => `the rotation of ${user} (expected a user of the application)`),
   ]
+}
+
+/** In the name of a Secret `_` becomes `-`. */
+function sharedSecrets(manifest: Manifest, settings: Settings): readonly FieldProblem[] {
+  const logins = [...usersOf(manifest.spec)].flatMap(([user, flags]) =>
+    rightsOf(flags).includes('login') ? [user] : [],
+  )
+  const owners = new Map<string, string>()
+  return [settings.super_username, settings.replication_username, ...logins].flatMap((user) => {
+    const secret = secretOf(manifest, user, settings)
+    const first = owners.get(secret) ?? user
+    owners.set(secret, first)
+    const message = `has ${first} and ${user}, who would share the password in the Secret ${secret}: rename one`
+    return first === user ? [] : [{ key: 'spec.users', message }]
+  })
 }

@@ -14,15 +14,14 @@ export function access(manifest: Manifest, settings: Settings, pods: number): re
   const isShared = account.name === settings.pod_service_account_name
   const labels = labelsOf(manifest, settings)
   const metadata = { name: `${name}-agents`, namespace, labels }
-  const [store, leader] = settings.kubernetes_use_configmaps ? ['configmaps', `${name}-leader`] : ['endpoints', name]
+  const store = settings.kubernetes_use_configmaps ? 'configmaps' : 'endpoints'
   const rule = (resource: string, verbs: readonly string[], resourceNames?: readonly string[]): JsonObject => ({
     apiGroups: [''],
     resources: [resource],
     verbs,
     ...(resourceNames ? { resourceNames } : {}),
   })
-  // A rule with no names would be one for all.
-  const members = Array.from({ length: Math.max(1, pods) }, (_, ordinal) => `${name}-${ordinal}`)
+  const { keys, members } = changeableNames(name, settings, pods)
   return [
     { apiVersion: 'v1', kind: 'ServiceAccount', metadata: isShared ? account : { ...account, labels } },
     {
@@ -31,7 +30,7 @@ export function access(manifest: Manifest, settings: Settings, pods: number): re
       metadata,
       rules: [
         rule(store, ['create', 'get', 'list', 'watch']),
-        rule(store, ['patch'], [leader, `${name}-config`, `${name}-failover`, `${name}-sync`]),
+        rule(store, ['patch'], keys),
         rule('pods', ['get', 'list', 'watch']),
         rule('pods', ['patch'], members),
       ],
@@ -44,4 +43,18 @@ export function access(manifest: Manifest, settings: Settings, pods: number): re
       subjects: [{ kind: 'ServiceAccount', ...account }],
     },
   ]
+}
+
+/** What the agents may change: the objects of their store, and their pods. */
+export function changeableNames(
+  name: string,
+  settings: Settings,
+  pods: number,
+): Readonly<Record<'keys' | 'members', readonly string[]>> {
+  const leader = settings.kubernetes_use_configmaps ? `${name}-leader` : name
+  return {
+    keys: [leader, `${name}-config`, `${name}-failover`, `${name}-sync`],
+    // A rule with no names would be one for all.
+    members: Array.from({ length: Math.max(1, pods) }, (_, ordinal) => `${name}-${ordinal}`),
+  }
 }

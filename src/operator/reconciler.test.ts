@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MatriarchClient } from '../client/client.ts'
+import type { JsonObject } from '../cluster/json.ts'
+import type { Gateway, Request } from '../dcs/http-gateway.ts'
+import { budgetOf } from '../ports/clock.ts'
+import { systemClock as clock } from '../system/clock.ts'
+import { KubernetesApi, referenceOf } from './api.ts'
+import { API_VERSION } from './core/manifest/manifest.ts'
+import { parseManifest } from './core/manifest/parse-manifest.ts'
+import { statefulSet } from './core/objects/stateful-set.ts'
+import { parseSettings } from './core/settings.ts'
+import { configure } from './parts/configuration.ts'
+import { Reconciler } from './reconciler.ts'
+
+const { signal } = new AbortController()
+const { settings } = parseSettings({ docker_image: 'image' })
+const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
+
+/** A namespace with the manifest `shop` and these objects, by the end of their paths. It takes every write, and keeps none. */
+function site(more: JsonObject, objects: Readonly<Record<string, JsonObject>> = {}) {
+  const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
+  const object = { apiVersion: API_VERSION, kind: 'postgresql', metadata: { name: 'shop', namespace: 'a' }, spec }
+  const secret = {
+    metadata: { labels: { 'cluster-name': 'shop' } },
+    data: { password: 'eA==', 'tls.crt': 'eA==', 'tls.key': 'eA==' },
+  }
+  const known: typeof objects = { 'postgresqls/shop': object, pods: {}, ...objects }
+  const writes: string[] = []
+  const call = async ({ method, path, body }: Request) => {
+    const key = path.split('/namespaces/a/')[1] ?? ''
+    const found = method === 'GET' ? (known[key] ?? (key.startsWith('secrets/') ? secret : null)) : {}
+    if (method !== 'GET') writes.push(`${key} ${String(body)}`)
+    return { kind: 'answered', status: found ? 200 : 404, body: JSON.stringify(found) }
+  }
+  const deps = { api: new KubernetesApi({ call } as unknown as Gateway), clock, log, settings }
+  return {
+    deps,
+    manifest: () => {
+      const parsed = parseManifest(object)
+      assert.ok(parsed.kind === 'manifest')
+      return parsed.manifest
+    },
+    writesOfLook: async () => {
+      await new Reconciler(deps).look(referenceOf(object), signal)
+      return writes.join('\n')
+    },
+  }
+}
+
+const TLS = { tls: { secretName: 'own' } }
+
+for (const taken of [
+  'configmaps/shop-config',
+  'configmaps/shop-leader',
+  'statefulsets/shop',
+  'pods/shop-1',
+  'secrets/shop.tls',
+])
+  test(`${taken} of an application is not changed, and the pods get no right to it`, async () => {
+    const writes = await site(taken.startsWith('secrets') ? {} : TLS, { [taken]: {} }).writesOfLook()
+    assert.doesNotMatch(writes, /^(roles|secrets)/m)
+    assert.match(writes, /is not part of this cluster/)
+  })
+
+test('another subPath would hide the data from each new pod: the StatefulSet stays', async () => {
+  const running = {
+    'statefulsets/shop': statefulSet(site(TLS).manifest(), settings, { replicas: 2, firstConfiguration: '' }),
+  }
+  assert.match(await site(TLS, running).writesOfLook(), /^statefulsets/m)
+  const writes = await site({ ...TLS, volume: { size: '1Gi', subPath: 'other' } }, running).writesOfLook()
+  assert.doesNotMatch(writes, /^statefulsets/m)
+  assert.match(writes, /spec.volume.subPath/)
+})
+
+test('the old manifest of a promoted standby cluster does not demote it', async (t) => {
+  const { deps, manifest } = site({ standby: { standby_host: 'source' } }, { 'services/shop-pods': {} })
+  const agent = new MatriarchClient({ url: 'http://127.0.0.1:1' })
+  const { mock } = t.mock.method(agent, 'configure', async () => ({}))
+  const look = { ...deps, manifest: manifest(), budget: budgetOf(clock, null, signal) }
+  const told = await configure(look, { agent, configuration: { ttl: 30, standby_cluster: {} } })
+  assert.equal(mock.callCount(), 0)
+  assert.match(JSON.stringify(told), /spec.standby/)
+  await configure(look, { agent, configuration: { ttl: 30, standby_cluster: { host: 'earlier' } } })
+  assert.equal(mock.callCount(), 1)
+})
+
+test('two users do not share a Secret, and so a password', async () => {
+  assert.match(await site({ users: { a_b: ['superuser'], 'a-b': [] } }).writesOfLook(), /spec.users.* a_b and a-b/)
+})
+
+for (const key of ['synchronous_mode', 'slots', 'standby_cluster', 'upgrade_in_place'])
+  test(`${key} in dynamicConfig is refused: it would be dropped without a word, or get around a safeguard`, async () => {
+    const writes = await site({ patroni: { dynamicConfig: { [key]: true } } }).writesOfLook()
+    assert.ok(writes.includes(`spec.patroni.dynamicConfig.${key}`))
+  })
