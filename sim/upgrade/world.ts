@@ -55,7 +55,9 @@ export class UpgradeWorld {
   readonly #rng: Rng
   readonly #plant: Plant
   readonly #faultChance: number
-  #document: JsonObject = { upgrade: { peer: 'new', step: 1, clients: 'old', moving: false, slots: { shop: 'slot' } } }
+  #document: JsonObject = {
+    upgrade: { peer: 'new', step: 1, clients: 'old', moving: false, slots: { shop: 'matriarch_upgrade_1' } },
+  }
   #version = 1
   #storeBackAt = 0
   #tool: Process | null = null
