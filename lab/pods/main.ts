@@ -13,6 +13,7 @@ const USAGE = `usage: npm run kubernetes -- [--operator] [FILE...]
 
 A Kubernetes of this machine alone, until Ctrl-C: the real control plane, three nodes, and pods that are processes in namespaces. It
 applies the files and says how \`kubectl\` finds it. Whatever image a pod names, it gets this machine's PostgreSQL and this checkout.
+So a manifest must name that version in postgresql.version. \`kubectl exec\` does not work: connect to the address of a pod.
 
   --operator   the operator is installed, and pods get the programs of our container image
 `
