@@ -163,7 +163,8 @@ told('11 a primary whose agent ended in pause stays the only one when the cluste
     process.kill(postmaster, 'SIGCONT')
   }
   await sleep(3 * TIMING.loopWait * 1000)
-  for (const other of others) assert.ok(other.logSince(0).includes('does not answer now: waiting for it'), other.name)
+  for (const other of others)
+    assert.ok(other.logSince(0).includes('does not answer, but was alive less than ttl ago'), other.name)
   const why = `Primary (${leader.name}) is still alive without an agent: it was left in pause`
   for (const other of others) assert.ok(other.logSince(0).includes(why), other.name)
   assert.equal(leader.postmasterPid(), before.postmaster)
