@@ -248,7 +248,8 @@ test('1.5 a start that is cancelled before its launch launches nothing, one that
 test('1.7 while the archiver still works the safe point and then the shutdown checkpoint are told, once each', async () => {
   const archiving = await newCluster()
   try {
-    await archiving.configure(`archive_mode = on\narchive_command = 'sleep 0.5'\n`)
+    const untilTold = 'for i in $(seq 200); do test -e told || sleep 0.05; done'
+    await archiving.configure(`archive_mode = on\narchive_command = '${untilTold}'\n`)
     const { lifecycle, postgres } = agent({}, archiving)
     await lifecycle.start(START, never)
     await archiving.sql('CREATE TABLE t (n int)')
@@ -266,6 +267,7 @@ test('1.7 while the archiver still works the safe point and then the shutdown ch
         onShutdownCheckpoint: async ({ checkpoint, previous }) => {
           order.push(`checkpoint, archived before it: ${previous < checkpoint}, alive: ${postgres.isAlive()}`)
           answers += 1
+          if (answers === 2) await writeFile(join(archiving.dataDir, 'told'), '')
           return answers === 2
         },
       },
