@@ -3236,6 +3236,7 @@ components:
             upstream: {type: [string, 'null']}
             stuck_ms: {type: number, description: For so long no commit has come to an end}
             suspended: {type: boolean, description: Its postmaster was stopped by a signal and takes no new connections}
+            closed: {type: boolean, description: Clients belong to the other cluster of an upgrade}
             stuck_on: {type: string, enum: [disk, standby]}
             slots: {type: array, items: {type: object}}
             disks: {type: array, items: {type: object}}

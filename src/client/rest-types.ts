@@ -271,6 +271,8 @@ export interface MemberReport {
     readonly stuck_ms?: number
     /** Its postmaster was stopped by a signal and takes no new connections */
     readonly suspended?: boolean
+    /** Clients belong to the other cluster of an upgrade */
+    readonly closed?: boolean
     readonly stuck_on?: 'disk' | 'standby'
     readonly slots: ReadonlyArray<Readonly<Record<string, unknown>>>
     readonly disks: ReadonlyArray<Readonly<Record<string, unknown>>>

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
 import { Cluster } from '../../lab/cluster.ts'
 import { CountingClients } from '../../lab/counting-clients.ts'
+import { ctl } from '../../lab/ctl.ts'
 import type { Member } from '../../lab/member.ts'
 import { Pooler } from '../../lab/pooler.ts'
 import { query } from '../../lab/sql.ts'
@@ -72,6 +73,7 @@ told('clients go to the new major version and back, see no error, and each side 
   const [row] = await next.sql("INSERT INTO numbered (note) VALUES ('three') RETURNING id")
   assert.equal(row?.['id'], 3, 'the sequence went along')
   await assert.rejects(old.sql("INSERT INTO numbered (note) VALUES ('lost')"), /read-only transaction/)
+  assert.match((await ctl(cluster, ['status'])).stdout, /^orders: FOLLOWS/)
   await moves('back')
   assert.deepEqual(await old.sql('SELECT count(*)::int AS rows FROM numbered'), [{ rows: 3 }])
 })

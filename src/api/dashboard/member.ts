@@ -34,6 +34,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       upstream: upstreamOf(observation),
       ...(stuck ? { stuck_ms: Math.round(stuck.forMs), stuck_on: stuck.on } : {}),
       ...(insight.isServerSuspended() ? { suspended: true } : {}),
+      ...(now.isClosed ? { closed: true } : {}),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
         of,

@@ -145,6 +145,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'standby' }) } },
     'commits-wait: n1 leads. For 8 s no synchronous standby has confirmed a commit.',
   ],
+  'the closed side of an upgrade takes no clients': [
+    { members: { n1: leader({}, { closed: true }) } },
+    'follows: n1 leads, and takes no clients during an upgrade: see matriarchctl upgrade status.',
+  ],
   'the leader hears neither the store nor another member': [
     { members: { n1: leader({}, { store_heard_ms_ago: 12_000 }), n2: null, n3: null } },
     'not-known: n1 leads by its own word. For 12 s it has heard neither the store nor another member.',

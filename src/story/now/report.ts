@@ -23,6 +23,8 @@ export interface MemberReport {
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
   /** Its postmaster was stopped by a signal. */
   readonly isSuspended: boolean
+  /** Clients belong to the other cluster of an upgrade. */
+  readonly isClosed: boolean
   readonly timeline: number | null
   /** End of the WAL of a primary; what a standby has received. */
   readonly lsn: number | null
@@ -83,6 +85,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     storeHeardMsAgo: own.number('store_heard_ms_ago'),
     stuck: stuckMs === null ? null : { forMs: stuckMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' },
     isSuspended: own.flag('suspended'),
+    isClosed: own.flag('closed'),
     timeline: all.number('timeline'),
     lsn: location ?? highest(wal.number('received_location'), wal.number('replayed_location')),
     replayedLsn: wal.number('replayed_location'),

@@ -112,6 +112,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
+  ofLeader('the closed side of an upgrade takes no clients', ({ name, report }) =>
+    report.isClosed
+      ? say('follows', `${name} leads, and takes no clients during an upgrade: see matriarchctl upgrade status.`)
+      : null,
+  ),
   ofLeader('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && heardMembers(facts).length === 1
     const heard = report.storeHeardMsAgo ?? 0
