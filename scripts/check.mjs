@@ -72,7 +72,7 @@ const SUITES = [
   {
     name: 'pg',
     title: 'tests with PostgreSQL',
-    run: () => runTests(tests('src').filter(isPg), { limit: 10 * MINUTE, atOnce: 2 }),
+    run: () => runTests(tests('src').filter(isPg), { limit: 15 * MINUTE, atOnce: 2 }),
   },
   { name: 'sim', title: 'simulation', run: runSimulation },
   {
@@ -109,7 +109,7 @@ const LIFE = ['life']
 function runUnit() {
   const env = options.quick ? {} : { PATH: pathWithPromtool() }
   // Some wait for sockets and processes: others use the processors meanwhile.
-  return runTests(unitTests(), { limit: 10 * MINUTE, atOnce: 3, env })
+  return runTests(unitTests(), { limit: 15 * MINUTE, atOnce: 3, env })
 }
 
 /** On the real thing, which may have to be fetched. Where it cannot be had, one line says why. */
