@@ -109,8 +109,10 @@ async function readRepository(scope: Scope, { pod, agent }: Leader): Promise<Rep
   // After the way back from an upgrade the identifier is the old one, and the report lacks the backups from before.
   const configuration: unknown = await agent.configuration({ signal: scope.budget.signal })
   const record = isObject(configuration) ? inPlaceRecordOf(configuration) : null
+  // A second upgrade has no identifier yet while it is prepared: that must not look like the time before the first one.
+  const upgrade = record ? (record.new.system ?? record.step) : ''
   const series = createHash('sha256')
-    .update(`${identifier} ${record?.new.system ?? ''}\n${addressOf(place)}`)
+    .update(`${identifier} ${upgrade}\n${addressOf(place)}`)
     .digest('hex')
     .slice(0, 16)
   return { place, version: String(Math.floor(number / 10_000)), series }
