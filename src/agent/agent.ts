@@ -9,10 +9,11 @@ import { saveCache } from '../config/cache.ts'
 import { createHa } from '../ha/create.ts'
 import { isLeader } from '../ha/lease.ts'
 import { Loop } from '../ha/loop.ts'
-import { shutdown } from '../ha/shutdown.ts'
+import { shutdown, successorsMayAsk } from '../ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
 import type { Ha, Identity } from '../ha/world.ts'
 import type { Clock } from '../ports/clock.ts'
+import type { AgentControl } from '../ports/control.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
@@ -212,17 +213,20 @@ export class Agent {
       signal,
     )
     if (exit !== 0 && !this.#hasRun) await refused()
-    return this.#finish(exit)
+    return this.#finish(exit, control)
   }
 
-  async #finish(exit: number): Promise<number> {
+  async #finish(exit: number, control: AgentControl): Promise<number> {
     const { notify, store, server, journal } = this.#parts
     notify('STOPPING=1')
     this.#backups.end()
     // The REST server ends before PostgreSQL does, so that balancers see it: routers have to be told before that.
     await this.#attempt(letClientsWaitForShutdown(this.#ha, new AbortController().signal))
     await this.#attempt(this.#api?.stop(API_GRACE_MS))
+    const forSuccessors = successorsMayAsk(this.#ha) ? this.#parts.serve(control) : null
+    await this.#attempt(forSuccessors?.startForStatusOnly())
     await this.#attempt(shutdown(this.#ha, new AbortController().signal))
+    await this.#attempt(forSuccessors?.stop(0))
     await this.#attempt(this.#parts.leaveGuard())
     await this.#attempt(journal.close())
     await this.#attempt(this.#formation.end())

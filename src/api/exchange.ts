@@ -41,6 +41,8 @@ export interface Service {
   headers: HeaderSettings
   /** No connection is kept any more. */
   isStopping: boolean
+  /** The agent is ending. Only `GET /patroni` is answered; to balancers and routers this member is gone. */
+  isStatusOnly: boolean
   /** Those who wait for something and must be told when the server stops. */
   readonly waiting: Set<AbortController>
 }
@@ -63,6 +65,10 @@ export function serve(
   service: Service,
   mayKeep: () => boolean,
 ): void {
+  if (service.isStatusOnly && !(request.method === 'GET' && request.url === '/patroni')) {
+    request.socket.destroy()
+    return
+  }
   const started = service.log.isDebug === false ? null : service.clock.now()
   const { remoteAddress } = request.socket
   const finish = (answer: ApiResponse): void => {

@@ -579,3 +579,17 @@ describe('stop', () => {
     )
   })
 })
+
+test('the server of an ending agent tells its status, and takes no order and no health check', async () => {
+  const server = new RestServer({ control: fakeAgent(), clock: realClock, log: keptLog() }, restConfig())
+  const started = await server.startForStatusOnly()
+  assert.ok(started.kind === 'listening')
+  const url = `http://127.0.0.1:${started.port}`
+  try {
+    assert.equal((await exchange(started.port, 'GET /patroni')).status, 200)
+    await assert.rejects(fetch(`${url}/primary`))
+    await assert.rejects(fetch(`${url}/reload`, { method: 'POST' }))
+  } finally {
+    await server.stop(0)
+  }
+})

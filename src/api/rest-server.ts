@@ -63,6 +63,7 @@ export class RestServer {
       config,
       headers: headerSettings(config, control.status().version, log),
       isStopping: false,
+      isStatusOnly: false,
       waiting: new Set(),
     }
   }
@@ -70,6 +71,12 @@ export class RestServer {
   /** Binds and serves. */
   start(): Promise<StartOutcome> {
     return this.#apply(this.#service.config)
+  }
+
+  /** In place of `start`, for an agent that is ending: answers `GET /patroni`, and closes the connection of any other request. */
+  startForStatusOnly(): Promise<StartOutcome> {
+    this.#service.isStatusOnly = true
+    return this.start()
   }
 
   /**

@@ -220,6 +220,19 @@ test('20 an agent that ends gives its lock away, in pause it leaves everything a
   assert.ok(paused.said('INFO Leader key is not deleted and Postgresql is not stopped due paused state'))
 })
 
+test('20 in failsafe mode an ending leader stays for the questions of its successors, at most 5 s', async () => {
+  const stayedMs = async (s: Scene): Promise<number> => {
+    await s.cycle()
+    const from = s.nowMs
+    await shutdown(s.ha, new AbortController().signal)
+    return s.nowMs - from
+  }
+  const failsafe = (): Scene => new Scene().primary().config({ failsafe_mode: true })
+  assert.equal(await stayedMs(failsafe()), 5000)
+  assert.equal(await stayedMs(failsafe().member('b', { state: 'stopped' }).member('c', { state: 'stopped' })), 0)
+  assert.equal(await stayedMs(new Scene().primary()), 0)
+})
+
 test('20 a server that does not stop keeps its leader key', async () => {
   const s = new Scene().primary()
   await s.cycle()

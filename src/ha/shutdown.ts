@@ -1,5 +1,6 @@
 import { primaryStopLimitMs } from '../cluster/settings.ts'
-import { EMPTY_VIEW, lockOwner } from '../cluster/view.ts'
+import { EMPTY_VIEW, isLocked, lockOwner } from '../cluster/view.ts'
+import { withBudget } from '../ports/clock.ts'
 import type { ShutdownPositions } from '../ports/postgres-data.ts'
 import { successorHas } from './leadership/successors.ts'
 import { isLeader } from './lease.ts'
@@ -8,14 +9,34 @@ import { type OwnMember, publishMember } from './member-key.ts'
 import { asAsynchronous, type LeavingSync } from './restart.ts'
 import { writeLastLsn } from './status.ts'
 import { newCycle } from './view-loading.ts'
+import { deadlineEvent } from './waiting.ts'
 import { did, type Ha } from './world.ts'
+
+/** How long the agent of a stopped leader stays for the questions of its successors. */
+const STAY_MS = 5000
+const LOOK_AGAIN_MS = 250
+
+/**
+ * Whether this agent has to answer `GET /patroni` until `shutdown` returns. In failsafe mode a member that was just started takes
+ * a free lock only when the old leader says that it has stopped, or after `ttl` (race-rules.ts). A rolling update ends the
+ * leader at just that time.
+ */
+export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
+  const { failsafeMode, paused } = ha.memory.settings
+  return failsafeMode && !paused && leads(ha)
+}
+
+function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
+  const { view } = ha.memory.store
+  return isLeader(ha) || (view !== null && lockOwner(view) === ha.name)
+}
 
 /** The agent ends in good order (spec ha.md 20). Call it when no cycle runs any more. */
 export async function shutdown(
   ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { memory, actions, lifecycle, postgres, fence, log, name } = ha
+  const { memory, actions, lifecycle, postgres, fence, log } = ha
   await lifecycle.cancelStart()
   await actions.cancel()
   if (memory.settings.paused) {
@@ -24,10 +45,26 @@ export async function shutdown(
     return
   }
   if (memory.bootstrap.joinAborted) return
-  const leader = isLeader(ha) || (memory.store.view !== null && lockOwner(memory.store.view) === name)
+  const leader = leads(ha)
+  const stays = successorsMayAsk(ha)
   const stop = (): Promise<void> => stopServer(ha, leader, signal)
   // Where no server runs there still is a watchdog to let go of, a key to give back and a last word to say.
   await (postgres.isAlive() ? asAsynchronous(ha, signal, stop) : stop())
+  if (stays) await waitForSuccessor(ha, signal)
+}
+
+/** Ends early where the store does not answer, or no other member runs. */
+function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortSignal): Promise<void> {
+  return withBudget(ha.clock, STAY_MS, signal, async (budget) => {
+    while (!budget.signal.aborted && ha.clock.now() < budget.deadline) {
+      const read = await ha.dcs.load(budget)
+      if (read.kind !== 'done') return
+      const view = read.value
+      if (isLocked(view) && lockOwner(view) !== ha.name) return
+      if (!view.members.some(({ name, data }) => name !== ha.name && data.state === 'running')) return
+      await deadlineEvent(ha, LOOK_AGAIN_MS, budget.signal, ['leader'])
+    }
+  })
 }
 
 async function stopServer(

@@ -42,6 +42,24 @@ before(async () => {
 after(() => cluster?.destroy())
 
 told(
+  '20 failsafe: members that were just started take over from a leader that ends, without waiting for ttl',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    const others = cluster.members.filter((member) => member !== leader)
+    // As in a rolling update. With this ttl, a member that waits cannot pass the test.
+    await configure({ ttl: 120 })
+    await until('the failsafe record names all', STEP_MS, async () => {
+      const record = (await cluster.store.get(cluster.key('failsafe'))) ?? ''
+      return others.every(({ name }) => record.includes(`"${name}"`))
+    })
+    await leader.stop(STEP_MS)
+    assert.notEqual(await cluster.writable(STEP_MS), leader)
+    await leader.start()
+    await configure({ ttl: TIMING.ttl })
+  },
+)
+
+told(
   '14 failsafe: the store is away longer than the lease and the primary goes on, since every member consents',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)

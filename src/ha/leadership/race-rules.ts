@@ -9,6 +9,9 @@ import type { Rule } from './rule.ts'
 
 export type RaceRule = Rule<RaceFacts>
 
+/** How soon a member looks again whether a primary that it waits for has stopped. */
+const LOOK_AGAIN_MS = 1000
+
 export const consentFromBeforeTheStart: RaceRule = {
   name: 'an agent that was just started waits for a primary that it may have consented to',
   // Leader A has lost the store and goes on with the consent of B. B's agent is restarted, has forgotten that, reaches the store,
@@ -22,7 +25,8 @@ export const consentFromBeforeTheStart: RaceRule = {
     if (unsure === null) return null
     const text = `Was started less than ttl ago: ${unsure} may be a primary without a store, on what this member promised`
     const because = `${unsure} may run as a primary in failsafe mode, on its consent from before it was started`
-    return { verdict: 'stand-back', because, notes: [{ level: 'info', text }], lookAgainAt: isOver }
+    const lookAgainAt = later(now, Math.min(LOOK_AGAIN_MS, elapsedMs(now, isOver)))
+    return { verdict: 'stand-back', because, notes: [{ level: 'info', text }], lookAgainAt }
   },
 }
 
@@ -63,9 +67,6 @@ const SIGNS: Readonly<Record<Exclude<SignOfPrimary, 'lease-may-run'>, string>> =
   'no-lease-guard': 'its agent has no lease guard that would have stopped it',
   'sends-wal': 'it still sends its WAL to this member',
 }
-
-/** How soon a member looks again whether that primary has stopped. */
-const LOOK_AGAIN_MS = 1000
 
 export const primaryWithLease: RaceRule = {
   name: 'a primary whose agent is silent is left alone until its lease has ended',

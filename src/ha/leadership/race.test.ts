@@ -275,8 +275,11 @@ test('6.2 and 14.3 who was started a moment ago does not know what it promised a
   const s = scene()
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
   assert.ok(s.said('INFO Was started less than ttl ago: b may be a primary without a store'))
-  assert.equal(s.ha.alarm.at, s.nowMs + 30_000)
-  s.nowMs += 30_000
+  assert.equal(s.ha.alarm.at, s.nowMs + 1000, 'b may say at any time that it has stopped')
+  s.nowMs += 29_500
+  assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
+  assert.equal(s.ha.alarm.at, s.nowMs + 500)
+  s.nowMs += 500
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
   assert.equal((await scene().peer('b').cycle()).rule, 'promote-by-acquiring', 'everybody says that he is no primary')
   assert.equal((await scene({}).cycle()).rule, 'promote-by-acquiring', 'without failsafe mode there are no promises')
