@@ -301,6 +301,9 @@ function tests(folder) {
   return globSources(`${BUILT}/${folder}`, '.test.js')
 }
 
+/** Repeated at the end: the output is long, and many readers see only its last lines. */
+const allFailures = []
+
 /** Runs test files with node:test and counts. A suite that does not end in time counts as one failure more. */
 async function runTests(files, { limit, atOnce, env = {} }) {
   if (files.length === 0) return { passed: 0, failed: 0, skipped: 0 }
@@ -317,7 +320,10 @@ async function runTests(files, { limit, atOnce, env = {} }) {
   ]
   const status = await run(process.execPath, args, { ...env, MATRIARCH_TEST_COUNTS: counted, TMPDIR: directory }, limit)
   endWhatWorksIn(directory)
-  const counts = existsSync(counted) ? JSON.parse(readFileSync(counted, 'utf8')) : { passed: 0, failed: 0, skipped: 0 }
+  const { counts, failures } = existsSync(counted)
+    ? JSON.parse(readFileSync(counted, 'utf8'))
+    : { counts: { passed: 0, failed: 0, skipped: 0 }, failures: [] }
+  allFailures.push(...failures)
   await removeTree(directory)
   await removeTree(own)
   if (status !== 0 && counts.failed === 0) counts.failed = 1
@@ -541,6 +547,7 @@ async function main() {
   const total = { passed: 0, failed: 0, skipped: 0 }
   const add = (title, counts, startedAt) => {
     for (const key of Object.keys(total)) total[key] += counts[key]
+    if (counts.failed > 0) allFailures.push(`FAILED  ${title}`)
     const took = ((performance.now() - startedAt) / 1000).toFixed(1)
     process.stdout.write(`${counts.failed > 0 ? 'FAILED' : 'ok'}  ${title}: ${describe(counts)} (${took} s)\n`)
   }
@@ -553,6 +560,7 @@ async function main() {
     add(suite.title, await suite.run(), startedAt)
     if (process.exitCode === 130) return 130
   }
+  if (allFailures.length > 0) process.stdout.write(`\n${allFailures.join('\n')}\n`)
   process.stdout.write(`\n${describe(total)}\n`)
   return total.failed > 0 ? 1 : 0
 }

@@ -5,9 +5,12 @@ import { relative } from 'node:path'
 const INDENT = '    '
 /** Characters of what a test file wrote to stderr, shown where the file as a whole fails. */
 const OUTPUT_KEPT = 3000
+/** Characters of a failure that ./check repeats at its end. */
+const REPEATED = 300
 
 export default async function* report(source) {
   const counts = { passed: 0, failed: 0, skipped: 0 }
+  const failures = []
   const files = new Map()
   const said = new Map()
   const file = (path) => {
@@ -29,15 +32,18 @@ export default async function* report(source) {
     }
     if (type === 'test:fail' && data.details?.error?.failureType !== 'subtestsFailed') {
       count(data, 'failed')
-      yield `${INDENT}FAILED: ${data.name} (${relative(process.cwd(), data.file ?? '')}:${data.line ?? 0})\n`
-      yield `${indented(isWholeFile(data) ? (said.get(data.file) ?? '(no output)') : explain(data.details?.error))}\n`
+      const title = `${INDENT}FAILED: ${data.name} (${relative(process.cwd(), data.file ?? '')}:${data.line ?? 0})`
+      const why = isWholeFile(data) ? (said.get(data.file) ?? '(no output)') : explain(data.details?.error)
+      failures.push(`${title}\n${indented(why.slice(0, REPEATED))}`)
+      yield `${title}\n${indented(why)}\n`
     }
     if (type === 'test:stderr') said.set(data.file, `${said.get(data.file) ?? ''}${data.message}`.slice(-OUTPUT_KEPT))
   }
   for (const [name, { passed, failed, skipped }] of files) {
     if (failed + skipped > 0) yield `${INDENT}${name}: ${passed} passed, ${failed} failed, ${skipped} skipped\n`
   }
-  if (process.env.MATRIARCH_TEST_COUNTS) writeFileSync(process.env.MATRIARCH_TEST_COUNTS, JSON.stringify(counts))
+  if (process.env.MATRIARCH_TEST_COUNTS)
+    writeFileSync(process.env.MATRIARCH_TEST_COUNTS, JSON.stringify({ counts, failures }))
 }
 
 /** Node reports a file whose tests all passed as a test of its own in some versions. */
