@@ -3232,6 +3232,7 @@ components:
             holds_lock: {type: boolean}
             lease_left_ms: {type: number}
             store_heard_ms_ago: {type: number}
+            store_silent: {type: boolean, description: The store has stopped answering while this member was watched}
             action: {type: [string, 'null']}
             upstream: {type: [string, 'null']}
             stuck_ms: {type: number, description: For so long no commit has come to an end}

@@ -30,6 +30,7 @@ import { networkTools } from './routing/network-tools.ts'
 import { isGoodForReaders } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
+import { StoreProbe } from './store-probe.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
 import { ownServer, upgradeKeeper } from './upgrade/side.ts'
 
@@ -184,6 +185,7 @@ export class Agent {
       insight: createInsight(this.#ha, {
         disks: this.#disks,
         lost: this.#lost,
+        probe: new StoreProbe({ clock, log: log.log('api'), open: this.#parts.openQuietClient, signal }),
         postmaster,
         activity: new ActivityWatch({
           clock,

@@ -5,11 +5,12 @@ import { VERSION } from '../cluster/version.ts'
 import type { LocalConfiguration } from '../config/local.ts'
 import { EARLY_LOG } from '../config/section-log.ts'
 import type { Config, Problem } from '../config/types.ts'
-import { type SelectOutcome, selectStore } from '../dcs/select.ts'
-import type { StoreIdentity } from '../dcs/tree/store.ts'
+import { selectStore } from '../dcs/select.ts'
+import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
 import { FenceLayers } from '../fence/layers.ts'
 import { createLogging, type Logging } from '../log/logging.ts'
 import type { Clock } from '../ports/clock.ts'
+import type { Log } from '../ports/log.ts'
 import { passwordFileProblem } from '../postgres/password-file.ts'
 import { createPostgres } from '../postgres/postgres.ts'
 import { systemClock } from '../system/clock.ts'
@@ -56,10 +57,21 @@ export async function assemble(
   const { name, scope } = config
   const timing = { ttlMs: ttl * 1000, loopWaitMs: loopWait * 1000, retryTimeoutMs: retryTimeout * 1000 }
   const storeDeps = { clock, random, log: log.log('dcs'), userAgent: `Patroni/${VERSION}` }
-  const selectFor = (place: Pick<StoreIdentity, 'group' | 'prefix' | 'mode'>): SelectOutcome =>
-    selectStore(config.store, { name, scope, timing, ...place }, storeDeps)
-  const selected = selectFor({ group: config.citus?.group ?? null, prefix: config.storePrefix, mode: 'member' })
+  const own = { group: config.citus?.group ?? null, prefix: config.storePrefix }
+  const selected = selectStore(config.store, { name, scope, timing, ...own, mode: 'member' }, storeDeps)
   if (selected.kind === 'problems') return selected
+  const openClient = (place: Pick<StoreIdentity, 'group' | 'prefix'>, told: Log): Store => {
+    const other = selectStore(
+      config.store,
+      { name, scope, timing, ...place, mode: 'client' },
+      { ...storeDeps, log: told },
+    )
+    // The same section has made a store above.
+    if (other.kind === 'problems') throw new Error(other.problems[0]?.message)
+    // Credentials may have changed since the start.
+    other.store.reload(settings.config.store.section)
+    return other.store
+  }
   const passwords = await passwordFileProblem(config.postgresql.pgpass)
   if (passwords !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', passwords)] }
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
@@ -83,12 +95,8 @@ export async function assemble(
     random,
     log,
     store: selected.store,
-    openGroup: (place) => {
-      const other = selectFor({ ...place, mode: 'client' })
-      // The same section has made a store above.
-      if (other.kind === 'problems') throw new Error(other.problems[0]?.message)
-      return other.store
-    },
+    openGroup: (place) => openClient(place, storeDeps.log),
+    openQuietClient: () => openClient(own, quiet(storeDeps.log)),
     server,
     problems,
     peers,
@@ -102,6 +110,11 @@ export async function assemble(
     notify,
   })
   return { kind: 'agent', agent, log }
+}
+
+function quiet(log: Log): Log {
+  const debug = (text: string): void => log.debug(text)
+  return { debug, info: debug, warning: debug, error: debug, critical: debug }
 }
 
 async function openJournal(config: Config, clock: Clock, log: Logging): Promise<AgentParts['journal']> {

@@ -36,6 +36,7 @@ async function hanging(scene: (s: Scene) => void) {
       view: () => null,
       lostMembers: () => [],
       storeHeardMsAgo: () => 0,
+      isStoreSilent: () => false,
       isServerSuspended: () => false,
       leaseLeftMs: () => 0,
       disks: () => [],

@@ -8,10 +8,12 @@ import { processStat } from '../postgres/process-table.ts'
 import type { ActivityWatch } from './activity.ts'
 import type { Disks } from './disks.ts'
 import type { LostMembers } from './lost-members.ts'
+import type { StoreProbe } from './store-probe.ts'
 
 interface InsightParts {
   readonly disks: Disks
   readonly lost: LostMembers
+  readonly probe: StoreProbe
   readonly activity: ActivityWatch
   /** Its process id. */
   readonly postmaster: () => number | null
@@ -21,13 +23,17 @@ interface InsightParts {
 /** What those see who look at the cluster through this agent. */
 export function createInsight(
   { memory, clock, recovery }: Ha,
-  { disks, lost, activity, ask, postmaster }: InsightParts,
+  { disks, lost, probe, activity, ask, postmaster }: InsightParts,
 ): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
   const startedAt = clock.now()
   return {
     view,
-    storeHeardMsAgo: () => elapsedMs(view() ? memory.store.viewAt : startedAt, clock.now()),
+    storeHeardMsAgo: () => probe.silentForMs ?? elapsedMs(view() ? memory.store.viewAt : startedAt, clock.now()),
+    isStoreSilent() {
+      probe.noteQuestion()
+      return probe.silentForMs !== null
+    },
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
     lostMembers: () => lost.list(clock.now()),
     isServerSuspended() {

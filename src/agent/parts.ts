@@ -23,6 +23,8 @@ export interface AgentParts {
   readonly store: Store
   /** What other groups of a Citus formation have in the store. */
   readonly openGroup: (place: Pick<StoreIdentity, 'group' | 'prefix'>) => Store
+  /** A second connection to this cluster's keys, which logs at level DEBUG only. */
+  readonly openQuietClient: () => Store
   readonly server: LocalPostgres
   /** What a person has to mend at this member. */
   readonly problems: MemberProblems

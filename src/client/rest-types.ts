@@ -265,6 +265,8 @@ export interface MemberReport {
     readonly holds_lock: boolean
     readonly lease_left_ms: number
     readonly store_heard_ms_ago: number
+    /** The store has stopped answering while this member was watched */
+    readonly store_silent?: boolean
     readonly action?: string | null
     readonly upstream?: string | null
     /** For so long no commit has come to an end */

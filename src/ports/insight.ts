@@ -39,8 +39,13 @@ export interface LostMember {
 export interface Insight {
   /** As the store showed the cluster last, also while it is away; `null`: it has not been read yet. */
   view(): ClusterView | null
-  /** Since that view was read, or since the start of the agent; steps of the wall clock do not change it. */
+  /**
+   * Since that view was read, or since the start of the agent; while the store is silent, since its last answer. Steps of the wall
+   * clock do not change it.
+   */
   storeHeardMsAgo(): number
+  /** The store has stopped answering, whether the loop has noticed or not. Known only while this is asked every second or two. */
+  isStoreSilent(): boolean
   lostMembers(): readonly LostMember[]
   /** For how long this member keeps the lock without another renewal; 0 where it does not have it. */
   leaseLeftMs(): number

@@ -30,6 +30,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       holds_lock: now.holdsLock,
       lease_left_ms: Math.round(insight.leaseLeftMs()),
       store_heard_ms_ago: Math.round(insight.storeHeardMsAgo()),
+      ...(insight.isStoreSilent() ? { store_silent: true } : {}),
       action: now.longAction,
       upstream: upstreamOf(observation),
       ...(stuck ? { stuck_ms: Math.round(stuck.forMs), stuck_on: stuck.on } : {}),

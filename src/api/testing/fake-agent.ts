@@ -199,6 +199,7 @@ export function fakeAgent(
       view: () => agent.current.view,
       lostMembers: () => [],
       storeHeardMsAgo: () => 0,
+      isStoreSilent: () => false,
       isServerSuspended: () => false,
       leaseLeftMs: () => 20_000,
       disks: () => [],

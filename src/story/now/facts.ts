@@ -62,9 +62,14 @@ export function isPrimary({ report }: HeardMember): boolean {
   return report.state === 'running' && report.inRecovery === false
 }
 
-/** The view is as new as views are while the store answers. */
-export function hearsStore({ storeHeardMsAgo, settings }: Pick<ClusterFacts, 'storeHeardMsAgo' | 'settings'>): boolean {
-  return storeHeardMsAgo <= settings.loopWaitMs + 3_000
+/**
+ * Whether the view of a member is as new as views are while the store answers. Where it does not say, the teller's view counts.
+ * @param name the teller where absent
+ */
+export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
+  const report = facts.members.find((member) => member.name === name)?.report
+  const heardMsAgo = (name === facts.teller ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
+  return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
 }
 
 /** Members that could take over now, the best first. */

@@ -88,7 +88,7 @@ function factsOf({ members, keys = {}, config = {}, facts = {}, fit = ['n2', 'n3
 test('no takeover is promised without the store, and no winner among equals', () => {
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(
-    stateOf(factsOf({ members: { n2: cutOff, n3: cutOff } })).ifLeaderIsLost,
+    stateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
     'If n1 were lost now: n2 could not take over until it reaches the store again.',
   )
   assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
@@ -378,4 +378,13 @@ test('a name stays one word in the commands that a person copies', () => {
   const commands = all.map(({ command }) => command).join('\n')
   assert.doesNotMatch(commands.replaceAll(`'${name}'`, ''), /reboot/)
   assert.ok(commands.includes("slot('a''); --')"))
+})
+
+test('a silent store is named before loop_wait is over, for the teller and for another member', () => {
+  const silent = replica({}, { store_heard_ms_ago: 3_000, store_silent: true })
+  const told = (scene: Scene) => stateOf(factsOf(scene)).problems.map(({ member, text }) => [member, text])
+  assert.deepEqual(told({ members: { n3: silent } }), [['n3', 'it has heard nothing from the store for 3 s']])
+  assert.deepEqual(told({ members: { n2: silent }, facts: { storeHeardMsAgo: 3_000 } }), [
+    [null, 'n2 has heard nothing from the store for 3 s'],
+  ])
 })

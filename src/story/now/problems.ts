@@ -162,8 +162,8 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
 const CLOCKS_APART_MS = 4_000
 
 /** Where the teller does not hear the store either, that is said once for the cluster. */
-function withoutStore({ report: { storeHeardMsAgo } }: HeardMember, facts: ClusterFacts): Found | null {
-  if (storeHeardMsAgo === null || !hearsStore(facts) || hearsStore({ ...facts, storeHeardMsAgo })) return null
+function withoutStore({ name, report: { storeHeardMsAgo } }: HeardMember, facts: ClusterFacts): Found | null {
+  if (storeHeardMsAgo === null || !hearsStore(facts) || hearsStore(facts, name)) return null
   return {
     severity: 'error',
     text: `it has heard nothing from the store for ${spanText(storeHeardMsAgo)}`,
@@ -232,8 +232,7 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   if (leader === null || next === undefined) return null
   const { settings, members } = facts
   if (settings.paused) return `If ${leader.name} were lost now: nobody takes over by itself, for the cluster is paused.`
-  const heardMsAgo = members.find(({ name }) => name === next)?.report?.storeHeardMsAgo ?? facts.storeHeardMsAgo
-  if (!hearsStore({ ...facts, storeHeardMsAgo: heardMsAgo }))
+  if (!hearsStore(facts, next))
     return `If ${leader.name} were lost now: ${next} could not take over until it reaches the store again.`
   const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
   const rank = (name: string): string =>

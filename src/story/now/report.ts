@@ -19,6 +19,8 @@ export interface MemberReport {
   readonly holdsLock: boolean | null
   readonly leaseLeftMs: number | null
   readonly storeHeardMsAgo: number | null
+  /** It reads the store every second, because a person watches, and gets no answer. */
+  readonly isStoreSilent: boolean
   /** For how long commits have not come to an end, and what they wait for. */
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
   /** Its postmaster was stopped by a signal. */
@@ -83,6 +85,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     holdsLock: own.truth('holds_lock'),
     leaseLeftMs: own.number('lease_left_ms'),
     storeHeardMsAgo: own.number('store_heard_ms_ago'),
+    isStoreSilent: own.flag('store_silent'),
     stuck: stuckMs === null ? null : { forMs: stuckMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' },
     isSuspended: own.flag('suspended'),
     isClosed: own.flag('closed'),

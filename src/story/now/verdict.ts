@@ -120,7 +120,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   ofLeader('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && heardMembers(facts).length === 1
     const heard = report.storeHeardMsAgo ?? 0
-    if (!isAlone || heard <= facts.settings.loopWaitMs + 1_000) return null
+    if (!isAlone || (!report.isStoreSilent && heard <= facts.settings.loopWaitMs + 1_000)) return null
     return say(
       'not-known',
       `${name} leads by its own word. For ${spanText(heard)} it has heard neither the store nor another member.`,

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '../api/testing/clocks.ts'
+import { EMPTY_VIEW } from '../cluster/view.ts'
+import { StoreProbe } from './store-probe.ts'
+
+function scene() {
+  const clock = new ManualClock()
+  const store = { hangs: false, connections: 0, reads: 0 }
+  const probe = new StoreProbe({
+    clock,
+    log: { error: (text) => assert.fail(text) },
+    signal: new AbortController().signal,
+    open: () => ({
+      async start() {
+        store.connections += 1
+        return { kind: 'ready' }
+      },
+      async load({ signal }) {
+        store.reads += 1
+        if (!store.hangs) return { kind: 'done', value: EMPTY_VIEW }
+        await clock.sleep(60_000, signal)
+        return { kind: 'unknown', reason: 'timed out' }
+      },
+      async close() {
+        store.connections -= 1
+      },
+    }),
+  })
+  const ask = async (times: number, everyMs: number): Promise<void> => {
+    for (let i = 0; i < times; i += 1) {
+      probe.noteQuestion()
+      await clock.advance(everyMs)
+    }
+  }
+  return { clock, store, probe, ask }
+}
+
+test('a watched store that hangs is silent after 3 s, and no longer when it answers again', async () => {
+  const { store, probe, ask } = scene()
+  await ask(5, 1000)
+  assert.equal(probe.silentForMs, null)
+  store.hangs = true
+  await ask(3, 1000)
+  assert.equal(probe.silentForMs, 3000)
+  store.hangs = false
+  await ask(3, 1000)
+  assert.equal(probe.silentForMs, null)
+})
+
+test('many viewers cost one read a second, and nothing when they have left', async () => {
+  const { clock, store, probe, ask } = scene()
+  await ask(100, 50)
+  assert.deepEqual([store.connections, store.reads], [1, 5])
+  await clock.advance(60_000)
+  assert.deepEqual([store.connections, store.reads, probe.silentForMs], [0, 10, null])
+})
+
+test('the scrapes of Prometheus cost the store nothing', async () => {
+  const { store, ask } = scene()
+  await ask(10, 5000)
+  assert.equal(store.reads, 0)
+})
+
+test('a connection that has never worked says nothing about the store', async () => {
+  const { store, probe, ask } = scene()
+  store.hangs = true
+  await ask(20, 1000)
+  assert.equal(probe.silentForMs, null)
+})
+
+test('a connection that fails for good, as after a change of password, is not believed for ever', async () => {
+  const { store, probe, ask } = scene()
+  await ask(5, 1000)
+  store.hangs = true
+  await ask(70, 1000)
+  assert.deepEqual([probe.silentForMs, store.connections], [null, 1])
+})
