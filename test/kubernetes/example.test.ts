@@ -187,9 +187,11 @@ story('a killed PostgreSQL is started again in its pod, and what it leaves behin
     async () => ![null, '', killed].includes((await server())?.trim() ?? null),
   )
   assert.equal(await healthy(3), leader)
-  const states = await container.run(['sh', '-c', "sed 's/.*) //; s/ .*//' /proc/[0-9]*/stat"], 5000)
-  assert.match(states ?? '', /S/)
-  assert.doesNotMatch(states ?? '', /Z/, 'processes that have ended and that nobody has taken leave of')
+  // Any process that ends is a zombie for a moment, or is gone before sed has read its file.
+  await until('no zombie is left', 30_000, async () => {
+    const states = await container.run(['sh', '-c', "sed 's/.*) //; s/ .*//' /proc/[0-9]*/stat"], 5000)
+    return states !== null && states.includes('S') && !states.includes('Z')
+  })
 })
 
 story('scaled to two and back to three, whoever led', async () => {
