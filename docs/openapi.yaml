@@ -1295,6 +1295,11 @@ paths:
       tags: [action]
       operationId: post_restart
       summary: Restart PostgreSQL now, or schedule a restart
+      parameters:
+      - name: for
+        in: query
+        description: The work that this restart is part of. Only the journal uses it
+        schema: {type: string, enum: [restore, failed-restore]}
       security:
       - {}
       - basicAuth: []

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { TLSSocket } from 'node:tls'
+import { RESTART_PURPOSES, type RestartPurpose } from '../cluster/journal-event.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { inOneLine } from '../cluster/values.ts'
 import type { RestapiConfig } from '../config/types.ts'
@@ -108,6 +109,7 @@ function answerTo(
         request: `${method} /${target.segment}${passedOnWords(target)}`,
         by: service.config.authentication?.username ?? null,
         from: clientOf(message).address,
+        ...purposeOf(target),
       })
     const body = await readBody(message, route, service)
     if (body === null) return text(503, 'too many large requests at the same time: try again')
@@ -119,6 +121,11 @@ function answerTo(
 function passedOnWords({ segment, query }: Target): string {
   if (segment !== 'dashboard') return ''
   return inOneLine(`: ${query.get('action') ?? ''} ${query.get('member') ?? ''}`, 100)
+}
+
+function purposeOf({ segment, query }: Target): { readonly for?: RestartPurpose } {
+  const purpose = RESTART_PURPOSES.find((known) => known === query.get('for'))
+  return segment === 'restart' && purpose ? { for: purpose } : {}
 }
 
 async function guarded(message: IncomingMessage, route: Route, status: MemberStatus, service: Service) {

@@ -28,11 +28,21 @@ export type Seen = {
     readonly scheduled_at?: string
   }
   /** Somebody wants something changed. `by`: the user whose password was given; `from`: the address. */
-  readonly 'REST request': { readonly request: string; readonly by: string | null; readonly from: string }
+  readonly 'REST request': {
+    readonly request: string
+    readonly by: string | null
+    readonly from: string
+    /** The work that a restart is part of. */
+    readonly for?: RestartPurpose
+  }
   /** What a person has to mend at this member, whenever that has changed; empty: nothing any more. */
   readonly problems: { readonly texts: readonly string[] }
   readonly 'no initialize key, yet there may be data': { readonly member: string | null }
 }
+
+/** Values of `for` in the query of `POST /restart`. */
+export const RESTART_PURPOSES = ['restore', 'failed-restore'] as const
+export type RestartPurpose = (typeof RESTART_PURPOSES)[number]
 
 /** What the agent asked of the store. */
 export type Asked = {
@@ -103,6 +113,15 @@ export type Done = {
     readonly bytes: number | null
     readonly by: string
   }
+  /** `from`, `to`: the old and the new major version. `because`: why it was called off. */
+  readonly 'upgrade in place': {
+    readonly phase: 'upgraded' | 'returned' | 'called off'
+    readonly from: number
+    readonly to: number
+    readonly because: string | null
+  }
+  /** This cluster is one of the two of an upgrade, and was opened or closed. */
+  readonly 'admit clients': { readonly isOpen: boolean }
   readonly 'keep the data': { readonly because: string }
   readonly 'ask failsafe': { readonly asked: readonly string[]; readonly accepted: readonly string[] }
   readonly 'write sync key': {

@@ -129,6 +129,7 @@ function restoring(): void {
     await cluster.healthy(LIMIT_MS)
     for (const member of cluster.members) assert.deepEqual(await member.sql('SELECT id FROM kept'), [{ id: 1 }])
     assert.equal(readFileSync(join(`${leader.dataDir}.before-restore`, 'PG_VERSION'), 'utf8').trim().length, 2)
+    assert.match((await matriarchctl('n2', 'why', '--since', '1h')).stdout, /^Restore at .*: n2$/m)
     await leader.sql('INSERT INTO kept VALUES (3)')
     assert.deepEqual(await rowsOfCopy(join(leader.folder, 'copy')), [{ id: 1 }, { id: 3 }], 'it archives again')
   })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ctl } from '../../lab/ctl.ts'
 import { until } from '../../lab/wait.ts'
 import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from './scene.ts'
 
@@ -43,5 +44,8 @@ told(
     assert.notEqual(await majorOf(leader), NEWER.major)
     assert.deepEqual(await kept.sql(sql, early), before)
     assert.equal(readdirSync(leader.folder).filter((name) => name.startsWith('data.before-back')).length, 1)
+    const { stdout } = await ctl(cluster, ['why', '--since', '1h'])
+    assert.match(stdout, /Why: db1 upgraded its data in place[^]*Why: db2 took the cluster back/)
+    assert.doesNotMatch(stdout, /^Failover/m)
   },
 )

@@ -74,6 +74,9 @@ told('clients go to the new major version and back, see no error, and each side 
   assert.equal(row?.['id'], 3, 'the sequence went along')
   await assert.rejects(old.sql("INSERT INTO numbered (note) VALUES ('lost')"), /read-only transaction/)
   assert.match((await ctl(cluster, ['status'])).stdout, /^orders: FOLLOWS/)
+  await until('why tells of the move', LIMIT_MS, async () =>
+    (await ctl(cluster, ['why'])).stdout.includes('closed this cluster'),
+  )
   await moves('back')
   assert.deepEqual(await old.sql('SELECT count(*)::int AS rows FROM numbered'), [{ rows: 3 }])
 })

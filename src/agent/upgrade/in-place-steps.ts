@@ -9,7 +9,7 @@ import { forgetDivergence } from '../../ha/recovery/divergence.ts'
 import { noteStartOrdered, permissionToLaunch } from '../../ha/recovery/start.ts'
 import { restartRetention } from '../../ha/retention.ts'
 import { whileClientsWait } from '../../ha/waiting-clients.ts'
-import { type Cycle, holdsLock, inStore } from '../../ha/world.ts'
+import { type Cycle, did, holdsLock, inStore } from '../../ha/world.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import { type InPlaceRecord, nextStep, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
@@ -22,7 +22,11 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
   const { config } = c.view
   if (!config) return false
   const document = withInPlaceRecord(config.document, nextStep(record, changes))
-  return (await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind === 'done'
+  if ((await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind !== 'done') return false
+  const { phase, reason = null } = changes
+  if (phase === 'upgraded' || phase === 'returned' || phase === 'called off')
+    did(c, 'upgrade in place', { phase, from: record.old.major, to: record.new.major, because: reason })
+  return true
 }
 
 /** Clients of a primary wait from here on, until a server takes writes again. @throws {Error} */

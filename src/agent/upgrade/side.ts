@@ -3,7 +3,7 @@ import type { Config } from '../../config/types.ts'
 import { selectStore } from '../../dcs/select.ts'
 import type { Store } from '../../dcs/tree/store.ts'
 import { isLeader } from '../../ha/lease.ts'
-import type { Ha } from '../../ha/world.ts'
+import { did, type Ha } from '../../ha/world.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Routers } from '../../ports/routers.ts'
@@ -31,11 +31,17 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
   const { ha, config, log, routers, onChange } = parts
   const { memory, clock, postgres } = ha
   const trees = openTrees(parts)
-  return new UpgradeKeeper({
+  let wasOpen: boolean | undefined
+  const keeper: UpgradeKeeper = new UpgradeKeeper({
     clock,
     log,
     routers,
-    onChange,
+    onChange() {
+      onChange()
+      const isOpen = keeper.routed?.isOpen
+      if (isOpen !== undefined && wasOpen === !isOpen && isLeader(ha)) did(ha, 'admit clients', { isOpen })
+      wasOpen = isOpen
+    },
     tree: trees,
     server: sideServer(ownServer(parts)),
     facts: () => ({
@@ -44,6 +50,7 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
       leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
     }),
   })
+  return keeper
 }
 
 /** As a client: each read asks the store for its latest state, also of this cluster. Opened by the first who needs them. */

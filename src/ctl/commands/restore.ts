@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises'
 import { type CopyPlace, stopCopy } from '../../backup/copy.ts'
 import { copyPlaceObstacle, makeCopy, removeCopy } from '../../backup/make-copy.ts'
 import { replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from '../../backup/swap.ts'
+import type { RestartPurpose } from '../../cluster/journal-event.ts'
 import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
@@ -134,14 +135,14 @@ async function exchange(
   try {
     if (!(await stopCopy(server, 'fast'))) throw new CtlError('the server does not stop')
     await swapIn(own.dataDir)
-    await start(session, target)
+    await start(session, target, 'restore')
     await awaitLock(session, cluster, target)
     terminal.write(`${target.name} runs with the restored data\n`)
   } catch (error) {
     log.warning(`The data of before are put back: ${error instanceof Error ? error.message : String(error)}`)
     await stopCopy(server, 'fast')
     await swapBack(own.dataDir)
-    await start(session, target)
+    await start(session, target, 'failed-restore')
     throw new CtlError(
       `Nothing was changed; the cluster is still paused: when ${target.name} leads it again, matriarchctl resume ${cluster}`,
     )
@@ -149,8 +150,8 @@ async function exchange(
 }
 
 /** By its agent, with all that belongs to it. */
-async function start(session: Session, target: Target): Promise<void> {
-  const request = { method: 'POST', endpoint: 'restart', body: {}, limitMs: START_LIMIT_MS } as const
+async function start(session: Session, target: Target, purpose: RestartPurpose): Promise<void> {
+  const request = { method: 'POST', endpoint: `restart?for=${purpose}`, body: {}, limitMs: START_LIMIT_MS } as const
   const answer = await callMember(session, target, request)
   if (!isAnswer(answer, 200)) {
     reportFailure(session, `start of ${target.name}`, answer)

@@ -535,3 +535,19 @@ test('a server that was adopted has had no failover', () => {
   assert.match(shown, /^Leader key taken by a running primary at .*: n1\n/)
   assert.match(shown, /Why: n1 ran as a primary already, and nobody had the leader key\./)
 })
+
+test('planned work replaces the failover that it looks like, and hides no real one', () => {
+  const kinds = (member: string, entry: TimedEntry): readonly string[] =>
+    told(N2, { member, records: [cycle(entry.at - T0, 'no-action', '', entry)] }).map(({ kind }) => kind)
+  const back = step(60_025, 'did', 'upgrade in place', { phase: 'returned', from: 15, to: 17 })
+  assert.deepEqual(kinds('n2', back), ['start', 'upgrade'])
+  const afterwards = (role: string): string | undefined => {
+    const down = step(61_000, 'saw', 'PostgreSQL is not running', { role, holdsLock: true })
+    return told({ member: 'n2', records: [cycle(61_000, 'no-action', '', back, down)] }).at(-1)?.kind
+  }
+  assert.deepEqual([afterwards('replica'), afterwards('primary')], ['upgrade', 'crash'])
+  const restore = (at: number): TimedEntry =>
+    step(at, 'saw', 'REST request', { request: 'POST /restart', for: 'restore' })
+  assert.deepEqual(kinds('n1', restore(50_000)), ['start', 'restore', 'failover'])
+  assert.deepEqual(kinds('n2', restore(70_000)), ['start', 'failover', 'restore'])
+})

@@ -16,6 +16,8 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
   refusal: 'Refused',
   bootstrap: 'New cluster',
   shutdown: 'Shutdown',
+  upgrade: 'Major upgrade',
+  restore: 'Restore',
   leaderless: 'Leader lost, nobody took over',
 }
 

@@ -1,12 +1,15 @@
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { isLoss, isStoreSilent, isTaking } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
+import { planOf } from './planned.ts'
 import { actionText, aimed, stepWords } from './step-words.ts'
 import type { Story } from './story.ts'
 
 /** The first sign, in one sentence. Where the journal that would know cannot be read, it says "may". */
 export function reasonWords(story: Story): string {
   const { leaders, subject, request, anchor } = story
+  const plan = planOf(anchor)
+  if (plan) return plan.reason
   if (request && leaders) {
     return `A ${request.action}${aimed(leaders.before ?? undefined, request.candidate ?? undefined)} was asked for.`
   }
@@ -81,7 +84,7 @@ export function decidingRule({ anchor, events, leaders }: Story): {
       (event.cycle === anchor.cycle || (leaders !== null && event.at >= anchor.at)) &&
       isNotable(event),
   )
-  if (!chosen || isLoss(anchor)) return null
+  if (!chosen || isLoss(anchor) || planOf(anchor)) return null
   return {
     member: chosen.member,
     rule: chosen.what,

@@ -95,6 +95,16 @@ const WORDS: StepWords = {
       `pg_rewind from ${textOf(source) ?? '?'}: ${plain(outcome)}${because(reason)}`,
     'throw away WAL': ({ timeline, from, to, by }) =>
       `gives up what only it has: WAL of timeline ${plain(timeline)} from ${position(numberOf(from))} to ${position(numberOf(to))}, by ${plain(by)}`,
+    'upgrade in place': ({ phase, from, to, because: reason }) => {
+      if (phase === 'upgraded') return `upgraded its data in place, from PostgreSQL ${plain(from)} to ${plain(to)}`
+      return phase === 'returned'
+        ? `took the cluster back from PostgreSQL ${plain(to)} to ${plain(from)}, with the data that it had kept`
+        : `called the upgrade to PostgreSQL ${plain(to)} off${because(reason)}`
+    },
+    'admit clients': ({ isOpen }) =>
+      isOpen === true
+        ? 'opened this cluster to clients; the other cluster of the upgrade is closed'
+        : 'closed this cluster, so that clients can move to the other cluster of the upgrade',
     'keep the data': ({ because: reason }) => `kept its data and made no new copy${because(reason)}`,
     'ask failsafe': ({ asked, accepted }) =>
       `asked ${list(asked)} whether it may go on without the store; agreed: ${list(accepted) || 'nobody'}`,

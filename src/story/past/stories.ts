@@ -3,6 +3,7 @@ import { askerIn } from './asker.ts'
 import { isStep, type JournalEvent } from './events.ts'
 import { isLoss, leaderChanges, loserOf } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
+import { withPlannedWork } from './planned.ts'
 import { isPromotion } from './reasons.ts'
 import type { Story, StoryKind } from './story.ts'
 
@@ -17,7 +18,7 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
     events.filter((event) => !isTold(event)),
     changes,
   )
-  return [...changes, ...rest].sort((one, other) => one.from - other.from)
+  return withPlannedWork([...changes, ...rest], events).toSorted((one, other) => one.from - other.from)
 }
 
 /** What the operator wants to know: the last story, but not that an agent ended or was started, as after an outage. */

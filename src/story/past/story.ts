@@ -12,6 +12,8 @@ export type StoryKind =
   | 'refusal'
   | 'bootstrap'
   | 'shutdown'
+  | 'upgrade'
+  | 'restore'
   /** The leader was lost, and nobody took over. */
   | 'leaderless'
 
