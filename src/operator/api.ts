@@ -19,8 +19,6 @@ export type ApiOutcome =
   | { readonly kind: 'unknown'; readonly reason: string }
 
 interface Listed {
-  /** The one that this server has. */
-  readonly apiVersion: string
   readonly items: readonly JsonObject[]
   readonly revision: string
 }
@@ -33,8 +31,8 @@ const PLURALS: Readonly<Record<string, string>> = {
   PodDisruptionBudget: 'poddisruptionbudgets',
 }
 
-/** Before Kubernetes 1.21. */
-const OLDER: Readonly<Record<string, string>> = { 'policy/v1': 'policy/v1beta1' }
+/** Objects in one answer: all pods of a large site would be too much for it. */
+const PAGE = 250
 
 /** Under this name the API server knows which fields are ours. */
 const MANAGER = 'matriarch-operator'
@@ -52,11 +50,9 @@ export class KubernetesApi {
   }
 
   /** Makes the object be as `wanted` says; creates it where it is not there. */
-  async apply(wanted: JsonObject, budget: Budget): Promise<ApiOutcome> {
+  apply(wanted: JsonObject, budget: Budget): Promise<ApiOutcome> {
     const request = patch(pathOf(referenceOf(wanted)), 'apply-patch+yaml', wanted)
-    const outcome = await this.#call({ ...request, query: { fieldManager: MANAGER, force: 'true' } }, budget)
-    const older = OLDER[textAt(wanted, 'apiVersion')]
-    return outcome.kind === 'absent' && older ? this.apply({ ...wanted, apiVersion: older }, budget) : outcome
+    return this.#call({ ...request, query: { fieldManager: MANAGER, force: 'true' } }, budget)
   }
 
   /** Where it is there already, it stays as it is. */
@@ -100,14 +96,16 @@ export class KubernetesApi {
     selector: Readonly<Record<string, string>>,
     budget: Budget,
   ): Promise<Listed | string> {
-    const query = selectorQuery(selector)
-    const outcome = await this.#call({ method: 'GET', path: collectionOf({ ...kind, namespace }), query }, budget)
-    const older = OLDER[kind.apiVersion]
-    if (outcome.kind === 'absent' && older)
-      return this.list({ ...kind, apiVersion: older }, namespace, selector, budget)
-    if (outcome.kind !== 'done') return outcome.kind === 'absent' ? `there is no kind ${kind.kind}` : outcome.reason
-    const revision = textAt(outcome.object, 'metadata', 'resourceVersion')
-    return { apiVersion: kind.apiVersion, items: listAt(outcome.object, 'items').filter(isObject), revision }
+    const path = collectionOf({ ...kind, namespace })
+    const items: JsonObject[] = []
+    for (let next = ''; ; ) {
+      const query = { ...selectorQuery(selector), limit: String(PAGE), continue: next }
+      const outcome = await this.#call({ method: 'GET', path, query }, budget)
+      if (outcome.kind !== 'done') return outcome.kind === 'absent' ? `there is no kind ${kind.kind}` : outcome.reason
+      items.push(...listAt(outcome.object, 'items').filter(isObject))
+      next = textAt(outcome.object, 'metadata', 'continue')
+      if (next === '') return { items, revision: textAt(outcome.object, 'metadata', 'resourceVersion') }
+    }
   }
 
   /** Tells each change after `revision`. Ends when the server ends it; whoever asks lists again then. @returns why, as text */

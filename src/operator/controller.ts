@@ -8,7 +8,7 @@ import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { durationMs, type Settings } from './core/settings.ts'
 import type { Reconciler } from './reconciler.ts'
-import { WorkQueue } from './work-queue.ts'
+import { type Lane, WorkQueue } from './work-queue.ts'
 
 interface Deps {
   readonly api: KubernetesApi
@@ -43,6 +43,7 @@ export class Controller {
   /** Node and cluster by pod. */
   readonly #places = new Map<string, { readonly node: string; readonly cluster: string }>()
   readonly #seen = new Map<string, string>()
+  readonly #cordoned = new Set<string>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -51,6 +52,7 @@ export class Controller {
     this.#queue = new WorkQueue({
       clock,
       workers: settings.workers,
+      groupOf: ({ namespace }) => namespace,
       restMs: durationMs(settings.resync_period) ?? 1_800_000,
       work: (reference, signal) =>
         reconciler.look(reference, signal).catch((error: unknown) => {
@@ -79,7 +81,7 @@ export class Controller {
         ),
       ]),
       this.#backups.run(signal),
-      this.#follow(NODES, '', {}, (object) => this.#node(object), signal),
+      this.#follow(NODES, '', {}, (object, isGone) => this.#node(object, isGone), signal),
     ])
   }
 
@@ -104,6 +106,8 @@ export class Controller {
       complaint = ''
       beforeList?.()
       for (const item of listed.items) tell({ ...kind, ...item }, false)
+      // A drain may have evicted the operator before this one, and the lists come in any order.
+      this.#lookAtNodes(this.#cordoned)
       await api.watch(kind, { namespace, selector, revision: listed.revision }, tell, signal).catch(() => '')
       await clock.sleep(ROUND_MS, signal)
     }
@@ -124,8 +128,8 @@ export class Controller {
     // What we write into the status ourselves is no reason to look again.
     const { uid, generation, deletionTimestamp, annotations } = mapAt(object, 'metadata')
     const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations])
-    const isUrgent = this.#seen.has(`manifest ${key}`) || valueAt(object, 'status', 'observedGeneration') !== generation
-    if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, isUrgent)
+    const lane = this.#seen.has(`manifest ${key}`) ? 'urgent' : firstLane(object)
+    if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
   }
 
   /** Agents write into their pods with every cycle. Only what decides about a next step counts. */
@@ -145,22 +149,29 @@ export class Controller {
       ready,
       labels,
       waits,
+      valueAt(member, 'problems'),
       textAt(member, 'state'),
       textAt(member, 'replication_state'),
     ])
-    if (this.#isNew(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster)
+    const lane = this.#seen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'
+    if (this.#isNew(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
     this.#places.set(`pod ${namespace}/${name}`, { node: textAt(object, 'spec', 'nodeName'), cluster: key })
     if (isGone) for (const kept of [this.#seen, this.#places]) kept.delete(`pod ${namespace}/${name}`)
   }
 
-  #node(object: JsonObject): void {
-    const isClosed = valueAt(object, 'spec', 'unschedulable') === true
+  #node(object: JsonObject, isGone: boolean): void {
+    const isCordoned = !isGone && valueAt(object, 'spec', 'unschedulable') === true
     const { name } = namesOf(object)
-    const isKnown = this.#seen.has(`node ${name}`)
-    if (!this.#isNew(`node ${name}`, String(isClosed)) || (!isKnown && !isClosed)) return
+    if (isCordoned === this.#cordoned.has(name)) return
+    if (isCordoned) this.#cordoned.add(name)
+    else this.#cordoned.delete(name)
+    this.#lookAtNodes(new Set([name]))
+  }
+
+  #lookAtNodes(names: ReadonlySet<string>): void {
     for (const { node, cluster: key } of this.#places.values()) {
       const cluster = this.#clusters.get(key)
-      if (cluster && node === name) this.#queue.add(key, cluster, true)
+      if (cluster && names.has(node)) this.#queue.add(key, cluster, 'urgent')
     }
   }
 
@@ -169,6 +180,14 @@ export class Controller {
     this.#seen.set(key, value)
     return true
   }
+}
+
+/** Of a manifest that this operator has not seen before. Many new clusters at once must not hold up the change of one that runs. */
+function firstLane(object: JsonObject): Lane {
+  const { observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
+  if (observedGeneration === undefined) return 'progress'
+  if (observedGeneration !== valueAt(object, 'metadata', 'generation')) return 'urgent'
+  return PostgresClusterStatus === 'Running' ? 'routine' : 'progress'
 }
 
 function namesOf(object: JsonObject): Pick<Reference, 'namespace' | 'name'> {

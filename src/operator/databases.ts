@@ -7,23 +7,13 @@ import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
 import { isLoginOf, loginProvisions } from './core/databases/rotation.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
-import { guardedClient } from './parts/connection.ts'
+import { type Access, inDatabase, withLeader } from './parts/leader-access.ts'
 import { type Look, messageOf } from './parts/look.ts'
-
-export interface Access {
-  readonly host: string
-  readonly user: string
-  readonly password: string
-}
 
 interface Role extends Readonly<Record<string, unknown>> {
   readonly rolname: string
   readonly rolpassword: string | null
 }
-
-const CONNECT_MS = 5000
-/** A new database is a copy of template1. */
-const STATEMENT_MS = 60_000
 
 const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
   ['rolsuper', 'superuser'],
@@ -37,20 +27,16 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
 
 /** Users and databases follow the manifest, as soon as there is a primary. @returns what went wrong */
 export async function keepDatabases(
-  { manifest, settings, log, recent, clock }: Pick<Look, 'clock' | 'manifest' | 'settings' | 'log' | 'recent'>,
-  { leaderIp, members }: Pick<Observation, 'leaderIp' | 'members'>,
+  look: Look,
+  { leader, members }: Pick<Observation, 'leader' | 'members'>,
   passwords: ReadonlyMap<string, string>,
 ): Promise<string | null> {
+  const { manifest, settings, log, recent } = look
   const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
-  if (!isReady || leaderIp === null || manifest.spec.standby || !settings.enable_database_access) return null
-  const user = settings.super_username
-  return recent.unlessDone(`${manifest.uid} databases`, [manifest.generation, leaderIp, ...passwords], async () => {
+  if (!isReady || !leader || manifest.spec.standby || !settings.enable_database_access) return null
+  return recent.unlessDone(`${manifest.uid} databases`, [manifest.generation, leader.ip, ...passwords], async () => {
     try {
-      const changed = await syncDatabases(
-        { manifest, settings, clock },
-        { host: leaderIp, user, password: passwords.get(user) ?? '' },
-        passwords,
-      )
+      const changed = await withLeader(look, leader, passwords, (access) => syncDatabases(look, access, passwords))
       if (changed > 0) log.info(`${manifest.namespace}/${manifest.name}: ${changed} changes to users and databases`)
       return null
     } catch (error) {
@@ -125,44 +111,6 @@ async function provide(client: Client, provisions: readonly Provision[]): Promis
     made += 1
   }
   return made
-}
-
-export async function inDatabase<T>(
-  access: Access,
-  database: string,
-  work: (client: Client) => Promise<T>,
-): Promise<T> {
-  const client = await connect(access, database)
-  try {
-    return await work(client)
-  } finally {
-    await client.end().catch(() => undefined)
-  }
-}
-
-const NO_TLS = 'The server does not support SSL connections'
-
-/** Encrypted where the server can. Its certificate may be its own: the password is proved (SCRAM) without being sent. */
-async function connect(access: Access, database: string): Promise<Client> {
-  const attempt = async (ssl: false | { rejectUnauthorized: false }): Promise<Client> => {
-    const client = guardedClient({
-      ...access,
-      ssl,
-      database,
-      // The owner of a database can set defaults for it: they must not steer a superuser.
-      options:
-        '-c search_path=pg_catalog -c role=none -c default_transaction_read_only=off -c synchronous_commit=local',
-      connectionTimeoutMillis: CONNECT_MS,
-      query_timeout: STATEMENT_MS,
-    })
-    client.on('error', () => undefined)
-    await client.connect()
-    return client
-  }
-  return attempt({ rejectUnauthorized: false }).catch((error: Error) => {
-    if (error.message !== NO_TLS) throw error
-    return attempt(false)
-  })
 }
 
 async function serverFacts(client: Client, roles: readonly Role[]): Promise<ServerFacts> {

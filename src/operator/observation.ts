@@ -1,17 +1,24 @@
 import { type ClusterTopology, MatriarchClient, type TopologyMember } from '../client/client.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
+import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
-import { AGENT_USER, ordinalOf } from './core/names.ts'
+import { AGENT_USER, certificateSecret, ordinalOf } from './core/names.ts'
 import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
-import type { Look } from './parts/look.ts'
+import type { LookByName } from './parts/look.ts'
+
+export interface ReachablePod extends Pod {
+  readonly ip: string
+  /** It mounts the certificate of the cluster's own authority. A pod from before an adoption, or with `spec.tls`, has another. */
+  readonly hasOwnCertificate: boolean
+}
 
 /** A cluster as it is: what Kubernetes and the agents say of it. */
 export interface Observation {
-  readonly pods: readonly (Pod & { readonly ip: string })[]
+  readonly pods: readonly ReachablePod[]
   /** `null`: no agent answers. */
   readonly members: readonly Member[] | null
   /** The agent of the leader, or of another member where there is none. */
@@ -22,12 +29,16 @@ export interface Observation {
   readonly isPaused: boolean
   /** Of the PostgreSQL that runs, such as `17`. */
   readonly majorVersion: string | null
-  readonly leaderIp: string | null
+  readonly leader: ReachablePod | null
+  /** Of all members. */
+  readonly problems: readonly MemberProblem[]
   readonly configuration: JsonObject | null
 }
 
 const AGENT_PORT = 8008
 const AGENT_MS = 3000
+/** Each agent that does not answer costs its time limit. */
+const ASKED_MAX = 5
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface Known {
@@ -40,7 +51,7 @@ interface Known {
 }
 
 export async function observe(
-  { api, manifest, budget }: Pick<Look, 'api' | 'manifest' | 'budget'>,
+  { api, manifest, budget }: LookByName,
   { pods: items, revision, password }: Known,
 ): Promise<Observation> {
   const { signal } = budget
@@ -52,7 +63,7 @@ export async function observe(
   // A pod that is not ready may be cut off: it answers late, or with an old view.
   const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
   const agents = new Map(asked.map(({ name, ip }) => [name, agentAt(ip, password)]))
-  for (const agent of agents.values()) {
+  for (const agent of [...agents.values()].slice(0, ASKED_MAX)) {
     const topology = await agent.cluster({ signal }).catch(() => null)
     if (topology === null || !Array.isArray(topology.members)) continue
     const members = topology.members.map(readMember)
@@ -70,12 +81,13 @@ export async function observe(
       restarts: waitingMembers(topology),
       isPaused: topology.pause === true,
       majorVersion: typeof version === 'number' ? String(Math.floor(version / 10_000)) : null,
-      leaderIp: leader?.ip ?? null,
+      leader: leader ?? null,
+      problems: topology.members.flatMap(({ problems }) => parseProblems(problems)),
       configuration: isObject(configuration) ? configuration : null,
     }
   }
-  const unknown = { members: null, agent: null, majorVersion: null, leaderIp: null, configuration: null }
-  return { ...unknown, pods, agents, restarts: [], isPaused: false }
+  const unknown = { members: null, agent: null, majorVersion: null, leader: null, configuration: null }
+  return { ...unknown, pods, agents, restarts: [], problems: [], isPaused: false }
 }
 
 /** @param password for requests that change something: `agentPassword` has it */
@@ -89,7 +101,7 @@ function readPod(
   cluster: string,
   revision: string | null,
   cordoned: ReadonlySet<string>,
-): Observation['pods'][number] {
+): ReachablePod {
   const conditions = listAt(pod, 'status', 'conditions')
   const name = textAt(pod, 'metadata', 'name')
   return {
@@ -102,6 +114,9 @@ function readPod(
     mustMove: cordoned.has(textAt(pod, 'spec', 'nodeName')),
     trouble: podTrouble(pod),
     ip: textAt(pod, 'status', 'podIP'),
+    hasOwnCertificate: listAt(pod, 'spec', 'volumes').some(
+      (one) => textAt(one, 'secret', 'secretName') === certificateSecret(cluster),
+    ),
   }
 }
 

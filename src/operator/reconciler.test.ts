@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { MatriarchClient } from '../client/client.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import type { Gateway, Request } from '../dcs/http-gateway.ts'
@@ -8,6 +8,7 @@ import { systemClock as clock } from '../system/clock.ts'
 import { KubernetesApi, referenceOf } from './api.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
+import { dynamicConfiguration } from './core/objects/pod-environment.ts'
 import { statefulSet } from './core/objects/stateful-set.ts'
 import { parseSettings } from './core/settings.ts'
 import { configure } from './parts/configuration.ts'
@@ -28,7 +29,7 @@ function site(more: JsonObject, objects: Readonly<Record<string, JsonObject>> = 
   const known: typeof objects = { 'postgresqls/shop': object, pods: {}, ...objects }
   const writes: string[] = []
   const call = async ({ method, path, body }: Request) => {
-    const key = path.split('/namespaces/a/')[1] ?? ''
+    const key = path.split('/namespaces/a/')[1] ?? path
     const found = method === 'GET' ? (known[key] ?? (key.startsWith('secrets/') ? secret : null)) : {}
     if (method !== 'GET') writes.push(`${key} ${String(body)}`)
     return { kind: 'answered', status: found ? 200 : 404, body: JSON.stringify(found) }
@@ -94,3 +95,54 @@ for (const key of ['synchronous_mode', 'slots', 'standby_cluster', 'upgrade_in_p
     const writes = await site({ patroni: { dynamicConfig: { [key]: true } } }).writesOfLook()
     assert.ok(writes.includes(`spec.patroni.dynamicConfig.${key}`))
   })
+
+/** Two members; `shop-0` leads on `node0`. @returns their objects, and the switchovers that are ordered */
+function members(t: TestContext, configuration: JsonObject = {}, problems: readonly JsonObject[] = []) {
+  const agent = MatriarchClient.prototype
+  const topology = [
+    { name: 'shop-0', role: 'leader', state: 'running', problems },
+    { name: 'shop-1', role: 'replica', state: 'streaming', lag: 0, problems },
+  ]
+  t.mock.method(agent, 'cluster', async () => ({ members: topology }))
+  t.mock.method(agent, 'configuration', async () => configuration)
+  t.mock.method(agent, 'status', async () => ({ server_version: 170_000 }))
+  const { mock } = t.mock.method(agent, 'switchover', async () => ({}))
+  const items = topology.map(({ name }, i) => ({
+    metadata: { name },
+    spec: { nodeName: `node${i}`, containers: [{ env: [{ name: 'KUBERNETES_USE_CONFIGMAPS', value: 'true' }] }] },
+    status: { podIP: '127.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
+  }))
+  const objects = { pods: { items }, 'services/shop-pods': { metadata: { labels: { 'cluster-name': 'shop' } } } }
+  return { objects, switchovers: () => mock.calls.map((call) => call.arguments[0]) }
+}
+
+const DRAIN = { '/api/v1/nodes/node0': { metadata: { name: 'node0' }, spec: { unschedulable: true } } }
+const INVALID = { databases: { shop: 'bob' } }
+
+for (const mistake of [INVALID, { tls: { secretName: 'own', caFile: 'missing' } }])
+  test(`the leader leaves a drained node in spite of a mistake in spec.${Object.keys(mistake).join()}`, async (t) => {
+    const { objects, switchovers } = members(t)
+    const writes = await site(mistake, { ...objects, ...DRAIN }).writesOfLook()
+    assert.deepEqual(switchovers(), [{ leader: 'shop-0', candidate: 'shop-1' }])
+    assert.match(writes, /"currentPrimary":"shop-0","targetPrimary":"shop-1"/)
+    assert.doesNotMatch(writes, /^(statefulsets|pods)/m)
+  })
+
+const UPGRADE = { step: 1, phase: 'preparing', leader: 'shop-0', old: { major: 17, system: '1' }, new: { major: 18 } }
+
+for (const configuration of [{ synchronous_mode: 'quorum' }, { upgrade_in_place: UPGRADE }])
+  test(`a mistake in the manifest does not get around ${Object.keys(configuration).join()} in a drain`, async (t) => {
+    const { objects, switchovers } = members(t, configuration)
+    await site(INVALID, { ...objects, ...DRAIN }).writesOfLook()
+    assert.deepEqual(switchovers(), [])
+  })
+
+test('the status names the parameter of the manifest that the agents refuse, and is not Ready', async (t) => {
+  const spec = { ...TLS, postgresql: { version: '17', parameters: { maintenance_work_mem: 'lots', work_mem: '8MB' } } }
+  const problem = { code: 'parameter_refused', text: 'no such parameter or value: by_hand, maintenance_work_mem' }
+  const { objects } = members(t, dynamicConfiguration(site(spec).manifest(), settings), [problem])
+  assert.match(
+    await site(spec, objects).writesOfLook(),
+    /"NotReady","message":"spec.postgresql.parameters.maintenance_work_mem: no such/,
+  )
+})

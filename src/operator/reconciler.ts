@@ -5,6 +5,7 @@ import { stepEvent } from './core/events.ts'
 import { textAt, valueAt } from './core/fields.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { withinPolicy } from './core/manifest/policy.ts'
+import { refusedFields } from './core/manifest/refused-fields.ts'
 import { isInWindow } from './core/manifest/windows.ts'
 import { labelsOf, podCount } from './core/names.ts'
 import { access } from './core/objects/access.ts'
@@ -24,6 +25,7 @@ import { RecentWork } from './parts/recent-work.ts'
 import { Report } from './parts/report.ts'
 import { answerSwitchover } from './parts/requested-switchover.ts'
 import { rotatePasswords } from './parts/rotation.ts'
+import { serveRunningMembers } from './parts/running-members.ts'
 import { keepStatefulSet } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
 import { keepFinalizer, remove } from './removal.ts'
@@ -77,13 +79,14 @@ export class Reconciler {
     const generation = Number(valueAt(object, 'metadata', 'generation'))
     if (parsed.kind === 'invalid') {
       await report.tell((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
-      return null
+      return (await serveRunningMembers(scope, object, report)) ? null : RETRY_MS
     }
     const outcome =
       (await keepFinalizer(scope, object)) ??
       (await make({ ...scope, manifest: parsed.manifest }, report, textAt(object, 'status', 'majorVersion')))
     if (typeof outcome !== 'string') return outcome
     await report.tell((previous, now) => failedStatus({ generation, previous }, outcome, now))
+    await serveRunningMembers(scope, object, report)
     return RETRY_MS
   }
 }
@@ -126,6 +129,8 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
   const volumes = await growVolumes(look, seen.pods)
   const databases = await keepDatabases(look, seen, known)
   const { poolers, failures: ofPoolers } = await keepPoolers(look)
+  const isSpreading = typeof configured === 'string' || configured.isSpreading
+  const refused = isSpreading ? [] : refusedFields(manifest, seen.problems)
   const usual: RolloutStep =
     set.revision === null
       ? { kind: 'wait', reason: 'Kubernetes has not looked at the new template yet' }
@@ -135,11 +140,11 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
           replicas: set.replicas,
           isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
           isInWindow: isInWindow(spec.windows, look.clock.wallMs()),
-          isSpreading: typeof configured === 'string' || configured.isSpreading,
+          isSpreading,
         })
   const upgrade = await keepVersion(look, { store, seen, step: usual, passwords: known })
   const { step, majorVersion, previousMajorVersion } = upgrade
-  const failures = [configured, volumes.failure, databases, ...ofPoolers, upgrade.failure].filter(
+  const failures = [configured, volumes.failure, databases, ...ofPoolers, upgrade.failure, ...refused].filter(
     (one) => typeof one === 'string',
   )
   const facts = { ...seen, majorVersion, manifest, step, failures, poolers, volumeSize: volumes.size }
@@ -149,7 +154,10 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
     stepEvent(step),
   )
   const failure = await perform(look, step, seen)
-  if (failure !== null || failures.length > 0) return failure ?? RETRY_MS
+  if (failure !== null) {
+    await report.tell((previous, now) => failedStatus({ generation: manifest.generation, previous }, failure, now))
+  }
+  if (failure !== null || failures.length > 0) return RETRY_MS
   if (waitsFor(facts) !== null) return SOON_MS
   // Only in a cluster that is well, so that a new password works at once.
   const rotated = await rotatePasswords(look)

@@ -61,7 +61,7 @@ async function deleteAll(
     const found = await api.list({ apiVersion, kind }, namespace, labelsOf({ name }, settings), budget)
     if (typeof found === 'string') return found
     for (const item of found.items) {
-      const reference = { ...referenceOf(item), apiVersion: found.apiVersion, kind }
+      const reference = { ...referenceOf(item), apiVersion, kind }
       const outcome = await api.delete(reference, budget)
       if ('reason' in outcome) return troubleOf(reference, outcome)
     }

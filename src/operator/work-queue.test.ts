@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '../system/clock.ts'
-import { WorkQueue } from './work-queue.ts'
+import { type Lane, WorkQueue } from './work-queue.ts'
 
 test('a thing that changes while somebody works on it is looked at once more, and never by two at once', async () => {
   const end = new AbortController()
@@ -10,6 +10,7 @@ test('a thing that changes while somebody works on it is looked at once more, an
   const queue: WorkQueue<string> = new WorkQueue({
     clock: systemClock,
     workers: 2,
+    groupOf: () => '',
     restMs: 60_000,
     work: async (item) => {
       atOnce += 1
@@ -36,6 +37,7 @@ test('a thing is due again after the time that its work names', async () => {
   const queue = new WorkQueue<string>({
     clock: systemClock,
     workers: 1,
+    groupOf: () => '',
     restMs: 60_000,
     work: async () => {
       looks += 1
@@ -55,6 +57,7 @@ test('a look that comes early does not replace the one that was due', async () =
   const queue: WorkQueue<string> = new WorkQueue({
     clock: systemClock,
     workers: 1,
+    groupOf: () => '',
     restMs: 3_600_000,
     work: async () => {
       count += 1
@@ -74,6 +77,7 @@ test('what is urgent goes first, and a thing that always changes does not starve
   const queue: WorkQueue<string> = new WorkQueue({
     clock: systemClock,
     workers: 1,
+    groupOf: () => '',
     restMs: 60_000,
     work: async (item) => {
       await new Promise(setImmediate)
@@ -82,7 +86,37 @@ test('what is urgent goes first, and a thing that always changes does not starve
       return null
     },
   })
-  for (const name of ['restless', 'calm', 'urgent']) queue.add(name, name, name === 'urgent')
+  for (const name of ['restless', 'calm', 'urgent']) queue.add(name, name, name === 'urgent' ? name : 'progress')
   await queue.run(end.signal)
   assert.deepEqual(worked, ['urgent', 'restless', 'calm'])
+})
+
+/** No work ever ends. The first letter of a thing is its group. @returns the things on which work has begun */
+async function begunOf(...batches: readonly (readonly [Lane, string])[]): Promise<string> {
+  const end = new AbortController()
+  const begun: string[] = []
+  const queue = new WorkQueue<string>({
+    clock: systemClock,
+    workers: 2,
+    groupOf: (item) => item.charAt(0),
+    restMs: 60_000,
+    work: (item) => new Promise(() => begun.push(item)),
+  })
+  const running = queue.run(end.signal)
+  for (const [lane, items] of batches) {
+    for (const item of items.split(' ')) queue.add(item, item, lane)
+    await new Promise(setImmediate)
+  }
+  end.abort()
+  await running
+  return begun.join(' ')
+}
+
+test('neither a change nor the next step of one waits for the routine', async () => {
+  const begun = await begunOf(['routine', 'a1 a2 a3 a4 a5 a6'], ['progress', 'a3 a4 a5'], ['urgent', 'a1 a6'])
+  assert.equal(begun, 'a1 a2 a3 a4 a6')
+})
+
+test('a group whose work hangs does not hold up the others, and the work at once has a limit', async () => {
+  assert.equal(await begunOf(['urgent', 'a1 a2 a3 a4 b1 b2 c1 d1']), 'a1 a2 b1 c1')
 })

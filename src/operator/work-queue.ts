@@ -1,10 +1,23 @@
 import { type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
+/** Each lane has its own workers, so work never waits for work of another lane. A thing that is due in two takes the first. */
+const LANES = [
+  /** A user waits for it. */
+  'urgent',
+  /** Something is under way. */
+  'progress',
+  /** No change is known. */
+  'routine',
+] as const
+export type Lane = (typeof LANES)[number]
+
 interface Deps<T> {
   readonly clock: Clock
-  /** So many things are worked on at once, and never one of them twice. */
+  /** So many things of a lane are worked on at once, and never one of them twice. */
   readonly workers: number
+  /** The slow things of one group can take all workers. As many spare workers then serve the other groups, one for each. */
+  readonly groupOf: (item: T) => string
   /** After this a thing is looked at even if nothing has changed. */
   readonly restMs: number
   /** Never rejects. @returns when the thing is due again, in milliseconds; `null`: after its rest */
@@ -13,32 +26,39 @@ interface Deps<T> {
 
 interface Entry<T> {
   readonly item: T
-  /** When it was first asked for since work on it began. */
-  askedAt: Instant
-  isUrgent: boolean
-  /** When it is due in any case. */
+  readonly group: string
+  readonly dueAt: Record<Lane, Instant>
+  /** The time that earlier work has named, while it has not come. An early look does not replace it. */
   againAt: Instant
-  isBusy: boolean
+}
+
+interface Turn<T> {
+  readonly key: string
+  readonly entry: Entry<T>
+  readonly lane: Lane
+  readonly at: Instant
 }
 
 const NEVER = Number.POSITIVE_INFINITY as Instant
 
-/** Things that are due at some time. One that is added while somebody works on it is due again right after. */
+/** Things that are due at some time. One that is added during its work is due again right after. */
 export class WorkQueue<T> {
   readonly #deps: Deps<T>
   readonly #entries = new Map<string, Entry<T>>()
+  readonly #busy = new Map<string, { readonly lane: Lane; readonly group: string }>()
   #wake: () => void = () => {}
 
   constructor(deps: Deps<T>) {
     this.#deps = deps
   }
 
-  /** Due at once. @param isUrgent a user waits for it: it goes before the others that are due */
-  add(key: string, item: T, isUrgent = false): void {
-    const entry = this.#entries.get(key) ?? { item, askedAt: NEVER, isUrgent, againAt: NEVER, isBusy: false }
+  /** Due at once. */
+  add(key: string, item: T, lane: Lane = 'progress'): void {
+    const { clock, groupOf } = this.#deps
+    const dueAt = { urgent: NEVER, progress: NEVER, routine: NEVER }
+    const entry = this.#entries.get(key) ?? { item, group: groupOf(item), dueAt, againAt: NEVER }
     this.#entries.set(key, entry)
-    if (entry.askedAt === NEVER) entry.askedAt = this.#deps.clock.now()
-    entry.isUrgent ||= isUrgent
+    entry.dueAt[lane] = earlier(entry.dueAt[lane], clock.now())
     this.#wake()
   }
 
@@ -47,44 +67,54 @@ export class WorkQueue<T> {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, workers, restMs } = this.#deps
+    const { clock, restMs } = this.#deps
     signal.addEventListener('abort', () => this.#wake(), { once: true })
     while (!signal.aborted) {
-      const entries = [...this.#entries.values()]
-      const waiting = entries.filter(({ isBusy }) => !isBusy)
-      const hasRoom = entries.length - waiting.length < workers
-      const next = waiting.reduce((first, one) => (first && !isBefore(one, first) ? first : one), waiting[0])
-      const leftMs = hasRoom && next ? dueAt(next) - clock.now() : restMs
-      if (next && leftMs <= 0) {
-        void this.#work(next, signal)
+      const now = clock.now()
+      const turns = LANES.flatMap((lane) => this.#nextIn(lane) ?? [])
+      const due = turns.find(({ at }) => at <= now)
+      if (due) {
+        void this.#work(due, signal)
         continue
       }
       const woken = new AbortController()
       this.#wake = () => woken.abort()
-      await clock.sleep(Math.min(leftMs, restMs), woken.signal)
+      await clock.sleep(Math.min(restMs, ...turns.map(({ at }) => at - now)), woken.signal)
     }
   }
 
-  /** A look that comes early, because something has changed, does not replace the one that was due. */
-  async #work(entry: Entry<T>, signal: AbortSignal): Promise<void> {
+  /** In the order in which they become due: things that change all the time do not starve the others. @returns `null`: none has a worker */
+  #nextIn(lane: Lane): Turn<T> | null {
+    const { workers } = this.#deps
+    const groups = [...this.#busy.values()].filter((one) => one.lane === lane).map(({ group }) => group)
+    if (groups.length >= 2 * workers) return null
+    const served = new Set(groups.length < workers ? [] : groups)
+    let first: Turn<T> | null = null
+    let firstAt = NEVER
+    for (const [key, entry] of this.#entries) {
+      const at = entry.dueAt[lane]
+      if (at >= firstAt || this.#busy.has(key) || served.has(entry.group)) continue
+      first = { key, entry, lane, at }
+      firstAt = at
+    }
+    return first
+  }
+
+  async #work({ key, entry, lane }: Turn<T>, signal: AbortSignal): Promise<void> {
     const { clock, restMs, work } = this.#deps
-    entry.isBusy = true
-    entry.askedAt = NEVER
-    entry.isUrgent = false
+    const { item, group, dueAt } = entry
+    this.#busy.set(key, { lane, group })
+    for (const one of LANES) dueAt[one] = NEVER
     if (entry.againAt <= clock.now()) entry.againAt = NEVER
-    const againMs = await work(entry.item, signal)
-    entry.isBusy = false
-    const againAt = later(clock.now(), againMs ?? restMs)
-    if (againAt < entry.againAt) entry.againAt = againAt
+    const againMs = await work(item, signal)
+    this.#busy.delete(key)
+    if (againMs !== null) entry.againAt = earlier(entry.againAt, later(clock.now(), againMs))
+    dueAt.progress = earlier(dueAt.progress, entry.againAt)
+    dueAt.routine = earlier(dueAt.routine, later(clock.now(), restMs))
     this.#wake()
   }
 }
 
-function dueAt({ askedAt, againAt }: Entry<unknown>): number {
-  return Math.min(askedAt, againAt)
-}
-
-/** Else in the order in which they became due: things that change all the time do not starve the others. */
-function isBefore(one: Entry<unknown>, other: Entry<unknown>): boolean {
-  return one.isUrgent === other.isUrgent ? dueAt(one) < dueAt(other) : one.isUrgent
+function earlier(one: Instant, other: Instant): Instant {
+  return one < other ? one : other
 }

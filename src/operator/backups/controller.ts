@@ -9,7 +9,7 @@ import { API_VERSION } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
 import { messageOf } from '../parts/look.ts'
-import { WorkQueue } from '../work-queue.ts'
+import { type Lane, WorkQueue } from '../work-queue.ts'
 import { lookAtBackups } from './reconciler.ts'
 
 interface Deps {
@@ -40,6 +40,7 @@ export class BackupController {
     this.#queue = new WorkQueue({
       clock,
       workers: settings.workers,
+      groupOf: ({ namespace }) => namespace,
       restMs: REST_MS,
       work: (cluster, signal) =>
         this.#look(cluster, signal).catch((error: unknown) => {
@@ -57,10 +58,11 @@ export class BackupController {
     const cluster = referenceOf(object)
     const { currentPrimary, observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
     const seen = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus])
+    const lane = this.#clusters.has(keyOf(cluster)) ? 'progress' : 'routine'
     if (isGone) this.#clusters.delete(keyOf(cluster))
     else if (this.#clusters.get(keyOf(cluster)) === seen) return
     else this.#clusters.set(keyOf(cluster), seen)
-    this.#wake(cluster)
+    this.#wake(cluster, lane)
   }
 
   /** @param object a Backup or a ScheduledBackup */
@@ -75,7 +77,7 @@ export class BackupController {
     else objects.set(textAt(metadata, 'uid'), { ...object, metadata })
     if (objects.size === 0) this.#objects.delete(keyOf(cluster))
     else this.#objects.set(keyOf(cluster), objects)
-    this.#wake(cluster)
+    this.#wake(cluster, object['status'] === undefined ? 'urgent' : 'progress')
   }
 
   /** Before a new list: no watch tells of what was deleted between two watches. @param namespace empty: all */
@@ -86,9 +88,9 @@ export class BackupController {
     }
   }
 
-  #wake(cluster: ClusterName): void {
+  #wake(cluster: ClusterName, lane: Lane): void {
     const key = keyOf(cluster)
-    if (this.#clusters.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster)
+    if (this.#clusters.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster, lane)
     else this.#queue.remove(key)
   }
 

@@ -37,36 +37,55 @@ export interface StatusFacts {
  * @param nowIso when a condition changes, this is the time of it
  */
 export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
-  const { manifest, members, step, failures, previous } = facts
-  const leader = members?.find(({ isLeader }) => isLeader) ?? null
+  const { manifest, members, failures, previous } = facts
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
   const waiting = waitsFor(facts)
   const isWhole = waiting === null
   const reason = failures[0] ?? waiting ?? (manifest.isDeleted ? PROTECTED : `${healthy} of ${wanted} members run`)
   const word = wordOf(failures.length > 0, isWhole, previous)
-  const isWritable = leader?.isHealthy === true
   return {
     PostgresClusterStatus: word,
     observedGeneration: manifest.generation,
-    phase: wanted === 0 ? 'Stopped' : !isWritable ? 'Unavailable' : healthy >= wanted ? 'Healthy' : 'Degraded',
     reason,
-    currentPrimary: leader?.name ?? null,
-    targetPrimary: step.kind === 'switchover' ? step.to : (leader?.name ?? null),
-    readyInstances: healthy,
-    instances: (members ?? []).map((member) => memberJson(member, facts.restarts)),
+    ...memberFields(facts, wanted),
     poolers: facts.poolers.length > 0 ? facts.poolers : null,
     majorVersion: facts.majorVersion ?? previous['majorVersion'] ?? null,
     volumeSize: facts.volumeSize ?? previous['volumeSize'] ?? null,
     conditions: [
-      leader?.isStandbyLeader
-        ? condition('Writable', false, `${leader.name} follows another cluster`)
-        : condition('Writable', isWritable, leader ? `${leader.name} is the leader` : reason),
-      condition('Ready', isWhole, reason),
+      writable(members, reason),
+      condition('Ready', word === 'Running', reason),
       condition('Reconciled', failures.length === 0, failures.join('; ') || 'nothing has failed'),
       condition('FieldsUnderstood', manifest.ignored.length === 0, ignoredText(manifest.ignored)),
     ].map((now) => withTime(now, previous['conditions'], nowIso)),
   }
+}
+
+type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts'>
+
+function memberFields({ members, step, restarts }: MemberFacts, wanted: number): JsonObject {
+  const leader = members?.find(({ isLeader }) => isLeader)
+  const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
+  return {
+    phase: wanted === 0 ? 'Stopped' : !leader?.isHealthy ? 'Unavailable' : healthy >= wanted ? 'Healthy' : 'Degraded',
+    currentPrimary: leader?.name ?? null,
+    targetPrimary: step.kind === 'switchover' ? step.to : (leader?.name ?? null),
+    readyInstances: healthy,
+    instances: (members ?? []).map((member) => memberJson(member, restarts)),
+  }
+}
+
+/** @param otherwise the message where there is no leader */
+function writable(members: MemberFacts['members'], otherwise: string): Condition {
+  const leader = members?.find(({ isLeader }) => isLeader)
+  if (leader?.isStandbyLeader) return condition('Writable', false, `${leader.name} follows another cluster`)
+  return condition('Writable', leader?.isHealthy === true, leader ? `${leader.name} is the leader` : otherwise)
+}
+
+/** The part of the status that needs no manifest. */
+export function membersStatus(facts: MemberFacts, pods: number, previous: JsonObject, nowIso: string): JsonObject {
+  const conditions = withConditions(previous, [writable(facts.members, 'no member is the leader')], nowIso)
+  return { ...memberFields(facts, pods), conditions }
 }
 
 const PROTECTED = 'the object was deleted, and the cluster goes on: spec.deletionProtection is true'
@@ -97,14 +116,11 @@ export function invalidStatus(before: Before, problems: readonly FieldProblem[],
 /** Of a look that has ended early. What the status says of the members stays. */
 export function failedStatus({ generation, previous }: Before, reason: string, nowIso: string): JsonObject {
   const changed = [condition('Ready', false, reason), condition('Reconciled', false, reason)]
-  const others = listAt(previous, 'conditions').filter(
-    (one) => !changed.some(({ type }) => type === textAt(one, 'type')),
-  )
   return {
     PostgresClusterStatus: wordOf(true, false, previous),
     observedGeneration: generation,
     reason,
-    conditions: [...others, ...changed.map((now) => withTime(now, previous['conditions'], nowIso))],
+    conditions: withConditions(previous, changed, nowIso),
   }
 }
 
@@ -179,6 +195,13 @@ function condition(type: string, isTrue: boolean, message: string): Condition {
     reason: isTrue ? type : `Not${type}`,
     message: message.slice(0, 1000),
   }
+}
+
+/** The conditions keep their order: another one would count as a change of the status. */
+function withConditions(previous: JsonObject, changed: readonly Condition[], nowIso: string): readonly Json[] {
+  const byType = new Map(listAt(previous, 'conditions').map((one) => [textAt(one, 'type'), one]))
+  for (const now of changed) byType.set(now.type, withTime(now, previous['conditions'], nowIso))
+  return [...byType.values()]
 }
 
 function withTime(now: Condition, previous: Json | undefined, nowIso: string): JsonObject {

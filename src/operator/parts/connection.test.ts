@@ -15,7 +15,11 @@ for (const [name, answer] of Object.entries(ANSWERS))
     const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end(answer)))
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.after(() => server.close())
-    const client = guardedClient({ host: '127.0.0.1', port: (server.address() as AddressInfo).port, user: 'postgres' })
+    const client = guardedClient(t.signal, {
+      host: '127.0.0.1',
+      port: (server.address() as AddressInfo).port,
+      user: 'postgres',
+    })
     client.on('error', () => {})
     await assert.rejects(client.connect(), /cannot be read/)
   })

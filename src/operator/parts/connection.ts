@@ -6,14 +6,17 @@ import { messageOf } from './look.ts'
 const BYTES_MAX = 32 * 1024 * 1024
 /** The driver makes an object with every column out of a row of a few bytes. */
 const CELLS_MAX = 1_000_000
-const LIFE_MS = 300_000
 
 /**
  * A client for a server that the author of a manifest controls. The driver throws out of its event handlers at a message that it does not
  * expect, and keeps whatever it is sent: either would end the operator for all clusters. Here it ends the connection.
  */
-export function guardedClient(config: ClientConfig): Client {
-  const socket = new Socket({ signal: AbortSignal.timeout(LIFE_MS) })
+export function guardedClient(signal: AbortSignal, config: ClientConfig): Client {
+  signal.throwIfAborted()
+  const socket = new Socket()
+  const end = (): void => void client.connection.stream.destroy(new Error('the server takes too long'))
+  signal.addEventListener('abort', end)
+  socket.once('close', () => signal.removeEventListener('abort', end))
   const client = new Client({ ...config, stream: () => socket })
   const connection = client.connection as Client['connection'] & { attachListeners: (stream: Duplex) => void }
   const attach = connection.attachListeners.bind(connection)

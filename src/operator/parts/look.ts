@@ -16,6 +16,9 @@ export interface Look {
   readonly budget: Budget
 }
 
+/** For the parts that need only the name of the cluster. */
+export type LookByName = Pick<Look, 'api' | 'budget'> & { readonly manifest: Pick<Manifest, 'namespace' | 'name'> }
+
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }

@@ -16,7 +16,7 @@ const TEXT_MAX = 500
 /** Hands the request of `kubectl matriarch promote` to the agents, which judge it. @returns whether there was one: `seen` is old then */
 export async function answerSwitchover(
   api: KubernetesApi,
-  manifest: Manifest,
+  manifest: Pick<Manifest, 'namespace' | 'name' | 'annotations'>,
   seen: Observation,
   budget: Budget,
 ): Promise<boolean> {

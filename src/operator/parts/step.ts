@@ -1,12 +1,12 @@
 import { troubleOf } from '../api.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import type { Observation } from '../observation.ts'
-import { type Look, messageOf } from './look.ts'
+import { type LookByName, messageOf } from './look.ts'
 import { statefulSetOf } from './stateful-set.ts'
 
 /** Carries out one step for the members. @returns what went wrong */
 export async function perform(
-  { api, manifest, budget }: Pick<Look, 'api' | 'manifest' | 'budget'>,
+  { api, manifest, budget }: LookByName,
   step: RolloutStep,
   { agents }: Pick<Observation, 'agents'>,
 ): Promise<string | null> {

@@ -1,7 +1,6 @@
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { type Access, inDatabase } from '../databases.ts'
-import { messageOf } from '../parts/look.ts'
+import { type Access, inDatabase } from '../parts/leader-access.ts'
 
 const DATABASES = 'SELECT datname AS name FROM pg_database WHERE datallowconn AND NOT datistemplate'
 const WITHOUT_STATISTICS = `SELECT relid::regclass::text AS name FROM pg_stat_user_tables JOIN pg_class ON oid = relid
@@ -12,20 +11,16 @@ const PORTION_MS = 20_000
 /** pg_upgrade leaves the planner without statistics. Analyzes a portion of the tables. @returns why some are left; `null`: none is */
 export async function gatherStatistics(access: Access, clock: Clock): Promise<string | null> {
   const end = later(clock.now(), PORTION_MS)
-  try {
-    const databases = await inDatabase(access, 'postgres', (client) => client.query<{ name: string }>(DATABASES))
-    for (const { name } of databases.rows) {
-      const isDone = await inDatabase(access, name, async (client) => {
-        for (const table of (await client.query<{ name: string }>(WITHOUT_STATISTICS)).rows) {
-          await client.query(`ANALYZE (SKIP_LOCKED) ${table.name}`)
-          if (clock.now() > end) return false
-        }
-        return true
-      })
-      if (!isDone) return `statistics for the planner are gathered in ${name}`
-    }
-    return null
-  } catch (error) {
-    return `ANALYZE fails: ${messageOf(error)}`
+  const databases = await inDatabase(access, 'postgres', (client) => client.query<{ name: string }>(DATABASES))
+  for (const { name } of databases.rows) {
+    const isDone = await inDatabase(access, name, async (client) => {
+      for (const table of (await client.query<{ name: string }>(WITHOUT_STATISTICS)).rows) {
+        await client.query(`ANALYZE (SKIP_LOCKED) ${table.name}`)
+        if (clock.now() > end) return false
+      }
+      return true
+    })
+    if (!isDone) return `statistics for the planner are gathered in ${name}`
   }
+  return null
 }

@@ -12,7 +12,8 @@ import { isInWindow } from '../core/manifest/windows.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import { CONSENT, judgeUpgrade, mayGoOn, type UpgradeFacts } from '../core/upgrade/verdict.ts'
 import type { Observation } from '../observation.ts'
-import type { Look } from '../parts/look.ts'
+import { withLeader } from '../parts/leader-access.ts'
+import { type Look, messageOf } from '../parts/look.ts'
 import { type Store, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
 
@@ -106,18 +107,15 @@ async function gatherFacts(
   }
 }
 
-async function keepStatistics(
-  { manifest, settings, recent, clock }: Look,
-  { store, seen, passwords }: Situation,
-): Promise<string | null> {
+async function keepStatistics(look: Look, { store, seen: { leader }, passwords }: Situation): Promise<string | null> {
+  const { manifest, settings, recent, clock } = look
   if (!settings.enable_database_access) return null
-  if (seen.leaderIp === null) return 'the address of the leader is not known'
-  const access = {
-    host: seen.leaderIp,
-    user: settings.super_username,
-    password: passwords.get(settings.super_username) ?? '',
-  }
-  return recent.unlessDone(`${manifest.uid} statistics`, store.system, () => gatherStatistics(access, clock))
+  if (!leader) return 'the address of the leader is not known'
+  return recent.unlessDone(`${manifest.uid} statistics`, store.system, () =>
+    withLeader(look, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
+      (error: unknown) => `ANALYZE fails: ${messageOf(error)}`,
+    ),
+  )
 }
 
 function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | null {

@@ -70,9 +70,8 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
   if (wanted === 0 && kept > 0) return { kind: 'scale', to: 0 }
   const leader = members?.find(({ isLeader }) => isLeader)
   const leaderPod = pods.find(({ name }) => name === leader?.name)
-  // A drain waits for this alone, and it takes no copy away. Replicas are left to the eviction: a node that is only cordoned keeps them.
-  const away = leaderPod?.mustMove && !leaderPod.isEnding ? handOver(facts, leaderPod, pods, DRAINED) : null
-  if (away?.kind === 'switchover' && !facts.isPaused && facts.isInWindow) return away
+  const away = drainStep(facts)
+  if (away.kind === 'switchover') return away
   const ending = pods.find(({ isEnding, ordinal }) => isEnding || ordinal >= kept)
   if (ending) return { kind: 'wait', reason: `pod ${ending.name} is ending` }
   if (wanted > kept) return { kind: 'scale', to: wanted }
@@ -80,6 +79,20 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
   const step = wanted < kept ? shrink(facts, leaderPod) : renew(facts, leaderPod)
   if (facts.isPaused && step.kind !== 'nothing') return { kind: 'wait', reason: 'the cluster is paused' }
   return step
+}
+
+type DrainFacts = Pick<RolloutFacts, 'pods' | 'members' | 'isSynchronous' | 'isPaused' | 'isInWindow'>
+
+/**
+ * Moves the leader from a drained node. A drain waits for this alone, and it takes no copy away. Replicas are left to the eviction: a node
+ * that is only cordoned keeps them.
+ */
+export function drainStep(facts: DrainFacts): RolloutStep {
+  const { pods, members, isPaused, isInWindow } = facts
+  const leader = members?.find(({ isLeader }) => isLeader)
+  const pod = pods.find(({ name }) => name === leader?.name)
+  const isDue = pod?.mustMove && !pod.isEnding && !isPaused && isInWindow
+  return isDue ? handOver(facts, pod, pods, DRAINED) : { kind: 'nothing' }
 }
 
 const DRAINED = 'its node is being drained'
@@ -131,7 +144,7 @@ function shrink(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   return handOver(facts, leaderPod, below(leaderPod.ordinal), reason)
 }
 
-function handOver(facts: RolloutFacts, from: Pod, candidates: readonly Pod[], reason: string): RolloutStep {
+function handOver(facts: DrainFacts, from: Pod, candidates: readonly Pod[], reason: string): RolloutStep {
   const able = (facts.members ?? []).filter(
     (member) =>
       !member.isLeader &&

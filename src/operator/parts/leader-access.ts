@@ -1,0 +1,81 @@
+import type { Client, ClientConfig } from 'pg'
+import { withBudget } from '../../ports/clock.ts'
+import { certificateSecret } from '../core/names.ts'
+import type { ReachablePod } from '../observation.ts'
+import { readData } from '../origin/variables.ts'
+import { guardedClient } from './connection.ts'
+import type { Look } from './look.ts'
+
+/** How the operator logs in to the leader of a cluster. */
+export interface Access {
+  readonly login: Pick<ClientConfig, 'host' | 'port' | 'user' | 'password'>
+  /** The authority and the name of the server's certificate; `null`: they are not known. */
+  readonly expected: { readonly ca: string; readonly servername: string } | null
+  /** Ends all connections. */
+  readonly signal: AbortSignal
+}
+
+const CONNECT_MS = 5000
+/** A new database is a copy of template1. */
+const STATEMENT_MS = 60_000
+/** For all statements together: a server may name any number of databases, and answer slowly in each. */
+const WORK_MS = 90_000
+
+/** Lets `work` use the leader as its superuser, for a limited time. @param passwords by user */
+export async function withLeader<T>(
+  { api, clock, manifest, settings, budget }: Look,
+  leader: ReachablePod,
+  passwords: ReadonlyMap<string, string>,
+  work: (access: Access) => Promise<T>,
+): Promise<T> {
+  const { namespace, name, spec } = manifest
+  const user = settings.super_username
+  const login = { host: leader.ip, user, password: passwords.get(user) ?? '' }
+  const isOverruled = spec.pod.tls !== null || 'ssl' in spec.parameters || 'ssl_cert_file' in spec.parameters
+  const isKnown = leader.hasOwnCertificate && !isOverruled
+  const files = isKnown ? await readData({ api, namespace, budget }, 'Secret', certificateSecret(name)) : null
+  const expected = files && { ca: files['ca.crt'] ?? '', servername: name }
+  return withBudget(clock, WORK_MS, budget.signal, ({ signal }) => work({ login, expected, signal }))
+}
+
+export async function inDatabase<T>(
+  access: Access,
+  database: string,
+  work: (client: Client) => Promise<T>,
+): Promise<T> {
+  const client = await connect(access, database)
+  try {
+    return await work(client)
+  } finally {
+    await client.end().catch(() => undefined)
+  }
+}
+
+const NO_TLS = 'The server does not support SSL connections'
+
+/** Without a certificate to expect, the connection is encrypted where the server can. */
+async function connect({ login, expected, signal }: Access, database: string): Promise<Client> {
+  const attempt = async (ssl: NonNullable<ClientConfig['ssl']>): Promise<Client> => {
+    const client = guardedClient(signal, {
+      ...login,
+      ssl,
+      database,
+      // The owner of a database can set defaults for it: they must not steer a superuser.
+      options:
+        '-c search_path=pg_catalog -c role=none -c default_transaction_read_only=off -c synchronous_commit=local',
+      connectionTimeoutMillis: CONNECT_MS,
+      query_timeout: STATEMENT_MS,
+    })
+    client.on('error', () => undefined)
+    await client.connect().catch((error: unknown) => {
+      client.connection.stream.destroy()
+      throw error
+    })
+    return client
+  }
+  if (expected) return attempt(expected)
+  return attempt({ rejectUnauthorized: false }).catch((error: Error) => {
+    if (error.message !== NO_TLS) throw error
+    return attempt(false)
+  })
+}
