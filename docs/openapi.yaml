@@ -3335,12 +3335,19 @@ components:
         work: {type: string, enum: [full, incremental, test, archive]}
     Backups:
       type: object
-      required: [tool, stanza, makes_backups, asked_at, running, failure, due, archiving, restorable_from, backups]
+      required: [tool, stanza, makes_backups, asked_at, running, failure, due, archiving, series, restorable_from, backups]
       properties:
         tool: {type: string, enum: [pgbackrest, wal-g]}
         stanza: {type: string}
         makes_backups: {type: boolean, description: 'This member is the leader: it makes what is due'}
         asked_at: {type: [string, 'null'], description: When the repository was last read}
+        series:
+          type: [object, 'null']
+          description: The report lists the backups of this series only. A major upgrade begins a new one
+          required: [id, version]
+          properties:
+            id: {type: string}
+            version: {type: string, description: The major version of PostgreSQL}
         running:
           type: [object, 'null']
           required: [work, since]

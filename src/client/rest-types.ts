@@ -371,6 +371,12 @@ export interface Backups {
   readonly makes_backups: boolean
   /** When the repository was last read */
   readonly asked_at: string | null
+  /** The report lists the backups of this series only. A major upgrade begins a new one */
+  readonly series: {
+    readonly id: string
+    /** The major version of PostgreSQL */
+    readonly version: string
+  } | null
   readonly running: {
     readonly work: 'full' | 'incremental' | 'test'
     readonly since: string

@@ -38,6 +38,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
     failure: failure ? { work: failure.work, at: moment(failure.atMs), reason: failure.reason } : null,
     due: due ? nextOf(due) : null,
     archiving: archiving ? { state: archiving.state, last_archived_at: moment(archiving.lastArchivedMs) } : null,
+    series: repository && seriesOf(repository),
     restorable_from: moment(first?.stopMs ?? null),
     backups: backups.slice(-SHOWN_MAX).map((one) => ({
       label: one.label,
@@ -51,6 +52,10 @@ export function backupReport(facts: ReportFacts): JsonObject {
       test: one.test ? { at: moment(one.test.atMs), problem: one.test.problem } : null,
     })),
   }
+}
+
+function seriesOf({ database, databaseId = '1' }: Repository): JsonObject | null {
+  return database && { id: `${database.systemIdentifier}-${databaseId}`, version: database.version }
 }
 
 function nextOf(due: ReturnType<typeof dueBackup>): JsonObject {

@@ -58,6 +58,7 @@ test('the backups from before a major upgrade are found by their version', () =>
     ['old'],
   )
   assert.equal(parseRepository(text, '14')?.database?.version, '15')
+  assert.equal(parseRepository(text)?.databaseId, '4')
 })
 
 test('what is due is what the repository lacks, for every leader alike', () => {

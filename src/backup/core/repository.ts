@@ -32,6 +32,8 @@ export interface Repository {
   readonly backups: readonly Backup[]
   /** Of the database that it takes backups of now; `null`: there is no stanza yet. */
   readonly database: { readonly systemIdentifier: string; readonly version: string } | null
+  /** pgBackRest's number for that database: one that comes back from an upgrade gets a new number. */
+  readonly databaseId?: string
   /** The repository's own words where it cannot be used. */
   readonly problem: string | null
 }
@@ -69,6 +71,7 @@ export function parseRepository(text: string, major?: string): Repository | null
     database: current
       ? { systemIdentifier: textForm(current['system-id']), version: textForm(current['version']) }
       : null,
+    ...(current ? { databaseId: textForm(current['id']) } : {}),
     // 2: there is no backup yet.
     problem: code === 0 || code === 2 || (code === NO_STANZA && !current) ? null : message,
   }

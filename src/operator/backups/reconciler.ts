@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto'
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { inPlaceRecordOf } from '../../upgrade/core/in-place/record.ts'
 import { type ApiOutcome, referenceOf } from '../api.ts'
 import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
 import { hasExpired, isOpen, nextBackupStep, phaseOf } from '../core/backups/progress.ts'
-import { backupSummary, type ReportOutcome } from '../core/backups/report.ts'
+import { backupSummary, type Report, type ReportOutcome } from '../core/backups/report.ts'
 import { judgeSchedule } from '../core/backups/schedule.ts'
 import { textAt, valueAt } from '../core/fields.ts'
 import { addressOf, type Variables } from '../core/origin/place.ts'
@@ -76,7 +75,7 @@ async function advance(
   { leader, report }: { readonly leader: Leader | null; readonly report: ReportOutcome },
   nowMs: number,
 ): Promise<void> {
-  const repository = leader && report.kind === 'report' ? await readRepository(scope, leader) : null
+  const repository = leader && report.kind === 'report' ? await readRepository(scope, leader, report) : null
   const first = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isOpen)
   const name = textAt(first, 'metadata', 'name')
   for (const other of backups) {
@@ -100,22 +99,13 @@ async function advance(
   if (step.kind === 'order') await leader?.agent.orderBackup({ work }, { signal: scope.budget.signal })
 }
 
-async function readRepository(scope: Scope, { pod, agent }: Leader): Promise<Repository> {
+async function readRepository(scope: Scope, { pod }: Leader, { series: { id, version } }: Report): Promise<Repository> {
   const place = await readPlace(scope, pod)
-  const { server_version: number, database_system_identifier: identifier } = await agent.status({
-    signal: scope.budget.signal,
-  })
-  if (typeof number !== 'number') throw new Error('PostgreSQL of the leader does not run')
-  // After the way back from an upgrade the identifier is the old one, and the report lacks the backups from before.
-  const configuration: unknown = await agent.configuration({ signal: scope.budget.signal })
-  const record = isObject(configuration) ? inPlaceRecordOf(configuration) : null
-  // A second upgrade has no identifier yet while it is prepared: that must not look like the time before the first one.
-  const upgrade = record ? (record.new.system ?? record.step) : ''
   const series = createHash('sha256')
-    .update(`${identifier} ${upgrade}\n${addressOf(place)}`)
+    .update(`${id}\n${addressOf(place)}`)
     .digest('hex')
     .slice(0, 16)
-  return { place, version: String(Math.floor(number / 10_000)), series }
+  return { place, version, series }
 }
 
 /** @param changes a `null` removes a key */

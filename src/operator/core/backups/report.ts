@@ -9,6 +9,8 @@ export interface Report {
   readonly isBusy: boolean
   readonly failure: string | null
   readonly archiving: string
+  /** Which backups of the place it lists, and their major version. */
+  readonly series: { readonly id: string; readonly version: string }
   readonly restorableFrom: string
   /** Oldest first. */
   readonly backups: readonly StoredBackup[]
@@ -45,6 +47,7 @@ export function parseReport(document: Json | undefined): ReportOutcome {
     isBusy: isObject(valueAt(document, 'running')),
     failure,
     archiving: word(document, 'archiving', 'state'),
+    series: { id: word(document, 'series', 'id'), version: word(document, 'series', 'version') },
     restorableFrom: word(document, 'restorable_from'),
     backups: listAt(document, 'backups').map((one) => {
       const size = valueAt(one, 'size')
