@@ -32,6 +32,8 @@ export interface MatriarchClientOptions {
   }
   /** How long one request may take in all, in milliseconds; 10,000 where absent. */
   readonly timeoutMs?: number
+  /** A larger answer counts as none; 16 MiB where absent. */
+  readonly maxAnswerBytes?: number
 }
 
 /** Limits of one call. */
@@ -179,7 +181,7 @@ export class MatriarchClient {
   }
 
   #send(method: string, path: string, body: unknown, options: CallOptions = {}): Promise<Answer> {
-    const { credentials, tls, timeoutMs = TIMEOUT_MS } = this.#options
+    const { credentials, tls, timeoutMs = TIMEOUT_MS, maxAnswerBytes = BODY_MAX } = this.#options
     const limitMs = options.timeoutMs ?? timeoutMs
     const limit = AbortSignal.timeout(limitMs)
     const signal = options.signal ? AbortSignal.any([options.signal, limit]) : limit
@@ -206,7 +208,7 @@ export class MatriarchClient {
         let size = 0
         response.on('data', (part: Buffer) => {
           size += part.length
-          if (size > BODY_MAX) response.destroy(new Error('the answer is too large'))
+          if (size > maxAnswerBytes) response.destroy(new Error('the answer is too large'))
           else parts.push(part)
         })
         response.once('error', fail)

@@ -39,6 +39,8 @@ const AGENT_PORT = 8008
 const AGENT_MS = 3000
 /** Each agent that does not answer costs its time limit. */
 const ASKED_MAX = 5
+/** The most that Kubernetes keeps in annotations, where the configuration is. Parsed, an answer can take 30 times its size. */
+const ANSWER_MAX = 256 * 1024
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface Known {
@@ -93,7 +95,12 @@ export async function observe(
 /** @param password for requests that change something: `agentPassword` has it */
 export function agentAt(ip: string, password: string): MatriarchClient {
   const url = `http://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`
-  return new MatriarchClient({ url, credentials: { username: AGENT_USER, password }, timeoutMs: AGENT_MS })
+  return new MatriarchClient({
+    url,
+    credentials: { username: AGENT_USER, password },
+    timeoutMs: AGENT_MS,
+    maxAnswerBytes: ANSWER_MAX,
+  })
 }
 
 function readPod(

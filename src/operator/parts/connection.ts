@@ -3,7 +3,7 @@ import { type Duplex, PassThrough } from 'node:stream'
 import { Client, type ClientConfig } from 'pg'
 import { messageOf } from './look.ts'
 
-const BYTES_MAX = 32 * 1024 * 1024
+const BYTES_MAX = 8 * 1024 * 1024
 /** The driver makes an object with every column out of a row of a few bytes. */
 const CELLS_MAX = 1_000_000
 
