@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
 import { sleep, until } from '../../lab/wait.ts'
 import { withBareApi } from './bare-api.ts'
@@ -9,6 +10,7 @@ import { SimulatedCluster } from './simulated-cluster.ts'
 const BATCH = 100
 const AT_ONCE = 12
 const CHANGES = 5
+const RESYNC_ROUNDS = 60
 const REST_MS = 20_000
 
 export function fleet(size: number, say: Say): Promise<void> {
@@ -37,12 +39,21 @@ export function fleet(size: number, say: Say): Promise<void> {
     await sleep(REST_MS)
     say(`at rest: ${costOf(operator).cpuMs - rested.cpuMs} ms of processor in ${REST_MS / 1000} s`)
     operator.kill('SIGKILL')
+    await once(operator, 'exit')
     let log = ''
     const next = startOperator(await api.kubeconfig(), (text) => (log += text))
     try {
       await until('the next operator works', SETTLE_MS, () => log.includes('This operator works'))
+      const begun = performance.now()
+      const left = (): number => clusters.filter(({ askedAtMs }) => askedAtMs < begun).length
+      for (let round = 0; left() > 0; round++) {
+        if (round === RESYNC_ROUNDS) throw new Error(`the new operator has not looked at ${left()} clusters`)
+        say(`a new operator has ${left()} clusters left to look at: ${await changeSome(clusters, `${64 + round}kB`)}`)
+        await sleep(REST_MS)
+      }
+      const { cpuMs, megabytes } = costOf(next)
       say(
-        `while a new operator looks at all of them: ${await changeSome(clusters, '64kB')}, ${costOf(next).megabytes} MB`,
+        `it has looked at all within ${secondsSince(begun)}: ${Math.ceil(cpuMs / size)} ms of processor for each, ${megabytes} MB`,
       )
     } finally {
       next.kill('SIGKILL')

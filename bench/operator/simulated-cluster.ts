@@ -14,6 +14,8 @@ export class SimulatedCluster {
   readonly #address: string
   /** What a real member begins with for this manifest. */
   #configuration: object = { failsafe_mode: true, synchronous_mode: false, synchronous_mode_strict: false }
+  /** When the operator last asked its agent, by `performance.now`. */
+  askedAtMs = 0
 
   constructor(api: Kubernetes, namespace: string, index: number) {
     this.#api = api
@@ -73,6 +75,7 @@ export class SimulatedCluster {
   }
 
   async #answer(request: IncomingMessage): Promise<object> {
+    this.askedAtMs = performance.now()
     if (request.method === 'PATCH')
       this.#configuration = { ...this.#configuration, ...((await json(request)) as object) }
     if (request.url === '/config') return this.#configuration

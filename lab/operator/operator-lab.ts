@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Kubernetes, kubernetesProgram } from '../kubernetes.ts'
-import { memberImage, withPostgres } from '../pods/image.ts'
+import type { Image } from '../pods/container.ts'
+import { memberImage } from '../pods/image.ts'
 import { KubernetesLab } from '../pods/kubernetes-lab.ts'
 import { type Programs, stagePrograms } from '../programs.ts'
 import { removeTree } from '../remove-tree.ts'
-import type { NewerPostgres } from '../upgrade/installation.ts'
 
 const run = promisify(execFile)
 const KUBECTL_MS = 300_000
@@ -21,15 +21,15 @@ export interface OperatorLab {
   readonly close: () => Promise<void>
 }
 
-/** Three nodes whose pods get our image. @param other a second major version in it */
-export async function startImageLab(other?: NewerPostgres): Promise<OperatorLab> {
+/** Three nodes whose pods get our image. @param extend adds to it */
+export async function startImageLab(extend = (image: Image): Image => image): Promise<OperatorLab> {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
   chmodSync(folder, 0o755)
   const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 })
   const nodes = ['node1', 'node2', 'node3']
   const lab = await KubernetesLab.start({
     nodes,
-    images: () => (other ? withPostgres(memberImage(programs), other) : memberImage(programs)),
+    images: () => extend(memberImage(programs)),
     etcd: programs.etcd,
   })
   const close = (): Promise<void> => lab.close().then(() => removeTree(folder))

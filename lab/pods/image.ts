@@ -1,4 +1,5 @@
-import { dirname, join } from 'node:path'
+import { existsSync } from 'node:fs'
+import { delimiter, dirname, join, resolve } from 'node:path'
 import type { Programs } from '../programs.ts'
 import type { NewerPostgres } from '../upgrade/installation.ts'
 import type { Image } from './container.ts'
@@ -45,4 +46,21 @@ export function withPostgres(image: Image, { binDir, major }: NewerPostgres): Im
     echo ${major} >> /usr/lib/matriarch-image/majors
   `
   return { ...image, setUp }
+}
+
+/** What adds WAL-G to the image of a member. @returns `null`: `wal-g` or `envdir` is not in `PATH` */
+export function walGLayer(): ((image: Image) => Image) | null {
+  const folders = (process.env['PATH'] ?? '').split(delimiter)
+  const [walG, envdir] = ['wal-g', 'envdir'].map((name) => folders.map((folder) => join(folder, name)).find(existsSync))
+  if (!walG || !envdir) return null
+  const mounted = {
+    '/opt/wal-g': dirname(walG),
+    '/opt/envdir': dirname(envdir),
+    '/scripts': resolve('packaging/image'),
+  }
+  const links = `
+    ln -s /opt/wal-g/wal-g /usr/lib/matriarch-image/
+    ln -sf /opt/envdir/envdir /scripts/wal-g /usr/local/bin/
+  `
+  return (image) => ({ ...image, folders: { ...image.folders, ...mounted }, setUp: image.setUp + links })
 }

@@ -5,8 +5,8 @@ import { after, before, test } from 'node:test'
 import { kubernetesProgram } from '../../lab/kubernetes.ts'
 import { CLUSTERS, ManagedCluster } from '../../lab/operator/managed-cluster.ts'
 import { type OperatorLab, startImageLab } from '../../lab/operator/operator-lab.ts'
+import type { Image } from '../../lab/pods/container.ts'
 import { whyNoPods } from '../../lab/pods/permission.ts'
-import type { NewerPostgres } from '../../lab/upgrade/installation.ts'
 import { sleep, until } from '../../lab/wait.ts'
 import type { JsonObject } from '../../src/cluster/json.ts'
 import { isObserved } from '../../src/kubectl/status.ts'
@@ -20,7 +20,7 @@ const skip =
 /** A volume that all pods share, as with NFS, and the backups in it. */
 export const WITH_BACKUPS = {
   env: [
-    { name: 'WALG_FILE_PREFIX', value: '/backups/$(SCOPE)' },
+    { name: 'WALG_FILE_PREFIX', value: '/backups/$(SCOPE)/{major}' },
     { name: 'BACKUP_TOOL', value: 'pgbackrest' },
   ],
   additionalVolumes: [
@@ -32,11 +32,11 @@ let site: OperatorLab
 let kubeconfig: string
 let hasFailed = false
 
-/** Gives the stories of a file their Kubernetes. @param other a second major version in the image */
-export function useKubernetes(other?: NewerPostgres): void {
+/** Gives the stories of a file their Kubernetes. @param extend adds to the image */
+export function useKubernetes(extend?: (image: Image) => Image): void {
   before(async () => {
     if (skip) return
-    site = await startImageLab(other)
+    site = await startImageLab(extend)
     kubeconfig = await site.lab.api.kubeconfig()
   })
   after(() => site?.close())
@@ -66,7 +66,7 @@ export function run(line: string, input = ''): Promise<string> {
   })
 }
 
-export function applyCluster(name: string, spec: object): Promise<string> {
+export function applyCluster(name: string, spec: object, metadata: object = {}): Promise<string> {
   const least = {
     numberOfInstances: 1,
     postgresql: { version: site.major },
@@ -76,7 +76,7 @@ export function applyCluster(name: string, spec: object): Promise<string> {
   const manifest = {
     apiVersion: 'acid.zalan.do/v1',
     kind: 'postgresql',
-    metadata: { name },
+    metadata: { name, ...metadata },
     spec: { ...least, ...spec },
   }
   return run('kubectl apply -f -', JSON.stringify(manifest))
@@ -91,6 +91,12 @@ export function statusSays(name: string, field: string, wanted: RegExp): Promise
     const cluster = (await site.lab.api.ask('GET', `${CLUSTERS}/${name}`))?.json as JsonObject
     return isObserved(cluster) && wanted.test(textAt(cluster, 'status', ...field.split('.'))) && cluster
   })
+}
+
+/** Runs the command at the end of the status of `orders`. */
+export async function agree(question: RegExp): Promise<void> {
+  const reason = textAt(await statusSays('orders', 'reason', question), 'status', 'reason')
+  await run(reason.slice(reason.indexOf('kubectl annotate')))
 }
 
 /** @returns the leader */

@@ -1,13 +1,26 @@
 import assert from 'node:assert/strict'
+import { withPostgres } from '../../lab/pods/image.ts'
 import { postgresBin } from '../../lab/programs.ts'
 import { postgresOf } from '../../lab/upgrade/installation.ts'
 import { textAt } from '../../src/operator/core/fields.ts'
-import { answers, applyCluster, ask, run, running, statusSays, story, useKubernetes, WITH_BACKUPS } from './site.ts'
+import {
+  agree,
+  answers,
+  applyCluster,
+  ask,
+  run,
+  running,
+  statusSays,
+  story,
+  useKubernetes,
+  WITH_BACKUPS,
+} from './site.ts'
 
 // From an older version to that of this machine, which its pgBackRest knows too.
 const older = '13'
 const newer = postgresBin().split('/').at(-2) ?? ''
-useKubernetes(postgresOf(older))
+const installed = postgresOf(older)
+useKubernetes((image) => withPostgres(image, installed))
 
 const PODS = ['orders-0', 'orders-1']
 const STATE =
@@ -15,12 +28,6 @@ const STATE =
 
 const setVersion = (version: string): Promise<string> =>
   applyCluster('orders', { ...WITH_BACKUPS, numberOfInstances: PODS.length, postgresql: { version } })
-
-/** Runs the command at the end of the status. */
-async function agree(question: RegExp): Promise<void> {
-  const reason = textAt(await statusSays('orders', 'reason', question), 'status', 'reason')
-  await run(reason.slice(reason.indexOf('kubectl annotate')))
-}
 
 story('helm installs an operator that has rights in one namespace, and it makes a cluster there', async () => {
   await run(
@@ -35,7 +42,9 @@ story('helm installs an operator that has rights in one namespace, and it makes 
   await run('kubectl matriarch backup orders --name older')
 })
 
-story('an upgrade that pg_upgrade refuses is called off, and the old version goes on', async () => {
+story('an upgrade that pg_upgrade refuses is called off, and the primary has not stopped', async () => {
+  const since = 'SELECT pg_postmaster_start_time()'
+  const started = await ask(await running('orders'), since)
   await setVersion(newer)
   const leader = textAt(
     await statusSays('orders', 'reason', /was called off.*reg\*.*To upgrade now/s),
@@ -43,6 +52,7 @@ story('an upgrade that pg_upgrade refuses is called off, and the old version goe
     'currentPrimary',
   )
   assert.equal(await ask(leader, STATE), `${older}|a`)
+  assert.equal(await ask(leader, since), started)
   assert.equal(await ask(leader, 'DROP TABLE obstacle'), 'DROP TABLE')
 })
 
