@@ -241,10 +241,12 @@ test('WAL-G goes on in the place where Spilo has its archive', () => {
     [{}, 's3://b/spilo/orders/wal/17'],
     [pod, 's3://b/spilo/shop-orders/wal/17'],
     [{ ...pod, WAL_BUCKET_SCOPE_PREFIX: '', WAL_BUCKET_SCOPE_SUFFIX: '/4711' }, 's3://b/spilo/orders/4711/wal/17'],
+    [{ WALG_S3_PREFIX: 's3://other/{major}' }, 's3://other/17'],
     [{ WALE_S3_PREFIX: 's3://other/x/' }, 's3://other/x'],
     [{ BACKUP_TOOL: 'pgbackrest', AWS_REGION: 'eu-west-1' }, undefined],
   ] as const)
     assert.equal(setting('WALG_S3_PREFIX', env), url)
+  assert.equal(setting('MATRIARCH_WALG_PLACE', {}), 'WALG_S3_PREFIX=s3://b/spilo/orders/wal/{major}')
   assert.equal(setting('WALG_S3_SSE', {}), 'AES256')
   assert.equal(setting('AWS_ENDPOINT', { WALE_S3_ENDPOINT: 'http+path://s3:9000' }), 'http://s3:9000')
   assert.equal(setting('WALG_PGP_KEY', { WALG_PGP_KEY: 'a\nb\n' }), 'a\0b')

@@ -39,7 +39,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     processors: availableParallelism(),
     majors,
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
-    hasWalG: existsSync('/usr/local/bin/wal-g'),
+    hasWalG: existsSync('/usr/lib/matriarch-image/wal-g'),
     nowMs: Date.now(),
     dataMajor: existsSync(version) ? readFileSync(version, 'utf8').trim() : null,
   }

@@ -37,7 +37,7 @@ else {
 
 /** Each container waits for its variables; the first one is the S3 server instead. */
 async function boot(): Promise<void> {
-  const more = `cp ${programs.join(' ')} "$1"/usr/local/bin/; cd "$1"; mkfifo variables
+  const more = `cp ${programs[0]} "$1"/usr/lib/matriarch-image/; cp ${programs[1]} "$1"/usr/local/bin/; cd "$1"; mkfifo variables
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=s3.test -addext subjectAltName=DNS:s3.test -keyout s3.key -out s3.crt`
   const wait = `echo ${ADDRESSES['c0']} s3.test >> /etc/hosts; eval "$(cat /variables)"`
   const booted = await Hosts.boot(

@@ -18,7 +18,7 @@ import {
   type InPlaceRecord,
   inPlaceRecordOf,
 } from '../../upgrade/core/in-place/record.ts'
-import { convertInPlace, type Prepared, prepareNewCluster } from '../../upgrade/in-place/pg-upgrade.ts'
+import { checkRunning, convertInPlace, type Prepared, prepareNewCluster } from '../../upgrade/in-place/pg-upgrade.ts'
 import type { Server } from '../../upgrade/server.ts'
 import type { SettingsSource } from '../settings-source.ts'
 import { advance, awaitWayBack, claimStore, learnData, startPrimary, stayDown, stopServer } from './in-place-steps.ts'
@@ -215,6 +215,8 @@ export class InPlaceUpgrade {
       await place.settle(null, ha.clock, signal)
       await place.make()
       const prepared = await prepareNewCluster(server, { place, old, target }, signal)
+      const { dataDir, superuser } = this.#parts.settings.config.postgresql
+      if (record.unchecked) await checkRunning(server, prepared, { dataDir, password: superuser.password }, signal)
       const system = await peekSystemIdentifier(place.newData)
       this.#prepared = { ...prepared, system, at: ha.clock.now() }
       return () => ({ phase: 'converting', old: { ...record.old, binDir: old.binDir }, new: { ...record.new, system } })

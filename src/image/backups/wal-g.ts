@@ -12,15 +12,23 @@ const NOT_PASSED =
 const PREFIXES = { s3: 'WALG_S3_PREFIX', gs: 'WALG_GS_PREFIX', azure: 'WALG_AZ_PREFIX' } as const
 /** Spilo's names: commands in the dynamic configuration of its clusters have them. */
 const FOLDERS = { '': 'env', CLONE_: 'env-clone', STANDBY_: 'env-standby' } as const
+/** In a place it stands for the major version. */
+const MAJOR = '{major}'
 
 /** The archive in the place where Spilo has it. Its settings are files for `envdir`. @returns `null`: no variable names a place */
 export function walGArchive(variables: Variables, request: ArchiveRequest): Archive | null {
-  const { prefix, facts, places } = request
+  const { prefix, facts, places, major } = request
   const place = readPlace(variables, request)
   if (place === null) return null
   // WAL-G is used whatever they say: there is no WAL-E.
   for (const name of ['USE_WALG', 'USE_WALG_BACKUP', 'USE_WALG_RESTORE']) variables.text(prefix + name)
   const concurrency = String(Math.min(facts.processors, 10))
+  const url = place.url.replaceAll(MAJOR, major)
+  // For packaging/image/wal-g.
+  const byVersion = {
+    MATRIARCH_WALG_PLACE: `${place.name}=${place.url}`,
+    MATRIARCH_WALG_VERSION_FILE: `${places.data}/PG_VERSION`,
+  }
   const settings: Settings = {
     WALG_DOWNLOAD_CONCURRENCY: concurrency,
     WALG_UPLOAD_CONCURRENCY: concurrency,
@@ -28,12 +36,13 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
     WALG_PREVENT_WAL_OVERWRITE: 'true',
     ...place.defaults,
     ...variables.beginningWith(prefix, (name) => PASSED.test(name) && !NOT_PASSED.test(name)),
-    [place.name]: place.url,
+    [place.name]: url,
+    ...(prefix === '' && url !== place.url ? byVersion : {}),
   }
   const folder = `${places.run}/etc/wal-e.d/${FOLDERS[prefix]}`
   return {
     tool: 'wal-g',
-    identity: `${settings['AWS_ENDPOINT'] ?? settings['AZURE_STORAGE_ACCOUNT'] ?? ''} ${place.url}`,
+    identity: `${settings['AWS_ENDPOINT'] ?? settings['AZURE_STORAGE_ACCOUNT'] ?? ''} ${url}`,
     // envdir reads one line, and makes line breaks of zero bytes: a PGP key has many lines.
     files: Object.entries(settings).map(([name, value]) => ({
       path: `${folder}/${name}`,
@@ -54,11 +63,11 @@ interface Place {
 }
 
 function readPlace(variables: Variables, request: ArchiveRequest): Place | null {
-  const { prefix, major } = request
+  const { prefix } = request
   const bucket = readBucket(variables, request)
   if (bucket) {
     const { kind, name, path, isDerived } = bucket
-    const url = `${kind}://${name}${path}${isDerived ? `/wal/${major}` : ''}`
+    const url = `${kind}://${name}${path}${isDerived ? `/wal/${MAJOR}` : ''}`
     return { name: PREFIXES[kind], url, defaults: kind === 's3' ? s3Defaults(variables, prefix, name) : {} }
   }
   const host = variables.matching(`${prefix}WALG_SSH_PREFIX`, /^ssh:\/\/.+$/, 'ssh://HOST/PATH')

@@ -6,14 +6,17 @@ import {
   isOver,
   withInPlaceRecord,
 } from '../../upgrade/core/in-place/record.ts'
-import { textAt } from '../core/fields.ts'
+import { mapAt, textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { isInWindow } from '../core/manifest/windows.ts'
+import { whyOneArchive } from '../core/origin/place.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import { CONSENT, judgeUpgrade, mayGoOn, type UpgradeFacts } from '../core/upgrade/verdict.ts'
 import type { Observation } from '../observation.ts'
+import { readObject, readPlace } from '../origin/variables.ts'
 import { withLeader } from '../parts/leader-access.ts'
 import { type Look, messageOf } from '../parts/look.ts'
+import { statefulSetOf } from '../parts/stateful-set.ts'
 import { type Store, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
 
@@ -85,6 +88,7 @@ async function gatherFacts(
   if (!members) return null
   const primary = members.find(({ role, state }) => role === 'leader' && state === 'running')?.name ?? null
   const fit = members.filter(({ state, tags }) => state === 'streaming' && !tags?.['nofailover'])
+  const hasWalG = textAt(store.configuration, 'backup', 'tool') === 'wal-g'
   const needsStatistics = record?.phase === 'upgraded' && primary !== null
   return {
     namespace: manifest.namespace,
@@ -102,7 +106,8 @@ async function gatherFacts(
     isSettled: step.kind === 'nothing',
     isInWindow: isInWindow(manifest.spec.windows, look.clock.wallMs()),
     statistics: needsStatistics ? await keepStatistics(look, situation) : null,
-    obstacle: obstacleOf(manifest, situation),
+    hasWalG,
+    obstacle: obstacleOf(manifest, situation) ?? (hasWalG ? await obstacleOfWalG(look).catch(messageOf) : null),
     reservation: reservationOf(look),
   }
 }
@@ -121,12 +126,17 @@ async function keepStatistics(look: Look, { store, seen: { leader }, passwords }
 function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | null {
   if (spec.standby)
     return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
-  if (textAt(store.configuration, 'backup', 'tool') === 'wal-g')
-    return 'WAL-G would write the WAL of both versions into one archive. Add BACKUP_TOOL=pgbackrest to spec.env first'
   if (seen.isPaused) return 'the cluster is paused'
   if (isTruthy(store.configuration['synchronous_mode_strict']))
     return 'each commit would wait until a replica is copied anew. Set spec.patroni.synchronous_mode_strict to false for the upgrade'
   return null
+}
+
+/** By the template: the upgrade begins only when all pods have it. */
+async function obstacleOfWalG({ api, budget, manifest }: Look): Promise<string | null> {
+  const scope = { api, budget, namespace: manifest.namespace }
+  const set = await readObject(scope, statefulSetOf(manifest), manifest.name)
+  return whyOneArchive(await readPlace(scope, mapAt(set, 'spec', 'template')))
 }
 
 function reservationOf({ settings: { major_version_upgrade_mode: mode } }: Look): string | null {

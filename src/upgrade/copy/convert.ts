@@ -72,6 +72,7 @@ export interface PgUpgradeRun {
   /** pg_upgrade writes into the folder in which it runs. */
   readonly workDir: string
   readonly options: readonly string[]
+  readonly env?: Readonly<Record<string, string>>
 }
 
 /** @returns why it failed; `null`: it is done */
@@ -80,7 +81,12 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
   const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
   const words = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
-  const upgraded = await runTool(words, { limitMs: DAY_MS, signal, env: { LC_ALL: 'C' }, reasonAt: FAILED_CHECK })
+  const upgraded = await runTool(words, {
+    limitMs: DAY_MS,
+    signal,
+    env: { ...run.env, LC_ALL: 'C' },
+    reasonAt: FAILED_CHECK,
+  })
   if (upgraded.kind === 'done') return null
   return `pg_upgrade: ${(await firstError([join(next.dataDir, 'pg_upgrade_output.d'), socketDir])) ?? upgraded.reason}`
 }

@@ -7,7 +7,7 @@ import { isObject, parseJson } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import type { Installation } from '../check/target.ts'
-import { initdbLike, LIKENESS, runPgUpgrade } from '../copy/convert.ts'
+import { initdbLike, LIKENESS, type PgUpgradeRun, runPgUpgrade } from '../copy/convert.ts'
 import type { Server } from '../server.ts'
 
 /** Where the data of a leader are converted. */
@@ -33,6 +33,7 @@ const SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_set
 /** What operators wrote themselves. From its own file the agent leaves out what a version does not know. */
 const FOREIGN_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
   WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file)$' ORDER BY seqno`
+const PORT_AND_TABLESPACES = `SELECT current_setting('port'), string_agg(spcname, ', ') FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'`
 
 /**
  * Does all that can be done while clients work.
@@ -62,11 +63,34 @@ export async function prepareNewCluster(
 }
 
 /**
+ * Finds most reasons for which the upgrade would fail, while clients work.
+ * @throws {Error} with the first of them
+ */
+export async function checkRunning(
+  server: Server,
+  prepared: Prepared,
+  { dataDir, password }: { readonly dataDir: string; readonly password: string | null },
+  signal: AbortSignal,
+): Promise<void> {
+  const [[port, tablespaces] = []] = await server.rows(MAINTENANCE_DATABASE, PORT_AND_TABLESPACES)
+  if (tablespaces) throw new Error(`the cluster has tablespaces: ${tablespaces}`)
+  const running = { ...prepared, place: { ...prepared.place, oldData: dataDir } }
+  const env = password === null ? {} : { PGPASSWORD: password }
+  const problem = await pgUpgrade(running, { options: ['--check', '-p', port ?? ''], env }, signal)
+  if (problem !== null) throw new Error(problem)
+}
+
+/**
  * Links the files of the stopped server into the new cluster. The old data stay usable until the new server has run.
  * @returns why it failed; `null`: it is done, and on disk
  */
-export function convertInPlace(
+export function convertInPlace(prepared: Prepared, signal: AbortSignal): Promise<string | null> {
+  return pgUpgrade(prepared, { options: ['-j', String(availableParallelism())] }, signal)
+}
+
+function pgUpgrade(
   { place, old, target, superuser }: Prepared,
+  more: Pick<PgUpgradeRun, 'options' | 'env'>,
   signal: AbortSignal,
 ): Promise<string | null> {
   const files = { config_file: 'postgresql.conf', hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }
@@ -85,7 +109,8 @@ export function convertInPlace(
         superuser,
         socketDir,
         workDir: place.path,
-        options: ['-o', options, '-O', options, '-j', String(availableParallelism())],
+        ...more,
+        options: ['-o', options, '-O', options, ...more.options],
       },
       signal,
     ),

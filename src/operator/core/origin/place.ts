@@ -21,6 +21,16 @@ export function hasAddress(place: Variables): boolean {
   return Object.entries(place).some(([name, value]) => NAMES_PLACE.test(name) && value !== '')
 }
 
+/** Why WAL-G would mix the WAL of two major versions in this place; `null`: the image gives each its own archive. */
+export function whyOneArchive(place: Variables): string | null {
+  const mixed = 'WAL-G would write the WAL of both versions into one archive'
+  if (!hasAddress(place)) return `${mixed}. Name its place in spec.env, such as WAL_S3_BUCKET`
+  const fixed = Object.keys(
+    only(place, (name, value) => /^WAL[EG]_\w+_PREFIX$/.test(name) && value !== '' && !value.includes('{major}')),
+  )
+  return fixed.length === 0 ? null : `${mixed}. Add /{major} to the end of ${fixed.join(' and ')}`
+}
+
 /** The same for two places whose keys differ, and nothing else. */
 export function addressOf(place: Variables): string {
   const named = only(place, (name) => NAMES_PLACE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))

@@ -18,6 +18,7 @@ const RAISED: UpgradeFacts = {
   instances: 3,
   isInWindow: true,
   statistics: null,
+  hasWalG: false,
   obstacle: null,
   reservation: null,
 }

@@ -30,6 +30,8 @@ export interface UpgradeFacts {
   readonly isInWindow: boolean
   /** Why the planner has no statistics yet. */
   readonly statistics: string | null
+  /** WAL-G makes the backups. It has one archive for each major version. */
+  readonly hasWalG: boolean
   /** Why this cluster cannot be upgraded in place. */
   readonly obstacle: string | null
   /** Why the operator does not choose the moment itself. */
@@ -93,15 +95,16 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
     kept,
     ready: [],
     reason: null,
+    unchecked: true,
   })
 }
 
 /** Each attempt may stop the primary, so none is repeated by itself. */
-function earlierAttempt({ record, wanted }: UpgradeFacts): string | null {
+function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | null {
   if (record?.new.major !== wanted) return null
-  return record.phase === 'returned'
-    ? 'the cluster went back from that version'
-    : `the upgrade was called off (${record.reason})`
+  if (record.phase !== 'returned') return `the upgrade was called off (${record.reason})`
+  const archive = `. First move or delete WAL-G's archive of ${wanted}: it has the WAL of that attempt, and would take no new WAL`
+  return `the cluster went back from that version${hasWalG ? archive : ''}`
 }
 
 function finish(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {

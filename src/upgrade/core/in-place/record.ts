@@ -44,6 +44,8 @@ export interface InPlaceRecord {
   readonly ready: readonly string[]
   /** Why it was called off. */
   readonly reason: string | null
+  /** It was begun without `upgrade check`, so the leader checks the running server while it prepares. */
+  readonly unchecked?: true
 }
 
 /** @param dynamic the dynamic configuration. @returns `null`: it has no record, or none that can be read */
@@ -57,7 +59,18 @@ export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord 
   const needsBoth = phase !== 'preparing' && phase !== 'called off'
   if (old.system === null || old.system === next.system || (needsBoth && next.system === null)) return null
   const names = Array.isArray(ready) ? (ready as readonly Json[]).filter((name) => typeof name === 'string') : []
-  return { step, phase, old, new: next, leader, kept: textOrNull(kept), ready: names, reason: textOrNull(reason) }
+  const unchecked = section['unchecked'] === true ? { unchecked: true as const } : {}
+  return {
+    step,
+    phase,
+    old,
+    new: next,
+    leader,
+    kept: textOrNull(kept),
+    ready: names,
+    reason: textOrNull(reason),
+    ...unchecked,
+  }
 }
 
 function parseGeneration(section: Json | undefined): Generation | null {
