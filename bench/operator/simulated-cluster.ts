@@ -27,9 +27,11 @@ export class SimulatedCluster {
   /** Ends when the operator calls it `Running`. */
   async create(): Promise<void> {
     const name = this.#name
-    const server = createServer(
-      (request, response) => void this.#answer(request).then((body) => response.end(JSON.stringify(body))),
-    )
+    const server = createServer((request, response) => {
+      // As a real member without a place for backups.
+      if (request.url === '/backups') response.writeHead(404).end()
+      else void this.#answer(request).then((body) => response.end(JSON.stringify(body)))
+    })
     await once(server.listen(8008, this.#address).unref(), 'listening')
     const pods = `/api/v1/${this.#place}/pods`
     const labels = { application: 'spilo', 'cluster-name': name, 'controller-revision-hash': 'first' }
