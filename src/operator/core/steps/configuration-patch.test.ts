@@ -28,3 +28,15 @@ test('what somebody else has set stays', () => {
   }
   assert.equal(configurationPatch(current, wanted, managedPaths(wanted)), null)
 })
+
+test('a slot comes and goes as a whole, with values or without', () => {
+  const both = { slots: { cdc: { type: 'logical', database: 'shop' }, bare: {} } }
+  const current = { slots: { ...both.slots, foreign: {} } }
+  const managed = managedPaths(both)
+  assert.deepEqual(configurationPatch({}, both, []), both)
+  assert.equal(configurationPatch(current, both, managed), null)
+  assert.deepEqual(configurationPatch(current, {}, managed), { slots: { cdc: null, bare: null } })
+  assert.deepEqual(configurationPatch(current, { slots: { cdc: {}, bare: { type: 'physical' } } }, managed), {
+    slots: { cdc: { type: null, database: null }, bare: { type: 'physical' } },
+  })
+})

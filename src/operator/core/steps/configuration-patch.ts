@@ -12,7 +12,9 @@ export type ManagedPaths = readonly string[]
 export function configurationPatch(current: JsonObject, wanted: JsonObject, managed: ManagedPaths): JsonObject | null {
   const now = managedPaths(wanted)
   const removed = managed.filter((path) => !now.includes(path)).map((path) => JSON.parse(path) as readonly string[])
-  const nulls = removed.filter((path) => valueAt(current, ...path) !== undefined)
+  const nulls = removed
+    .flatMap((path) => removal(path, wanted))
+    .filter((path) => valueAt(current, ...path) !== undefined)
   const changed = now
     .map((path) => JSON.parse(path) as readonly string[])
     .filter((path) => !isSame(valueAt(current, ...path), valueAt(wanted, ...path)))
@@ -23,10 +25,21 @@ export function configurationPatch(current: JsonObject, wanted: JsonObject, mana
   return patch
 }
 
-/** Every value that is not a map, by its path. */
+/** A slot goes as a whole: without its values it would be a physical slot that holds WAL for ever. */
+function removal(path: readonly string[], wanted: JsonObject): readonly (readonly string[])[] {
+  const slot = path.slice(0, 2)
+  if (isSlot(slot) && valueAt(wanted, ...slot) === undefined) return [slot]
+  return valueAt(wanted, ...path) === undefined ? [path] : []
+}
+
+function isSlot(path: readonly string[]): boolean {
+  return path.length === 2 && ['slots', 'permanent_slots', 'permanent_replication_slots'].includes(path[0] ?? '')
+}
+
+/** Every value that is not a map, and every slot without values, by its path. */
 export function managedPaths(wanted: JsonObject): ManagedPaths {
   const paths = (value: Json, path: readonly string[]): readonly string[] =>
-    isObject(value)
+    isObject(value) && !(isSlot(path) && Object.keys(value).length === 0)
       ? Object.entries(value).flatMap(([key, item]) => paths(item, [...path, key]))
       : [JSON.stringify(path)]
   return paths(wanted, [])
@@ -35,6 +48,8 @@ export function managedPaths(wanted: JsonObject): ManagedPaths {
 /** `"100"` of a manifest and the `100` of somebody who wrote a number are the same. */
 function isSame(a: Json | undefined, b: Json | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
+  // A slot without values only has to be there.
+  if (isObject(a) && isObject(b)) return true
   return typeof a === 'object' || typeof b === 'object'
     ? JSON.stringify(a) === JSON.stringify(b)
     : String(a) === String(b)
