@@ -18,6 +18,11 @@ export type PoolerConfiguration =
 /** From this minor version on PgBouncer carries prepared statements from one server connection to the next. */
 const PREPARES_SINCE = 21
 
+/** It runs in the client's database, whose owner chooses the search path: every name and operator is that of the catalog. */
+const LOOKUP =
+  'SELECT usename, passwd FROM pg_catalog.pg_shadow WHERE usename OPERATOR(pg_catalog.=) $1::pg_catalog.text ' +
+  'AND (valuntil IS NULL OR valuntil OPERATOR(pg_catalog.>) pg_catalog.now())'
+
 /**
  * The files of PgBouncer and its router, from the variables that the operator gives the pod of a pooler.
  * @param minor the 18 of PgBouncer 1.18
@@ -42,7 +47,7 @@ export function poolerConfiguration(
     auth_type: 'scram-sha-256',
     auth_file: FILES.users,
     auth_user: user,
-    auth_query: `SELECT * FROM ${quoted(text('POOLER_SCHEMA'))}.user_lookup($1::pg_catalog.text)`,
+    auth_query: LOOKUP,
     stats_users: user,
     client_tls_sslmode: 'require',
     client_tls_cert_file: certificate,

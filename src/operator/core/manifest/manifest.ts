@@ -122,9 +122,8 @@ export interface PoolerSpec {
   readonly mode: 'session' | 'transaction'
   /** Before the primary, and before the replicas; `null`: there is no such pooler. */
   readonly services: Readonly<Record<'primary' | 'replica', ServiceSpec | null>>
-  /** PgBouncer logs in as this user, and finds the passwords of clients with a function in this schema. */
+  /** PgBouncer logs in as this user to look up the passwords of clients. */
   readonly user: string
-  readonly schema: string
   /** To each database, of all instances together. */
   readonly maxConnections: number
   readonly resources: JsonObject

@@ -67,7 +67,7 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
   const instances = required(spec, 'numberOfInstances', spec.number('numberOfInstances', 0, 100))
   const version = required(postgresql, 'version', postgresql.text('version', VERSIONS, 'a major version from 12 to 18'))
   const size = required(volume, 'size', volume.text('size', MEMORY, 'a size such as 10Gi'))
-  const users = readUsers(spec)
+  const users = spec.map('users') ?? {}
   const read: ClusterSpec = {
     team: spec.text('teamId') ?? '',
     instances: instances ?? 0,
@@ -83,7 +83,7 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
     },
     resources: readResources(spec.part('resources')),
     patroni: readHa(spec.part('patroni')),
-    users,
+    users: readUsers(spec, users),
     databases: readDatabases(spec, users),
     prepared: readPreparedDatabases(spec, name),
     rotation: readRotation(spec),
@@ -157,9 +157,9 @@ function readSynchronousMode(patroni: FieldReader): boolean | 'quorum' {
   return patroni.flag('synchronous_mode') ?? false
 }
 
-function readUsers(spec: FieldReader): ClusterSpec['users'] {
+function readUsers(spec: FieldReader, written: JsonObject): ClusterSpec['users'] {
   const users = new Map<string, readonly RoleFlag[]>()
-  for (const [name, value] of Object.entries(spec.map('users') ?? {})) {
+  for (const [name, value] of Object.entries(written)) {
     const key = `users.${name}`
     const flags = (Array.isArray(value) ? value : value === null ? [] : [value]).map((flag) =>
       textForm(flag).toLowerCase(),
@@ -195,12 +195,12 @@ function readRotation(spec: FieldReader): ClusterSpec['rotation'] {
   return ways
 }
 
-function readDatabases(spec: FieldReader, users: ClusterSpec['users']): ClusterSpec['databases'] {
+function readDatabases(spec: FieldReader, users: JsonObject): ClusterSpec['databases'] {
   const databases = new Map<string, string>()
   for (const [name, owner] of Object.entries(spec.textMap('databases') ?? {})) {
     if (!DATABASE_NAME.test(name) || name.length > IDENTIFIER_MAX) {
       spec.complain(`databases.${name}`, 'is no name for a database: expected letters, digits and "_"')
-    } else if (!users.has(owner)) {
+    } else if (!Object.hasOwn(users, owner)) {
       spec.complain(`databases.${name}`, `belongs to ${owner}, who is not in spec.users`)
     } else databases.set(name, owner)
   }
@@ -295,7 +295,6 @@ function readPooler(spec: FieldReader, settings: Settings): PoolerSpec | null {
         : 'transaction',
     services: { primary: isWanted ? primary : null, replica: isForReplicas ? replica : null },
     user: pooler.text('user', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
-    schema: pooler.text('schema', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
     maxConnections: pooler.number('maxDBConnections', 1) ?? settings.connection_pooler_max_db_connections,
     resources: readResources(pooler.part('resources')),
   }

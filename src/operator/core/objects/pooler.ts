@@ -83,7 +83,6 @@ function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, r
     POOLER_ROLE: role,
     POOLER_MODE: pooler.mode,
     POOLER_USER: pooler.user,
-    POOLER_SCHEMA: pooler.schema,
     POOLER_MAX_DB_CONNECTIONS: String(Math.max(1, Math.floor(pooler.maxConnections / pooler.instances))),
   })
   return {
