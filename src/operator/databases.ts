@@ -4,7 +4,7 @@ import { poolerLookup } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
 import { type Provision, quoted } from './core/databases/provision.ts'
 import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
-import { isLoginOf, loginProvisions } from './core/databases/rotation.ts'
+import { isLoginOf, likeUser, loginProvisions } from './core/databases/rotation.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
 import { type Access, inDatabase, withLeader } from './parts/leader-access.ts'
@@ -57,6 +57,8 @@ async function syncDatabases(
 ): Promise<number> {
   const users = usersOf(manifest.spec)
   if (users.size === 0) return 0
+  const loginOf = (user: string): string | undefined =>
+    [...passwords.keys()].find((name) => isLoginOf(user, name) && !users.has(name))
   return inDatabase(access, 'postgres', async (client) => {
     const { rows } = await client.query<Role>('SELECT * FROM pg_catalog.pg_authid')
     let changed = 0
@@ -66,7 +68,7 @@ async function syncDatabases(
         changed += 1
         continue
       }
-      const rotated = [...passwords.keys()].find((name) => isLoginOf(step.user, name) && !users.has(name))
+      const rotated = loginOf(step.user)
       if (rotated) changed += await provide(client, loginProvisions(step.user, rotated, settings, clock.wallMs()))
       const login = rotated ?? step.user
       const password = passwords.get(login) ?? ''
@@ -78,7 +80,13 @@ async function syncDatabases(
       await client.query(`ALTER ROLE ${quoted(login)} PASSWORD '${secret}'`)
       changed += 1
     }
-    return changed + (await furnishDatabases(manifest, access, client))
+    changed += await furnishDatabases(manifest, access, client)
+    // A prepared database may just have given its users another search path.
+    const ofLogins = [...users.keys()].flatMap((user) => {
+      const login = loginOf(user)
+      return login ? likeUser(user, login) : []
+    })
+    return changed + (await provide(client, ofLogins))
   })
 }
 

@@ -93,7 +93,7 @@ story('one pooler leads to the primary, the other to the replica', async () => {
     SETTLE_MS,
     async () => (await readers.ask('SELECT pg_is_in_recovery()')) === 't',
   )
-  await assert.rejects(clients('orders').ask("SELECT pooler.user_lookup('postgres')"), /permission denied/)
+  await assert.rejects(clients('orders').ask('SELECT FROM pg_shadow'), /permission denied/)
   await orders.change({ enableReplicaConnectionPooler: false })
   await orders.settled()
   await assert.rejects(orders.addresses('orders-pooler-repl'), /not found/)
@@ -153,10 +153,13 @@ story('a password is rotated: the new login acts as the user, and one past its t
   const path = `${NAMESPACE}/secrets/app.orders.credentials.postgresql.acid.zalan.do`
   await place.lab.api.call('PATCH', path, { stringData: { nextRotation: '2020-01-01T00:00:00Z' } })
   await orders.ask('orders-0', 'CREATE ROLE app200101 LOGIN IN ROLE app; CREATE ROLE app991231 LOGIN IN ROLE app')
+  await orders.ask('orders-0', `ALTER ROLE app REPLICATION; ALTER ROLE app SET search_path = "a b", public`)
   await orders.change({ usersWithSecretRotation: ['app'] })
   await until('the new login works', SETTLE_MS, async () =>
     /^app\d{6}\|app$/.test(await clients('orders').ask('SELECT session_user, current_user')),
   )
+  const inherited = "SELECT rolreplication, current_setting('search_path') FROM pg_roles WHERE rolname = session_user"
+  assert.equal(await clients('orders').ask(inherited), 't|"a b", public')
   assert.equal(
     await orders.ask('orders-0', "SELECT rolname FROM pg_roles WHERE rolname ~ '^app' AND NOT rolcanlogin"),
     'app200101',

@@ -51,12 +51,33 @@ export function loginProvisions(user: string, login: string, settings: Settings,
       isThere: `SELECT FROM pg_roles WHERE rolname = '${login}'`,
       make: `CREATE ROLE ${quoted(login)} LOGIN IN ROLE ${quoted(user)}; ALTER ROLE ${quoted(login)} SET role = ${quoted(user)}`,
     },
+    ...likeUser(user, login),
     {
       isThere: `SELECT WHERE NOT EXISTS (${expired})`,
       make: `ALTER ROLE ${quoted(user)} PASSWORD NULL;
         DO $do$ DECLARE expired name; BEGIN
           FOR expired IN ${expired} LOOP EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', expired); END LOOP;
         END $do$`,
+    },
+  ]
+}
+
+/** What PostgreSQL takes from the role that logs in, whichever role it acts as: the right to replicate, and settings such as the search path. */
+export function likeUser(user: string, login: string): readonly Provision[] {
+  const settingsOf = (role: string): string =>
+    `SELECT setdatabase, setting FROM pg_db_role_setting, unnest(setconfig) setting WHERE setrole = ${roleOid(role)} AND setting !~ '^role='`
+  return [
+    {
+      isThere: `SELECT FROM pg_roles WHERE (rolname, rolreplication) IN (('${user}', false), ('${login}', true))`,
+      make: `ALTER ROLE ${quoted(login)} REPLICATION`,
+    },
+    {
+      isThere: `SELECT WHERE NOT EXISTS (${settingsOf(user)} EXCEPT ${settingsOf(login)})`,
+      // As rows: the user chooses these values, and a list among them cannot be quoted safely in a statement.
+      make: `DELETE FROM pg_db_role_setting WHERE setrole = ${roleOid(login)};
+        INSERT INTO pg_db_role_setting (setdatabase, setrole, setconfig)
+          SELECT setdatabase, ${roleOid(login)}, setconfig FROM pg_db_role_setting WHERE setrole = ${roleOid(user)};
+        ALTER ROLE ${quoted(login)} SET role = ${quoted(user)}`,
     },
   ]
 }
