@@ -118,7 +118,7 @@ async function keepStatistics(look: Look, { store, seen: { leader }, passwords }
   if (!leader) return 'the address of the leader is not known'
   return recent.unlessDone(`${manifest.uid} statistics`, store.system, () =>
     withLeader(look, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
-      (error: unknown) => `ANALYZE fails: ${messageOf(error)}`,
+      (error: unknown) => `statistics cannot be gathered: ${messageOf(error)}`,
     ),
   )
 }

@@ -87,3 +87,9 @@ test('during an upgrade no pod is taken away, and the converting leader is not m
   )
   assert(!mayGoOn({ kind: 'switchover', from: 'a', to: 'b', reason: '' }, at('converting'), 3))
 })
+
+test('a table that cannot be analyzed does not keep the user from finishing', () => {
+  const failing = { record: at('upgraded'), running: 17, statistics: 'no statistics' }
+  assert.equal(outcome(failing), 'under way')
+  assert.equal(outcome({ ...failing, consent: 'finish-7' }), 'finished')
+})

@@ -110,7 +110,10 @@ function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | nul
 function finish(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
   const version = `PostgreSQL ${record.new.major}`
   if (record.phase === 'starting' || facts.primary === null) return underWay(`${version} starts`)
-  if (facts.statistics !== null) return underWay(`${version} runs; ${facts.statistics}`)
+  if (facts.statistics !== null && !agrees(facts, 'finish'))
+    return underWay(
+      `${version} runs; ${facts.statistics}. To end the upgrade without them: ${command(facts, 'finish')}`,
+    )
   if (record.kept === null || agrees(facts, 'finish'))
     return underWay('the upgrade is finished', nextStep(record, { phase: 'finished' }))
   return underWay(
