@@ -41,6 +41,7 @@ const AGENT_MS = 3000
 const ASKED_MAX = 5
 /** The most that Kubernetes keeps in annotations, where the configuration is. Parsed, an answer can take 30 times its size. */
 const ANSWER_MAX = 256 * 1024
+const KEEPS_DOWN = /^(cannot_|data_unusable|disk_full)/
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface Known {
@@ -127,7 +128,7 @@ function readPod(
   }
 }
 
-function readMember({ name, role, state, lag }: TopologyMember): Member {
+function readMember({ name, role, state, lag, problems }: TopologyMember): Member {
   const isLeader = role === 'leader' || role === 'standby_leader'
   return {
     name,
@@ -136,6 +137,7 @@ function readMember({ name, role, state, lag }: TopologyMember): Member {
     isSynchronous: role === 'sync_standby' || role === 'quorum_standby',
     isHealthy: HEALTHY.has(state) && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,
+    problem: parseProblems(problems).find(({ code }) => KEEPS_DOWN.test(code))?.text ?? '',
   }
 }
 

@@ -28,6 +28,7 @@ import { rotatePasswords } from './parts/rotation.ts'
 import { serveRunningMembers } from './parts/running-members.ts'
 import { keepStatefulSet } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
+import { noteStoppedSize, readStoppedSize } from './parts/stopped-size.ts'
 import { keepFinalizer, remove } from './removal.ts'
 import { agentPassword, passwords } from './secrets.ts'
 import { readStore } from './store.ts'
@@ -115,13 +116,20 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
   if (typeof pods === 'string') return pods
   const obstacle = certificates ?? otherStore(pods.items, settings)
   if (obstacle !== null) return obstacle
+  const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(look) : 0
+  if (typeof stoppedWith === 'string') return stoppedWith
+  const size = Math.max(spec.instances, stoppedWith)
   const [trouble] = await applyObjects(look, [
-    ...access(manifest, settings, Math.max(spec.instances, podCount(pods.items, name))),
+    ...access(manifest, settings, Math.max(size, podCount(pods.items, name))),
     ...services(manifest, settings),
     ...budgets(manifest, settings),
   ])
   if (trouble !== undefined) return trouble
-  const set = await keepStatefulSet({ ...look, manifest: withVersionOfData(manifest, store, lastVersion) }, pods.items)
+  const set = await keepStatefulSet(
+    { ...look, manifest: withVersionOfData(manifest, store, lastVersion) },
+    pods.items,
+    size,
+  )
   if (typeof set === 'string') return set
   const seen = await observe(look, { pods: pods.items, revision: set.revision, password: agents.password })
   if (await answerSwitchover(api, manifest, seen, budget)) return SOON_MS
@@ -138,6 +146,7 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
           ...seen,
           wanted: spec.instances,
           replicas: set.replicas,
+          stoppedWith,
           isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
           isInWindow: isInWindow(spec.windows, look.clock.wallMs()),
           isSpreading,
@@ -153,7 +162,8 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion }),
     stepEvent(step),
   )
-  const failure = await perform(look, step, seen)
+  const isStop = step.kind === 'scale' && step.to === 0
+  const failure = (isStop ? await noteStoppedSize(look, set.replicas) : null) ?? (await perform(look, step, seen))
   if (failure !== null) {
     await report.tell((previous, now) => failedStatus({ generation: manifest.generation, previous }, failure, now))
   }

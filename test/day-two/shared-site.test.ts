@@ -78,3 +78,14 @@ story('the node of the leader is drained while the manifest is invalid', async (
   assert.match(textAt(cluster, 'status', 'reason'), /^spec.databases.orders/)
   await answers(other, 'SELECT pg_is_in_recovery()', 'f')
 })
+
+story('a stopped cluster that starts with fewer members keeps the last commits of a leader that goes', async () => {
+  await change({ databases: null })
+  if ((await running('orders')) === 'orders-0') await run('kubectl matriarch promote orders 1')
+  await answers('orders-1', "CREATE TABLE notes AS SELECT 'last' AS word", 'SELECT 1')
+  await change(STOPPED)
+  await running('orders')
+  await change({ numberOfInstances: 1 })
+  await run('kubectl wait --for=create pod/orders-1 --timeout=200s')
+  await answers(await running('orders'), 'TABLE notes', 'last')
+})

@@ -42,7 +42,9 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const wanted = manifest.spec.instances
   const waiting = waitsFor(facts)
   const isWhole = waiting === null
-  const reason = failures[0] ?? waiting ?? (manifest.isDeleted ? PROTECTED : `${healthy} of ${wanted} members run`)
+  const ignored = manifest.ignored.length === 0 ? '' : `; ${ignoredText(manifest.ignored)}`
+  const reason =
+    failures[0] ?? waiting ?? (manifest.isDeleted ? PROTECTED : `${healthy} of ${wanted} members run${ignored}`)
   const word = wordOf(failures.length > 0, isWhole, previous)
   return {
     PostgresClusterStatus: word,
@@ -178,7 +180,9 @@ function roundedLag(bytes: number): number {
 }
 
 function ignoredText(ignored: readonly string[]): string {
-  return ignored.length === 0 ? 'all fields are supported' : `not supported, and ignored: ${ignored.join(', ')}`
+  return ignored.length === 0
+    ? 'all fields are supported'
+    : `misspelt or not supported, and ignored: ${ignored.join(', ')}`
 }
 
 interface Condition {

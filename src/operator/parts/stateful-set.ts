@@ -21,16 +21,21 @@ const UNPROCESSABLE = 422
 /**
  * Gives the StatefulSet the template of the manifest, and leaves its number of pods as it is.
  * @param pods of the cluster: where the StatefulSet is gone, they tell what it was like
+ * @param size of a new StatefulSet, unless there are more pods
  * @returns what went wrong, as text
  */
-export async function keepStatefulSet(scope: Scope, pods: readonly JsonObject[]): Promise<StatefulSetState | string> {
+export async function keepStatefulSet(
+  scope: Scope,
+  pods: readonly JsonObject[],
+  size: number,
+): Promise<StatefulSetState | string> {
   const { api, log, manifest, settings, budget } = scope
   const reference = statefulSetOf(manifest)
   const existing = await api.get(reference, budget)
   if ('reason' in existing) return troubleOf(reference, existing)
   const before = existing.kind === 'done' ? existing.object : null
   if (before && !isOwn(scope, before)) return foreign(scope, reference)
-  const replicas = before ? replicasOf(before) : Math.max(manifest.spec.instances, podCount(pods, manifest.name))
+  const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
   if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return { replicas, revision: null }
   const template = before ? mapAt(before, 'spec', 'template') : pods[0]
   const wanted = statefulSet(manifest, settings, {

@@ -162,3 +162,16 @@ test('the leader leaves a drained node only in a window for maintenance', () => 
     /^wait.*maintenanceWindows/,
   )
 })
+
+test('a cluster does not shrink to a broken replica, and says what is wrong with it', () => {
+  const broken = { isHealthy: false, problem: 'the disk is full' }
+  assert.match(step({ wanted: 2, members: [member(0), member(1, broken), member(2)] }), /^wait.*db-1.*disk is full/)
+  assert.equal(step({ wanted: 2, members: [member(0), member(1), member(2, broken)] }), 'scale to 2')
+  assert.equal(step({ wanted: 1, members: [member(0), member(1, broken), member(2)] }), 'scale to 1')
+})
+
+test('a stopped cluster starts with all members that it had', () => {
+  const stopped = { replicas: 0, stoppedWith: 3, pods: [], members: null }
+  assert.equal(step({ ...stopped, wanted: 1 }), 'scale to 3')
+  assert.equal(step({ ...stopped, wanted: 0 }), 'nothing')
+})

@@ -26,6 +26,8 @@ export interface Member {
   readonly isHealthy: boolean
   /** Bytes behind the leader; `null`: nobody knows. */
   readonly lagBytes: number | null
+  /** What its agent says is wrong. */
+  readonly problem?: string
 }
 
 export interface RolloutFacts {
@@ -33,6 +35,8 @@ export interface RolloutFacts {
   readonly wanted: number
   /** How many Kubernetes has been told to keep. */
   readonly replicas: number
+  /** Of a stopped cluster: how many it had. */
+  readonly stoppedWith?: number
   readonly pods: readonly Pod[]
   /** `null`: no agent answers. */
   readonly members: readonly Member[] | null
@@ -74,7 +78,8 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
   if (away.kind === 'switchover') return away
   const ending = pods.find(({ isEnding, ordinal }) => isEnding || ordinal >= kept)
   if (ending) return { kind: 'wait', reason: `pod ${ending.name} is ending` }
-  if (wanted > kept) return { kind: 'scale', to: wanted }
+  // Any member of a stopped cluster may be the only one with the last commits: all start, and then it shrinks.
+  if (wanted > kept) return { kind: 'scale', to: Math.max(wanted, facts.stoppedWith ?? 0) }
   if (wanted === 0) return { kind: 'nothing' }
   const step = wanted < kept ? shrink(facts, leaderPod) : renew(facts, leaderPod)
   if (facts.isPaused && step.kind !== 'nothing') return { kind: 'wait', reason: 'the cluster is paused' }
@@ -134,8 +139,14 @@ function restart({ restarts, isSpreading }: RolloutFacts): RolloutStep {
 function shrink(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const { wanted, pods, replicas: kept } = facts
   if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader: nobody knows which pods can go' }
-  if (leaderPod.ordinal < wanted) return { kind: 'scale', to: wanted }
   const below = (limit: number): readonly Pod[] => pods.filter(({ ordinal }) => ordinal < limit)
+  const healthy = (some: readonly Pod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
+  if (healthy(below(wanted)) < Math.min(wanted, healthy(pods)))
+    return {
+      kind: 'wait',
+      reason: `no good copy goes before those that stay are well: ${missing(facts, below(wanted)) ?? 'a pod is missing'}`,
+    }
+  if (leaderPod.ordinal < wanted) return { kind: 'scale', to: wanted }
   const reason = `pod ${leaderPod.name} is one of those that go`
   const direct = handOver(facts, leaderPod, below(wanted), reason)
   if (direct.kind === 'switchover' || !facts.isSynchronous || missing(facts, below(wanted)) !== null) return direct
@@ -166,7 +177,8 @@ function missing(facts: RolloutFacts, pods: readonly Pod[]): string | null {
   if (stuck) return `pod ${stuck.name} does not run: ${stuck.trouble}`
   if (facts.members === null) return 'no agent answers'
   const absent = pods.find(({ name }) => !isHealthy(facts, name))
-  if (absent) return `member ${absent.name} does not stream yet`
+  const problem = facts.members.find(({ name }) => name === absent?.name)?.problem
+  if (absent) return `member ${absent.name} does not stream${problem ? `: ${problem}` : ' yet'}`
   // What an agent has said of itself stays in the store when it dies.
   const unready = pods.find(({ isReady }) => !isReady)
   if (unready) return `pod ${unready.name} is not ready`
