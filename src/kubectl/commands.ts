@@ -3,7 +3,7 @@ import { BACKUP } from '../operator/core/backups/kinds.ts'
 import { isOpen, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
 import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { printMoment } from '../operator/core/moments.ts'
-import { ordinalOf } from '../operator/core/names.ts'
+import { ordinalOf, RESTARTED_AT } from '../operator/core/names.ts'
 import {
   parseSwitchoverAnswer,
   SWITCHOVER_ANSWER,
@@ -89,7 +89,7 @@ export async function promoteStandby(invocation: Invocation): Promise<void> {
 export async function restart(invocation: Invocation): Promise<void> {
   const { kubectl, name, nowMs, say } = invocation
   await kubectl.patch(CLUSTERS, name, {
-    spec: { podAnnotations: { 'kubectl.kubernetes.io/restartedAt': printMoment(nowMs) } },
+    spec: { podAnnotations: { [RESTARTED_AT]: printMoment(nowMs) } },
   })
   say(`The pods of ${name} are replaced one by one, the leader last`)
   await settle(invocation, 'Ready')

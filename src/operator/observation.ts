@@ -30,7 +30,7 @@ export interface Observation {
   /** Of the PostgreSQL that runs, such as `17`. */
   readonly majorVersion: string | null
   readonly leader: ReachablePod | null
-  /** Of all members. */
+  /** Of the members whose pods have the template as it is now. */
   readonly problems: readonly MemberProblem[]
   readonly configuration: JsonObject | null
 }
@@ -85,7 +85,9 @@ export async function observe(
       isPaused: topology.pause === true,
       majorVersion: typeof version === 'number' ? String(Math.floor(version / 10_000)) : null,
       leader: leader ?? null,
-      problems: topology.members.flatMap(({ problems }) => parseProblems(problems)),
+      problems: topology.members
+        .filter(({ name }) => pods.some((pod) => pod.name === name && pod.isCurrent))
+        .flatMap(({ problems }) => parseProblems(problems)),
       configuration: isObject(configuration) ? configuration : null,
     }
   }

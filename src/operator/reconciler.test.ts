@@ -146,3 +146,10 @@ test('the status names the parameter of the manifest that the agents refuse, and
     /"NotReady","message":"spec.postgresql.parameters.maintenance_work_mem: no such/,
   )
 })
+
+test('a misspelt field of a clone is refused: the clone would get other data', async () => {
+  assert.match(
+    await site({ clone: { cluster: 'old', timestmp: 'x' } }).writesOfLook(),
+    /spec.clone.timestmp is unknown/,
+  )
+})

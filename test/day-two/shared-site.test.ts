@@ -68,6 +68,13 @@ story('a parameter that is not in force is named, until it is mended', async () 
   await running('orders')
 })
 
+story('a line of pg_hba that PostgreSQL refuses is named', async () => {
+  await change({ patroni: { pg_hba: ['local all all trust', 'host all all all scram-sha256'] } })
+  await statusSays('orders', 'reason', /^spec.patroni.pg_hba: .*scram-sha256/)
+  await change({ patroni: { pg_hba: null } })
+  await running('orders')
+})
+
 story('the node of the leader is drained while the manifest is invalid', async () => {
   const leader = await running('orders')
   const other = leader === 'orders-0' ? 'orders-1' : 'orders-0'

@@ -28,6 +28,7 @@ interface Repository {
   readonly series: string
 }
 
+const NO_CLUSTER = 'spec.cluster.name names no cluster in this namespace'
 const SOON_MS = 2000
 const UNSETTLED_MS = 15_000
 /** The agents make backups by their own schedule too. */
@@ -49,7 +50,7 @@ export async function lookAtBackups(
   for (const schedule of schedules) {
     const { backup, status, obsolete, nextMs } = judgeSchedule(schedule, backups, nowMs)
     if (backup) expectDone(await scope.api.create(backup, scope.budget))
-    await writeStatus(scope, schedule, status)
+    await writeStatus(scope, schedule, cluster ? status : { ...status, reason: NO_CLUSTER })
     for (const old of obsolete)
       await scope.api.delete(referenceOf(old), scope.budget, { uid: textAt(old, 'metadata', 'uid') })
     if (nextMs !== null) waitsMs.push(Math.min(nextMs - nowMs, REPORT_EVERY_MS))
@@ -57,7 +58,7 @@ export async function lookAtBackups(
   const leader = cluster && (await findLeader(scope, cluster, settings))
   const report: ReportOutcome = cluster
     ? await askForReport(scope, cluster, leader)
-    : { kind: 'unknown', reason: 'spec.cluster.name names no cluster in this namespace' }
+    : { kind: 'unknown', reason: NO_CLUSTER }
   if (cluster) await writeStatus(scope, cluster, { backup: backupSummary(report) })
   if (backups.length > 0) await advance(scope, backups, { leader, report }, nowMs)
   if (backups.some(isOpen)) waitsMs.push(leader ? SOON_MS : UNSETTLED_MS)

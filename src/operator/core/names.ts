@@ -35,6 +35,9 @@ export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, setting
   return settings.secret_name_template.replace(/\{(\w+)\}/g, (whole, key: string) => values[key] ?? whole)
 }
 
+/** In `spec.podAnnotations`: a new value replaces the pods of the members. */
+export const RESTARTED_AT = 'kubectl.kubernetes.io/restartedAt'
+
 export const replicaService = (name: string): string => `${name}-repl`
 /** Its name stands for the addresses of all members, ready or not. */
 export const podsService = (name: string): string => `${name}-pods`

@@ -26,6 +26,17 @@ const RANGES = [
   [1, 12],
   [0, 7],
 ] as const
+/** By field: the words for its values, from the lowest on. */
+const NAMES = ['', '', '', '', 'jan feb mar apr may jun jul aug sep oct nov dec', 'sun mon tue wed thu fri sat']
+const SHORT_FORMS = new Map([
+  ['@hourly', '0 * * * *'],
+  ['@daily', '0 0 * * *'],
+  ['@midnight', '0 0 * * *'],
+  ['@weekly', '0 0 * * 0'],
+  ['@monthly', '0 0 1 * *'],
+  ['@yearly', '0 0 1 1 *'],
+  ['@annually', '0 0 1 1 *'],
+])
 
 /**
  * @param text a schedule of the agents (`daily 02:00`), or a line of cron: five fields, or six with one second first. Always UTC.
@@ -34,7 +45,7 @@ const RANGES = [
 export function dueTimes(text: string, nowMs: number): DueTimes | null {
   const schedule = parseSchedule(text)
   if (schedule) return { lastMs: lastDueMs(schedule, nowMs), nextMs: nextDueMs(schedule, nowMs) }
-  const cron = parseCron(text)
+  const cron = parseCron(SHORT_FORMS.get(text) ?? text)
   if (!cron) return null
   const [lastMs, nextMs] = [nearestMs(cron, nowMs, -1), nearestMs(cron, nowMs, 1)]
   return lastMs === null || nextMs === null ? null : { lastMs, nextMs }
@@ -55,7 +66,7 @@ function parseCron(text: string): Cron | null {
   const fields = given.length === RANGES.length - 1 ? ['0', ...given] : given
   if (fields.length !== RANGES.length) return null
   const [seconds, minutes, hours, dates, months, weekdays] = RANGES.map(([min, max], at) =>
-    parseField(fields[at] ?? '', min, max),
+    parseField(withNumbers(fields[at] ?? '', NAMES[at] ?? '', min), min, max),
   )
   if (seconds?.length !== 1 || !minutes || !hours || !dates || !months || !weekdays) return null
   const [second = 0] = seconds
@@ -69,6 +80,13 @@ function parseCron(text: string): Cron | null {
       return months.includes(at.month) && (needsBoth ? !fits.includes(false) : fits.includes(true))
     },
   }
+}
+
+function withNumbers(field: string, names: string, min: number): string {
+  return field.replace(/\w+/g, (word) => {
+    const index = names.split(' ').indexOf(word.toLowerCase())
+    return index < 0 ? word : String(min + index)
+  })
 }
 
 function parseField(field: string, min: number, max: number): readonly number[] | null {

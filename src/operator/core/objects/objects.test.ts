@@ -3,10 +3,11 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/json.ts'
 import { valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
-import { secretOf } from '../names.ts'
+import { RESTARTED_AT, secretOf } from '../names.ts'
 import { DEFAULT_SETTINGS, parseSettings } from '../settings.ts'
 import { budgets } from './budgets.ts'
 import { applianceConfiguration, podEnvironment } from './pod-environment.ts'
+import { poolerObjects } from './pooler.ts'
 import { services } from './services.ts'
 import { statefulSet } from './stateful-set.ts'
 
@@ -70,4 +71,11 @@ test('pods inherit the labels that the settings name, and keep those by which th
   const found = { application: 'spilo', 'cluster-name': 'orders' }
   assert.deepEqual(valueAt(made, 'spec', 'template', 'metadata', 'labels'), { ...found, stage: 'test' })
   assert.deepEqual(valueAt(made, 'spec', 'selector', 'matchLabels'), found)
+})
+
+test('a restart of the cluster leaves its pooler alone', () => {
+  const pooler = (podAnnotations: JsonObject) =>
+    poolerObjects(manifest({ connectionPooler: {}, podAnnotations }), DEFAULT_SETTINGS, 'primary')
+  assert.deepEqual(pooler({ [RESTARTED_AT]: 'now' }), pooler({}))
+  assert.notDeepEqual(pooler({ other: 'now' }), pooler({}))
 })

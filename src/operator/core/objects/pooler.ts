@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../../cluster/json.ts'
 import { mapAt } from '../fields.ts'
 import type { Manifest, PoolerSpec } from '../manifest/manifest.ts'
-import { agentsSecret, labelsOf, podsService, poolerName, type Role, secretOf } from '../names.ts'
+import { agentsSecret, labelsOf, podsService, poolerName, RESTARTED_AT, type Role, secretOf } from '../names.ts'
 import { durationMs, type Settings } from '../settings.ts'
 import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
 import { clientService } from './services.ts'
@@ -41,8 +41,10 @@ export function poolerObjects(
   // Not the labels of the cluster: agents take every pod with these for a member.
   const own = { application: 'db-connection-pooler', 'connection-pooler': name }
   const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : own
+  // The pooler carries the clients through a restart.
+  const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
   const template = {
-    metadata: { labels: { ...matchLabels, ...own }, annotations: pod.annotations },
+    metadata: { labels: { ...matchLabels, ...own }, annotations },
     spec: {
       automountServiceAccountToken: false,
       enableServiceLinks: false,

@@ -17,12 +17,26 @@ export type CloneSpec =
  */
 export const originSecretOf = (cluster: string): string => `${cluster}.origin.operator.matriarch`
 
+const FIELDS = [
+  'cluster',
+  'backup',
+  'timestamp',
+  'uid',
+  's3_wal_path',
+  's3_endpoint',
+  's3_access_key_id',
+  's3_secret_access_key',
+  's3_force_path_style',
+]
 const NAME = /^[a-z0-9][-.a-z0-9]{0,199}$/
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?(Z|[+-]\d\d(:\d\d)?)$/
 
 export function readClone(spec: FieldReader): CloneSpec | null {
-  if (Object.keys(spec.map('clone') ?? {}).length === 0) return null
+  const keys = Object.keys(spec.map('clone') ?? {})
+  if (keys.length === 0) return null
   const clone = spec.part('clone')
+  // To ignore a misspelt timestamp would make a clone with other data.
+  for (const key of keys) if (!FIELDS.includes(key)) clone.complain(key, `is unknown: expected ${FIELDS.join(', ')}`)
   const cluster = clone.text('cluster', NAME, 'the name of a cluster')
   const backup = clone.text('backup', NAME, 'the name of a Backup')
   const timestamp = clone.text('timestamp', TIME, 'a time with its zone, such as 2026-12-17T17:21:30+00:00') ?? null
