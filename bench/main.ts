@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 import { Cluster } from '../lab/cluster.ts'
 import { STORE_KINDS } from '../lab/store.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
+import { destroyOnInterrupt } from './interrupt.ts'
 import type { Figures } from './probe.ts'
 import { type Result, save, table } from './results.ts'
 import { type Bench, bootstrap, SCENARIOS } from './scenarios.ts'
@@ -71,9 +72,7 @@ async function main(): Promise<number> {
     purpose: 'bench',
     ...(options['agent-cmd'] === undefined ? {} : { agentCommand: options['agent-cmd'].split(/\s+/) }),
   })
-  const stop = (): void => void cluster.destroy().finally(() => process.exit(130))
-  process.once('SIGINT', stop)
-  process.once('SIGTERM', stop)
+  destroyOnInterrupt(cluster)
 
   const load = Math.round((loadavg()[0] ?? 0) * 10) / 10
   const scenarios: Record<string, Figures[]> = {}

@@ -2494,7 +2494,7 @@ paths:
     post:
       tags: [action]
       operationId: post_routing
-      summary: A router says that the clients of its pooler wait, or do not
+      summary: A router says that the clients of its pooler wait, or do not, or have arrived after an upgrade
       security:
       - {}
       - basicAuth: []
@@ -2503,7 +2503,10 @@ paths:
         required: true
         content:
           application/json:
-            schema: {$ref: '#/components/schemas/HoldAnswer'}
+            schema:
+              oneOf:
+              - {$ref: '#/components/schemas/HoldAnswer'}
+              - {$ref: '#/components/schemas/Arrival'}
       responses:
         '200':
           description: Noted
@@ -2556,6 +2559,12 @@ paths:
       tags: [action]
       operationId: post_upgrade
       summary: Let clients in, or keep them out, as the record of the upgrade in the store says now; answers when it is so
+      parameters:
+      - name: routers
+        in: query
+        required: false
+        description: Names, separated by commas. The answer is 503 unless these routers lead their clients here within 6 seconds
+        schema: {type: string}
       security:
       - {}
       - basicAuth: []
@@ -3319,6 +3328,12 @@ components:
         handover: {type: string, description: Its id}
         outcome: {type: string, enum: [held, busy, failed]}
         open: {type: integer, minimum: 0, description: Transactions that have not ended}
+    Arrival:
+      type: object
+      required: [router, epoch]
+      properties:
+        router: {type: string}
+        epoch: {type: integer, minimum: 1, description: The epoch in which the router has led its clients to this member}
     WorkerEvent:
       type: object
       required: [type, group, leader, timeout, cooldown]

@@ -135,10 +135,22 @@ export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void
 
 /** Whether this process works in that directory: a number alone may meanwhile belong to somebody else. */
 export function worksIn(pid: number, directory: string): boolean {
+  return workingDirectory(pid) === directory
+}
+
+/** Processes of PostgreSQL with their data below that folder. A server leaves the process tree of its starter. */
+export function serversBelow(folder: string): readonly number[] {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
+  return pids.filter(
+    (pid) => workingDirectory(pid)?.startsWith(`${folder}/`) && /^(\S*\/)?postgres\b/.test(processTitle(pid)),
+  )
+}
+
+function workingDirectory(pid: number): string | null {
   try {
-    return readlinkSync(`/proc/${pid}/cwd`) === directory
+    return readlinkSync(`/proc/${pid}/cwd`)
   } catch {
-    return false
+    return null
   }
 }
 

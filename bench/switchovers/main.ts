@@ -4,6 +4,7 @@ import { CountingClients } from '../../lab/counting-clients.ts'
 import { Pooler } from '../../lab/pooler.ts'
 import type { ServerAddress } from '../../lab/sql.ts'
 import { exitAfterOutput } from '../../src/system/exit.ts'
+import { destroyOnInterrupt } from '../interrupt.ts'
 import { accountTable, failoverTable, KINDS, type Round, roundOf } from './account.ts'
 import { EVENTS, type Event, happen, isEvent } from './events.ts'
 import { Haproxy } from './haproxy.ts'
@@ -70,13 +71,7 @@ async function main(): Promise<number> {
   })
   let pooler: Pooler | null = null
   let haproxy: Haproxy | null = null
-  const destroy = async (): Promise<void> => {
-    await pooler?.stop()
-    await haproxy?.stop()
-    await cluster.destroy()
-  }
-  for (const signal of ['SIGINT', 'SIGTERM'] as const)
-    process.once(signal, () => void destroy().finally(() => process.exit(130)))
+  destroyOnInterrupt(cluster)
   const begun = performance.now()
   try {
     await cluster.bootstrap(LIMIT_MS)
@@ -103,7 +98,9 @@ async function main(): Promise<number> {
       ? 1
       : 0
   } finally {
-    await destroy()
+    await pooler?.stop()
+    await haproxy?.stop()
+    await cluster.destroy()
   }
 }
 

@@ -3,6 +3,7 @@ import type { Member } from '../../lab/member.ts'
 import type { NewerPostgres } from '../../lab/upgrade/installation.ts'
 import { UpgradeScene } from '../../lab/upgrade/scene.ts'
 import { until } from '../../lab/wait.ts'
+import { destroyOnInterrupt } from '../interrupt.ts'
 import { quantile } from '../switchovers/account.ts'
 import { fill, startPgbench, sumsOf } from './pgbench.ts'
 
@@ -55,7 +56,7 @@ export function inPlace(newer: NewerPostgres, megabytes: number): Promise<Accoun
     if (code !== 0) throw new Error(`${stdout}${stderr}`)
     await scene.clients.goOn(LIMIT_MS)
     const longest = String(Math.ceil(scene.clients.longestMs()))
-    await scene.newer.upgrade('finish')
+    await scene.newer.upgrade('finish', '--force')
     await scene.cluster.healthy(LIMIT_MS)
     return { what: `in place, ${String(row?.['size'])}`, held: '', longest }
   })
@@ -70,6 +71,7 @@ async function underLoad(
   const scene = await UpgradeScene.start(
     { checkout: process.cwd(), members: ['db1', 'db2'], store: 'etcd3', parameters: { fsync: 'on' } },
     newer,
+    destroyOnInterrupt,
   )
   const { cluster, clients, pooler } = scene
   try {

@@ -25,6 +25,7 @@ export class UpgradeScene {
   static async start(
     options: Pick<ClusterOptions, 'checkout' | 'members' | 'dcs' | 'store' | 'parameters'>,
     newer: NewerPostgres,
+    onCreated?: (cluster: Cluster) => void,
   ): Promise<UpgradeScene> {
     const cluster = await Cluster.create({
       ...options,
@@ -33,6 +34,7 @@ export class UpgradeScene {
       purpose: 'upgrade',
       dcs: { postgresql: { use_pg_rewind: true, parameters: PARAMETERS }, ...options.dcs },
     })
+    onCreated?.(cluster)
     let pooler: Pooler | undefined
     try {
       await cluster.bootstrap(LIMIT_MS)

@@ -52,7 +52,8 @@ export class Database {
     const sent = sender.rows.slice(Math.max(sender.slot, this.now.origin))
     const twice = sent.filter((row) => this.rows.includes(row))
     this.rows.push(...sent.filter((row) => !twice.includes(row)))
-    if (sent.length > 0) this.now.origin = sender.rows.length
+    // Any of it may be a TRUNCATE ... RESTART IDENTITY.
+    if (sent.length > 0) Object.assign(this.now, { origin: sender.rows.length, sequence: 0 })
     sender.slot = sender.rows.length
     return twice
   }
@@ -73,6 +74,7 @@ export class Database {
       hasNewLeader: () => run('hasNewLeader', () => this.failovers > 0),
       setFollowing: ({ step }, follows) => change('setFollowing', step, { follows }),
       followFrom: ({ step }, origin) => change('followFrom', step, { origin: Number(origin) }),
+      followers: async () => [],
       setHosts: async () => {},
       skipOwnWal: async ({ step }) => {
         const end = Number(await run('closedPosition', position(step)))

@@ -114,10 +114,12 @@ export class UpgradeWorld {
     if (read.kind !== 'done' || !read.value || read.value.record.isMoving) return
     this.#tool = process
     const sides = { old: this.#movingSide(process, 'old'), new: this.#movingSide(process, 'new') }
-    await moveClients({ clock, tree, sides, limitMs: 300, signal }, read.value).catch((error: unknown) => {
-      const isTold = error instanceof ServerRefused || String(error).includes('The store does not answer')
-      if (!isTold) this.checks.violations.add(String(error))
-    })
+    await moveClients({ clock, tree, sides, limitMs: 300, endsTransactions: false, signal }, read.value).catch(
+      (error: unknown) => {
+        const isTold = error instanceof ServerRefused || String(error).includes('The store does not answer')
+        if (!isTold) this.checks.violations.add(String(error))
+      },
+    )
     if (this.#tool === process) this.#tool = null
   }
 

@@ -122,6 +122,10 @@ export class Agent {
       log: log.log('upgrade'),
       onChange: this.#routing.noticeCluster,
     })
+    server.ports.lifecycle.promotionCheck = {
+      applies: () => this.#upgrade.hasOtherSide,
+      passes: (signal) => this.#upgrade.allowsPromotion(signal),
+    }
   }
 
   /** SIGHUP, POST /reload. */
@@ -296,6 +300,7 @@ export class Agent {
     this.#backups.notice()
     this.#formation.notice()
     this.#upgrade.notice()
+    this.#parts.problems.report('upgrade_unfollowed', this.#upgrade.problem)
     const { memory } = this.#ha
     this.#lost.note(memory.store.view, this.#parts.clock.now())
     if (memory.store.dynamicConfig !== this.#dynamicInForce) await this.#useDynamic(memory.store.dynamicConfig)
@@ -306,10 +311,12 @@ export class Agent {
   }
 
   async #useDynamic(document: JsonObject): Promise<void> {
-    const same = JSON.stringify(document) === JSON.stringify(this.#dynamicInForce)
+    const before = this.#dynamicInForce
     this.#dynamicInForce = document
-    if (same) return
-    if (this.#parts.settings.changeDynamic(document)) await this.#applyConfiguration({ local: false, sighup: false })
+    if (JSON.stringify(document) === JSON.stringify(before) || !this.#parts.settings.changeDynamic(document)) return
+    // Clients wait while the record of an upgrade changes, and it has no settings for the server.
+    if (JSON.stringify({ ...document, upgrade: null }) !== JSON.stringify({ ...before, upgrade: null }))
+      await this.#applyConfiguration({ local: false, sighup: false })
   }
 
   /** In the order of spec configuration.md 7.3. */

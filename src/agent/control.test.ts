@@ -29,7 +29,12 @@ async function hanging(scene: (s: Scene) => void) {
     configuredTags: () => ({}),
     cloneProgress: () => null,
     coordinator: null,
-    routing: { picture: () => Promise.reject(new Error('not asked')), answer: () => false },
+    routing: {
+      picture: () => Promise.reject(new Error('not asked')),
+      answer: () => false,
+      arrive: () => {},
+      awaitArrivals: async () => [],
+    },
     logQueue: () => ({ size: 0, lost: 0 }),
     cycles: { cycles: 0, tookMs: 0 },
     insight: {

@@ -1,4 +1,4 @@
-import { isRouterName, parseHoldAnswer, printRoutingPicture } from '../cluster/routing.ts'
+import { isRouterName, parseArrival, parseHoldAnswer, printRoutingPicture } from '../cluster/routing.ts'
 import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'
 import { errorPage, json, text } from './response.ts'
@@ -22,10 +22,15 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
   return json(200, printRoutingPicture(await control.routing.picture(request, signal)))
 }
 
-/** `POST /routing`: what came of holding the clients of one pooler. */
+/** `POST /routing`: what came of holding the clients of one pooler, or that they have arrived after an upgrade. */
 export const routingAnswer: Handler = (request, { control }) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return errorPage(body.status)
+  const arrival = parseArrival(body.object)
+  if (arrival) {
+    control.routing.arrive(arrival)
+    return text(200, 'noted')
+  }
   const answer = parseHoldAnswer(body.object)
   if (typeof answer === 'string') return text(400, answer)
   return control.routing.answer(answer) ? text(200, 'noted') : text(404, 'there is no such handover any more')

@@ -1,14 +1,24 @@
+import { isRouterName } from '../cluster/routing.ts'
 import { type Handler, onItsOwn } from './call.ts'
 import { text } from './response.ts'
 
 const LIMIT_MS = 8000
+const ARRIVAL_MS = 6000
 
-/** `POST /upgrade`: makes this side of an upgrade what the record in the store says, and answers when it is so. */
-export const followUpgrade: Handler = async (_request, call) => {
+/**
+ * `POST /upgrade`: makes this side of an upgrade what the record in the store says, and answers when it is so.
+ * With `?routers=a,b` it also waits until these routers lead their clients here.
+ */
+export const followUpgrade: Handler = async ({ query }, call) => {
   const { control } = call
   if (!control.followUpgrade) return text(503, 'this agent takes no part in upgrades')
   const answer = await onItsOwn(call, LIMIT_MS, (budget) => control.followUpgrade?.(budget) ?? NOT_ASKED)
-  return text(answer.ok ? 200 : 503, answer.text)
+  if (!answer.ok) return text(503, answer.text)
+  const routers = query.get('routers')?.split(',').filter(isRouterName) ?? []
+  const missing = await control.routing.awaitArrivals(routers, ARRIVAL_MS, call.signal)
+  return missing.length === 0
+    ? text(200, answer.text)
+    : text(503, `these routers have not arrived: ${missing.join(', ')}`)
 }
 
 const NOT_ASKED = Promise.resolve({ ok: false, text: 'not asked' })

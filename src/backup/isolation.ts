@@ -44,7 +44,7 @@ export async function startIsolated(place: CopyPlace, clock: Clock, signal: Abor
   // What ALTER SYSTEM has set counts more than the main file.
   await appendFile(join(dataDir, 'postgresql.auto.conf'), `\n${printSettings(settings)}`)
   const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
-  process.once('exit', endToo)
+  process.prependOnceListener('exit', endToo)
   try {
     return await startCopy(place, clock, signal)
   } finally {

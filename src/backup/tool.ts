@@ -62,7 +62,7 @@ export function runTool(argv: readonly string[], options: ToolOptions): Promise<
     signal.addEventListener('abort', cancel, { once: true })
     // Ctrl-C ends matriarchctl at once: what it began must not fill the disk for hours.
     const endToo = (): void => signalGroup(child.pid, 'SIGTERM')
-    process.once('exit', endToo)
+    process.prependOnceListener('exit', endToo)
     child.once('spawn', () => {
       if (inBackground && child.pid !== undefined) trySetPriority(child.pid)
     })

@@ -349,6 +349,12 @@ export interface HoldAnswer {
   readonly open: number
 }
 
+export interface Arrival {
+  readonly router: string
+  /** The epoch in which the router has led its clients to this member */
+  readonly epoch: number
+}
+
 export interface WorkerEvent {
   readonly type: 'before_demote' | 'before_promote' | 'after_promote'
   readonly group: number

@@ -35,6 +35,8 @@ export const PROBLEM_CODES = [
   'way_back',
   /** A step of an upgrade in place fails again and again. */
   'upgrade_stuck',
+  /** The other side of an upgrade does not follow, and its slots keep WAL here. */
+  'upgrade_unfollowed',
   /** From a newer agent. */
   'other',
 ] as const

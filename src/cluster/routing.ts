@@ -56,6 +56,16 @@ export interface HoldAnswer {
   readonly open: number
 }
 
+/** A router leads its clients to the member that it tells so, in this epoch: `POST /routing`. */
+export interface Arrival {
+  readonly router: string
+  readonly epoch: number
+}
+
+export function parseArrival({ router, epoch }: JsonObject): Arrival | null {
+  return typeof router === 'string' && isRouterName(router) && isCount(epoch) ? { router, epoch } : null
+}
+
 /** Names that a router may give itself. */
 export function isRouterName(name: string): boolean {
   return /^[\w.:-]{1,64}$/.test(name)

@@ -1,4 +1,4 @@
-import type { HandoverReason, HoldAnswer, RoutingPicture } from '../cluster/routing.ts'
+import type { Arrival, HandoverReason, HoldAnswer, RoutingPicture } from '../cluster/routing.ts'
 
 /** What came of asking the poolers to let their clients wait. */
 export interface HoldReport {
@@ -48,4 +48,7 @@ export interface RoutingDesk {
   ): Promise<RoutingPicture>
   /** @returns false: there is no such handover any more */
   answer(answer: HoldAnswer): boolean
+  arrive(arrival: Arrival): void
+  /** Waits until these routers have arrived in the present epoch. @returns those that have not */
+  awaitArrivals(routers: readonly string[], limitMs: number, signal: AbortSignal): Promise<readonly string[]>
 }

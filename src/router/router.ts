@@ -12,6 +12,7 @@ import { step } from './core/step.ts'
 import { Haproxy } from './haproxy/haproxy.ts'
 import { discover } from './members/discovery.ts'
 import { Members } from './members/members.ts'
+import { refusesConnections } from './members/probe.ts'
 import { type Held, Pooler, textOf } from './pgbouncer/pooler.ts'
 
 export interface RouterParts {
@@ -26,6 +27,7 @@ const LOOK_MS = 1000
 const EARLY_MS = 200
 /** How soon a router that was told to look has decided. */
 const NOTICED_MS = 500
+const CONNECT_MS = 4000
 const LOST = 'the primary is lost'
 const ELSEWHERE: Held = { outcome: 'held', open: 0 }
 const NEVER = new AbortController().signal
@@ -129,8 +131,10 @@ export class Router {
         const proxies = this.#haproxies.map((haproxy) => haproxy.point(to))
         const areLed = await this.#leadPoolers(to)
         const where = `${to.member} (${to.host}:${to.port}, timeline ${to.timeline})`
-        if (areLed && (await Promise.all(proxies)).every(Boolean))
+        if (areLed && (await Promise.all(proxies)).every(Boolean)) {
           log.info(`${scope}: clients go to ${where}${this.#waited(before)}`)
+          if (to.epoch > (before.target?.epoch ?? 0)) void this.#arrive(to)
+        }
         if (cut)
           for (const pooler of this.#poolers) pooler.cut(whom).catch((error: unknown) => log.warning(textOf(error)))
         return
@@ -143,6 +147,14 @@ export class Router {
         await this.#leadPoolers(before.target)
         log.warning(`${scope}: no member can be written to${this.#waited(before)}: clients see errors`)
     }
+  }
+
+  /** `matriarchctl upgrade` waits for this. The other side has another port, which a firewall may not know. */
+  async #arrive(at: Target): Promise<void> {
+    const { clock, log, name } = this.#parts
+    if (await refusesConnections(at, clock, NEVER, CONNECT_MS))
+      log.error(`${this.#config.scope}: this host cannot connect to ${at.host}:${at.port}`)
+    else await this.#members.arrive(at.member, { router: name, epoch: at.epoch })
   }
 
   async #hold(handover: Handover | null): Promise<void> {

@@ -33,6 +33,9 @@ export const SESSION_OPTIONS = [
   'default_transaction_read_only=off',
   'statement_timeout=0',
   'matriarch_upgrade.ddl=on',
+  // Event triggers that audit DDL would note the password, and write rows that the other side has too.
+  'session_replication_role=replica',
+  'pgaudit.log=none',
   'pg_stat_statements.track=none',
   'log_statement=none',
   'log_min_duration_statement=-1',

@@ -53,7 +53,7 @@ after(async () => {
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell, 3 * LIMIT_MS)
 
 async function moves(action: 'switch' | 'back', ...options: readonly string[]): Promise<void> {
-  const { code, stdout, stderr } = await newer.upgrade(action, ...options)
+  const { code, stdout, stderr } = await newer.upgrade(action, '--limit', '8', ...options)
   assert.equal(code, 0, `${stdout}${stderr}`)
   assert.match(stdout, /They waited for \d+ ms/)
   await clients.goOn(LIMIT_MS)
@@ -123,9 +123,10 @@ told('a tool that is killed while clients wait leaves one side open, and never b
   const config = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as {
     upgrade: { step: number; moving: boolean }
   }
-  // As it stands in the store when the tool has died right after its first step.
+  // As it stands in the store when the tool has died while clients wait.
   const moving = { ...config.upgrade, step: config.upgrade.step + 1, moving: true }
   assert.equal((await old.rest('PATCH', '/config', { upgrade: moving }))?.status, 200)
+  assert.equal((await old.rest('POST', '/upgrade', undefined, LIMIT_MS))?.status, 200)
   const rights = 'SELECT datacl::text AS rights FROM pg_database WHERE datname = current_database()'
   await until('the old side is closed', LIMIT_MS, async () => (await old.sql(rights))[0]?.['rights'] !== null)
   await until('clients go on', ABANDONED_MS, async () => (await old.sql(rights))[0]?.['rights'] === null)

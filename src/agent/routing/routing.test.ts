@@ -156,3 +156,14 @@ test('a router of another cluster is answered at once, and no primary waits for 
   await routing.picture({ ...request, since: seq }, NEVER)
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
 })
+
+test('a router has arrived when it says so for the present epoch', async () => {
+  const { clock, routing, ask } = member()
+  await ask()
+  const missing = routing.awaitArrivals(['app1', 'elsewhen', 'silent'], 5000, NEVER)
+  routing.arrive({ router: 'app1', epoch: 0 })
+  routing.arrive({ router: 'elsewhen', epoch: 3 })
+  await settle()
+  await clock.advance(5000)
+  assert.deepEqual(await missing, ['elsewhen', 'silent'])
+})

@@ -1,4 +1,4 @@
-import type { Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
+import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
 import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
@@ -45,6 +45,8 @@ export class Routing implements Routers, RoutingDesk {
   #handovers = 0
   #asked: readonly string[] = []
   readonly #answers = new Map<string, HoldAnswer>()
+  /** The epoch in which each router last led its clients here. */
+  readonly #arrivals = new Map<string, number>()
   /** Routers that answered when they were last asked, in time or not. */
   readonly #reliable = new Set<string>()
   /** Without credentials for the REST server anybody can say that he is a router: he delays one stop, not each. */
@@ -95,6 +97,23 @@ export class Routing implements Routers, RoutingDesk {
     if (isAsked) this.#answers.set(answer.router, answer)
     this.#news.tell()
     return true
+  }
+
+  arrive({ router, epoch }: Arrival): void {
+    // The roster bounds the names that are kept.
+    const { present } = this
+    for (const known of this.#arrivals.keys()) if (!present.includes(known)) this.#arrivals.delete(known)
+    this.#arrivals.set(router, epoch)
+    this.#news.tell()
+  }
+
+  async awaitArrivals(routers: readonly string[], limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
+    const { clock, facts } = this.#parts
+    const deadline = later(clock.now(), limitMs)
+    const missing = (): readonly string[] => routers.filter((router) => this.#arrivals.get(router) !== facts().epoch)
+    while (missing().length > 0 && clock.now() < deadline && !signal.aborted)
+      await this.#news.next(elapsedMs(clock.now(), deadline), signal)
+    return missing()
   }
 
   get present(): readonly string[] {

@@ -112,7 +112,7 @@ export class InPlaceUpgrade {
       hasWorkFolder: new UpgradeFolder(this.#dataDir).isThere,
     })
     this.#isWayBack = duty.kind === 'keep the way back'
-    const text = `it keeps the data of PostgreSQL ${record?.old.major} as the way back, and cannot take over: matriarchctl upgrade finish`
+    const text = `it keeps the data of PostgreSQL ${record?.old.major} as the way back, and cannot take over. When you have tested the new version: matriarchctl upgrade finish`
     if (problems.report('way_back', this.#isWayBack ? text : null)) wake()
     if (duty.kind === 'serve') problems.report('upgrade_stuck', null)
     return duty

@@ -194,6 +194,8 @@ export function fakeAgent(
         return ROUTING
       },
       answer: ({ handover }) => handover === ROUTING.handover?.id,
+      arrive: () => {},
+      awaitArrivals: async (routers) => routers,
     },
     insight: {
       view: () => agent.current.view,

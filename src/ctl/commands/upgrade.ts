@@ -1,4 +1,6 @@
 import { isAbsolute, resolve } from 'node:path'
+import { lockOwner } from '../../cluster/view.ts'
+import { unsubscribed } from '../../upgrade/following/following.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, float, integer, optional, text, withDefault, word } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
@@ -15,7 +17,7 @@ import { copyCluster, writeMemberFile } from '../upgrade/new-member.ts'
 import { prepare } from '../upgrade/prepare.ts'
 import { rehearse } from '../upgrade/rehearse.ts'
 import { recordOf, withSides } from '../upgrade/sides.ts'
-import { agentRoles, statusText, upgradeStatus } from '../upgrade/status.ts'
+import { agentRoles, oneSideText, statusText, upgradeStatus } from '../upgrade/status.ts'
 
 /** As `--strict`: the answer is no. */
 const REFUSED = 3
@@ -52,7 +54,7 @@ export default defineCommand({
     restPort: integer('--rest-port', 'Port of its REST server (default: the next one)'),
     inPlace: flag('--in-place', 'check and rehearse judge for an upgrade in place'),
     keep: text('--keep', 'The replica that keeps the old data (in-place; default: the last by name)', 'NAME'),
-    force: flag('--force', 'Do not ask for confirmation at any point'),
+    force: flag('--force', 'Do not ask for confirmation; switch and back end transactions that stay open'),
     afterSwitchover: flag(
       '--after-switchover',
       'A new leader of either side came by a planned switchover: no rows are missing',
@@ -66,6 +68,8 @@ export default defineCommand({
     const cluster = clusterName(session, given)
     const { limit } = options
     if (!(limit > 0 && limit <= 8)) throw new UsageError('--limit: expected seconds, more than 0 and at most 8')
+    if (action === 'prepare' || (['check', 'rehearse'].includes(action) && !options.inPlace))
+      refuseSingleClusterStore(session, cluster, major(options.to))
     const inPlace = ['status', 'back', 'finish', 'abort'].includes(action)
       ? await latestInPlace(session, cluster)
       : null
@@ -99,14 +103,29 @@ export default defineCommand({
           to: action === 'switch' ? 'new' : 'old',
           limitMs: limit * 1000,
           isAfterSwitchover: options.afterSwitchover,
+          endsTransactions: options.force,
         })
       case 'finish':
-        return inPlace ? finishInPlace(session, inPlace) : finish(session, cluster)
+        return inPlace ? finishInPlace(session, inPlace, options.force) : finish(session, cluster)
       case 'abort':
         return inPlace ? abortInPlace(session, inPlace) : abort(session, cluster)
     }
   },
 })
+
+/** The agents of two clusters cannot read one record in these stores. */
+function refuseSingleClusterStore({ stores: { section } }: Session, cluster: string, to: number): void {
+  if (section !== 'raft' && section !== 'kubernetes') return
+  const lines = [
+    `The upgrade with a second cluster needs etcd, Consul or ZooKeeper, and ${cluster} uses ${section}. Upgrade it in place:`,
+    `  matriarchctl upgrade check ${cluster} --to ${to} --in-place`,
+    `  matriarchctl upgrade in-place ${cluster} --to ${to}`,
+    ...(section === 'kubernetes'
+      ? ['If the operator runs the cluster, raise the version in its manifest instead']
+      : []),
+  ]
+  throw new CtlError(lines.join('\n'))
+}
 
 interface CheckOptions {
   readonly to: number
@@ -136,7 +155,13 @@ async function status(session: Session, cluster: string): Promise<void> {
   const stored = await recordOf(session, cluster)
   if (!stored) throw new CtlError(`${cluster} is not being upgraded: matriarchctl upgrade check ${cluster} --to MAJOR`)
   const { record } = stored
+  const { view } = (await readSnapshot(session, record.peer, null)).groups[0]
+  if (record.isFinished || lockOwner(view) === null) return session.terminal.write(oneSideText(cluster, record, view))
   await withSides(session, cluster, record, async (sides) => {
+    if ((await unsubscribed(sides.new.server, record.slots)).length > 0)
+      return session.terminal.write(
+        `Clients are on ${cluster}\n  ${record.peer} does not follow yet: run upgrade prepare again\n`,
+      )
     session.terminal.write(statusText(cluster, await upgradeStatus(record, sides, agentRoles(session))))
   })
 }

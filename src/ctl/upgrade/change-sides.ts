@@ -20,13 +20,14 @@ export interface ChangeOptions {
   readonly limitMs: number
   /** Whoever asks knows that new leaders came by planned switchovers, which lose nothing. */
   readonly isAfterSwitchover: boolean
+  readonly endsTransactions: boolean
 }
 
 /** Moves the clients to the other side. Until they wait nothing happens to them. */
 export async function changeSides(
   session: Session,
   scope: string,
-  { to, limitMs, isAfterSwitchover }: ChangeOptions,
+  { to, limitMs, isAfterSwitchover, endsTransactions }: ChangeOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = session
   const known = await recordOf(session, scope)
@@ -56,16 +57,25 @@ export async function changeSides(
     for (const database of Object.keys(record.slots))
       if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)
     await carryRights(left, sides[to].server)
+    const routers = await sides[record.clients].routers()
     const stored = await recordOf(session, scope)
     if (stored?.record.step !== record.step)
       throw new CtlError('Somebody else has changed the upgrade meanwhile: try again')
     const tree = await openTree(session, scope)
-    const moved = await moveClients({ clock, tree, sides, limitMs, signal }, stored)
+    const moved = await moveClients({ clock, tree, sides, limitMs, endsTransactions, signal }, stored)
     if (moved.kind === 'called off')
       throw new CtlError(`Clients stay on ${sides[otherSide(to)].scope}: ${moved.reason}`)
     if (moved.kind === 'not open yet')
       throw new CtlError(`Clients belong to ${name} now, and go on when its agent opens it: ${moved.reason}`)
     for (const { name: step, tookMs } of moved.steps) session.log.info(`${step}: ${Math.round(tookMs)} ms`)
+    const problem = await sides[to].awaitRouters(routers)
+    if (problem !== null)
+      throw new CtlError(
+        `${name} is open, but clients may not reach it. ${problem}. See the log of each router, or return: matriarchctl upgrade ${to === 'new' ? 'back' : 'switch'} ${scope}`,
+      )
+    if (sides[to].group.view.members.length < sides[record.clients].group.view.members.length)
+      session.log.warning(`${name} has fewer members than the side that clients have left: matriarchctl list ${name}`)
+    if (routers.length === 0) session.log.warning(`There is no router: lead your clients to ${name} yourself`)
     terminal.write(`Success: clients are on ${name}. They waited for ${Math.round(moved.heldMs)} ms\n`)
   })
 }

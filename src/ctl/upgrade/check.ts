@@ -76,7 +76,7 @@ export function checkText(cluster: string, { source, target, findings }: Checked
     stops.length === 0
       ? 'Nothing stands in the way.'
       : `${stops.length} ${stops.length === 1 ? 'thing has' : 'things have'} to be mended first.`
-  return `${head}${part('Stands in the way', stops)}${part('Will be different', differs)}\n${verdict}\n`
+  return `${head}${part('Stands in the way', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Will be different', differs)}\n${verdict}\n`
 }
 
 function part(title: string, findings: readonly Finding[]): string {

@@ -1,7 +1,8 @@
-import { isObject, type JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/json.ts'
 import type { DynamicConfig } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { printUpgradeRecord, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { withoutUpgradeSettings } from '../../upgrade/core/settings.ts'
 import { removeTraces, unsubscribe } from '../../upgrade/following/following.ts'
 import { setSide, sideState } from '../../upgrade/following/side.ts'
 import { CtlError, messageOf } from '../errors.ts'
@@ -73,7 +74,7 @@ async function withSide(session: Session, scope: string, work: (side: ClusterSid
   }
 }
 
-/** Also gives up the slots of the upgrade. */
+/** Also gives up the slots and settings of the upgrade. */
 async function writeSection(
   session: Session,
   scope: string,
@@ -83,16 +84,8 @@ async function writeSection(
 ): Promise<void> {
   const tree = await openTree(session, scope)
   const written = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) =>
-    tree.writeConfig({ ...withoutSlots(config.document, record), upgrade }, config.version, budget),
+    tree.writeConfig({ ...withoutUpgradeSettings(config.document, record), upgrade }, config.version, budget),
   )
   if (written.kind !== 'done')
     throw new CtlError(`The configuration of ${scope} was not changed: ${written.reason}. Run this again`)
-}
-
-function withoutSlots(document: JsonObject, { slots }: UpgradeRecord): JsonObject {
-  const { slots: section, ...others } = document
-  if (!isObject(section)) return document
-  const own = Object.values(slots)
-  const kept = Object.fromEntries(Object.entries(section).filter(([name]) => !own.includes(name)))
-  return Object.keys(kept).length === 0 ? others : { ...others, slots: kept }
 }

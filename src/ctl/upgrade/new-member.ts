@@ -1,4 +1,6 @@
-import { writeFile } from 'node:fs/promises'
+import { rmSync } from 'node:fs'
+import { realpath, rename, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { isObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { printYaml } from '../../config/yaml-print.ts'
@@ -9,6 +11,7 @@ import { copyAccessFiles, makeNewData } from '../../upgrade/copy/new-data.ts'
 import type { SourceFacts } from '../../upgrade/core/facts.ts'
 import { newMemberDocument } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer } from '../../upgrade/core/record.ts'
+import { sharedParameters } from '../../upgrade/following/compare.ts'
 import { alignSlots, unsubscribed } from '../../upgrade/following/following.ts'
 import { notePosition, setSide } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
@@ -42,12 +45,16 @@ export async function writeMemberFile(session: Session, scope: string, options: 
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const server = leaderServer(session, scope, group)
   const sql = `SELECT current_setting('server_version_num'), left(rolpassword, 3) FROM pg_catalog.pg_authid WHERE rolname = current_user`
-  const [[version, hash] = []] = await server.rows(MAINTENANCE_DATABASE, sql).finally(() => server.close())
+  const [[[version, hash] = []], parameters] = await Promise.all([
+    server.rows(MAINTENANCE_DATABASE, sql),
+    sharedParameters(server),
+  ]).finally(() => server.close())
   const { record, config: dynamic } = stored
   const document = newMemberDocument(config.document, {
     ...options,
     from: Math.floor(Number(version) / 10_000),
     hashesByMd5: hash === 'md5',
+    parameters,
     old: scope,
     binDir: target.binDir,
     dynamic: dynamic.document,
@@ -63,6 +70,7 @@ export async function writeMemberFile(session: Session, scope: string, options: 
     ? `${textForm(postgresql['data_dir'] ?? '')}, ${textForm(postgresql['listen'] ?? '')}`
     : ''
   terminal.write(`Success: ${file} (${place}). Read it, then start an agent with it\n`)
+  terminal.write('It has no callbacks, virtual_ip, watchdog, permanent slots, archive or backups of the old cluster\n')
 }
 
 /** The `bootstrap` command of the new cluster: copies the old one into the data directory, and turns the copy into the new version. */
@@ -88,6 +96,10 @@ export async function copyCluster(
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
     const here = await collationVersion(signal)
+    // An agent would take a half-made data directory for a cluster: the data move there when they are whole.
+    const dataDir = await realpath(member.dataDir).catch(() => member.dataDir)
+    const folder = scratchFolder(`${dataDir}.copy`)
+    const fresh = join(folder, 'new')
     let position = ''
     const made = await makeNewData(
       {
@@ -95,8 +107,8 @@ export async function copyCluster(
         old,
         target,
         user: server.login.user,
-        dataDir: member.dataDir,
-        workDir: `${member.dataDir}.copy`,
+        dataDir: fresh,
+        workDir: join(folder, 'old'),
         position: async () => {
           position = await alignSlots(server, record.slots)
           return { lsn: position, primary: { ...server.login, ...replicationUser(member) } }
@@ -104,7 +116,7 @@ export async function copyCluster(
         reindexes:
           (source.collationVersion !== null && source.collationVersion !== here) ||
           (await hasOtherIcu(source, server.login, target, signal)),
-        onStep: (step) => log.info(step),
+        onStep: (step) => session.terminal.writeError(`upgrade copy: ${step}\n`),
         finish: async ({ socketDir, port }, superuser) => {
           const own = new LeaderServer(session, { host: socketDir, port, user: superuser, password: null })
           try {
@@ -120,11 +132,20 @@ export async function copyCluster(
       signal,
     )
     if (made.kind === 'failed') throw new CtlError(`The copy has failed at ${made.step}: ${made.reason}`)
-    await copyAccessFiles(server, member.dataDir)
+    await copyAccessFiles(server, fresh)
+    await rename(fresh, dataDir)
     for (const { name, tookMs } of made.steps) log.info(`${name}: ${(tookMs / 1000).toFixed(1)} s`)
   } finally {
     server.close()
   }
+}
+
+/** Removes the folder now, and when this program ends in any way. */
+function scratchFolder(path: string): string {
+  const remove = (): void => rmSync(path, { recursive: true, force: true, maxRetries: 10 })
+  remove()
+  process.once('exit', remove)
+  return path
 }
 
 /** Only a running server says by which ICU it sorts. In doubt the answer is yes. */

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { agentKind } from '../../cluster/agent-kind.ts'
-import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
-import { newScope, slotSection } from '../../upgrade/core/member-file.ts'
-import { parseUpgradePointer, printUpgradeRecord, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { newScope } from '../../upgrade/core/member-file.ts'
+import { parseUpgradePointer, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { withUpgrade } from '../../upgrade/core/settings.ts'
 import {
   missingSlots,
   movedSlots,
@@ -28,8 +28,6 @@ import { type ClusterSide, openTree, recordOf, withSides } from './sides.ts'
 
 const SLOTS_LIMIT_MS = 120_000
 const POLL_MS = 500
-/** These cannot be shared by two clusters: their agents are the store, or the store is made for one cluster. */
-const NO_SECOND_CLUSTER = ['raft', 'kubernetes']
 
 export interface PrepareOptions {
   readonly to: number
@@ -67,7 +65,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   if (lockOwner(peer.view) === null) {
     terminal.write(
       `${scope} is prepared. Next, on each host of the new cluster:\n` +
-        `  matriarchctl upgrade member ${scope} --to ${options.to} --file /etc/matriarch/${record.peer}.yml\n` +
+        `  matriarchctl upgrade member ${scope} --to ${options.to}${options.binDir === null ? '' : ` --bin-dir ${options.binDir}`} --file /etc/matriarch/${record.peer}.yml\n` +
         `Start an agent with that file. When it leads ${record.peer}, run upgrade prepare again\n`,
     )
     return false
@@ -91,10 +89,6 @@ export async function prepare(session: Session, scope: string, options: PrepareO
 /** Writes down that there is an upgrade; from then on the agents take part. */
 async function begin(session: Session, scope: string, group: Group, options: PrepareOptions): Promise<UpgradeRecord> {
   const { view } = group
-  if (NO_SECOND_CLUSTER.includes(session.stores.section))
-    throw new CtlError(
-      `With ${session.stores.section} a second cluster cannot follow this one: use matriarchctl upgrade in-place`,
-    )
   const others = view.members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
   if (others.length > 0)
     throw new CtlError(`These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`)
@@ -129,20 +123,6 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   )
   if (written.kind !== 'done') throw new CtlError(`The configuration was not changed: ${written.reason}`)
   return record
-}
-
-/** The apply workers of PostgreSQL wait for the WAL writer: it makes the difference of 0.4 s to a switch. */
-const WAL_WRITER = { wal_writer_delay: '10ms' } as const
-
-function withUpgrade(document: JsonObject, record: UpgradeRecord): JsonObject {
-  const postgresql = isObject(document['postgresql']) ? document['postgresql'] : {}
-  const parameters = isObject(postgresql['parameters']) ? postgresql['parameters'] : {}
-  return {
-    ...document,
-    postgresql: { ...postgresql, parameters: { ...WAL_WRITER, ...parameters } },
-    slots: { ...(isObject(document['slots']) ? document['slots'] : {}), ...slotSection(record.slots) },
-    upgrade: printUpgradeRecord(record),
-  }
 }
 
 /** Both directions at once: the way back is there before the first client writes on the new version. */

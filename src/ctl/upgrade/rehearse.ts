@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { roomObstacle } from '../../backup/copy.ts'
+import { makeFolder, roomObstacle } from '../../backup/copy.ts'
 import { runTool } from '../../backup/tool.ts'
 import { memberAddress } from '../../cluster/member-rows.ts'
 import { bytesText } from '../../cluster/quantities.ts'
@@ -10,7 +10,7 @@ import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { isFree } from '../../upgrade/copy/base-copy.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, messageOf } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
 import type { Checked } from './check.ts'
@@ -83,6 +83,9 @@ export async function rehearse(
     { to, binDir },
     session.config.member?.binDir ?? null,
   )
+  await makeFolder(into).catch((error: unknown) => {
+    throw new CtlError(`--into needs a folder that this user can make: ${messageOf(error)}`)
+  })
   const from = copySource(session, group)
   terminal.write(
     `Rehearsing with a copy of ${bytesText(bytes)} from ${from.host}:${from.port} in ${into}. Clients go on\n`,
@@ -98,7 +101,7 @@ export async function rehearse(
         workDir: join(into, 'old'),
         position: null,
         reindexes: false,
-        onStep: (step) => session.log.info(step),
+        onStep: (step) => terminal.write(`  ${step} ...\n`),
         finish: async ({ socketDir, port }, superuser) => {
           const amcheck = join(target.binDir, 'pg_amcheck')
           // It came with PostgreSQL 14.

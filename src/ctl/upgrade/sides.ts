@@ -1,3 +1,4 @@
+import { leaderMember } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseUpgradePointer, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import type { MovingSide } from '../../upgrade/moving/move.ts'
@@ -18,6 +19,10 @@ export interface ClusterSide extends MovingSide {
   readonly scope: string
   readonly group: Group
   readonly server: LeaderServer
+  /** The routers that hear its leader, read anew. */
+  readonly routers: () => Promise<readonly string[]>
+  /** Waits until these routers lead their clients here. @returns why they do not; `null`: they do */
+  readonly awaitRouters: (routers: readonly string[]) => Promise<string | null>
 }
 
 export async function openTree({ stores, clock, signal }: Session, scope: string): Promise<Tree> {
@@ -43,17 +48,25 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
   const server = leaderServer(session, scope, group)
   const [leader] = leaderFirst(group)
   if (!leader) throw new CtlError(`The leader of ${scope} has no REST address`)
-  const follow = async (): Promise<string | null> => {
+  const post = async (endpoint: string): Promise<string | null> => {
     const answer = await callMember(session, leader, {
       method: 'POST',
-      endpoint: 'upgrade',
+      endpoint,
       body: null,
       limitMs: FOLLOW_MS,
     })
     if (answer.kind === 'answered' && answer.status === 200) return null
     return `${leader.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
   }
-  return { scope, group, server, primary: sideServer(server), follow }
+  return {
+    scope,
+    group,
+    server,
+    primary: sideServer(server),
+    follow: () => post('upgrade'),
+    routers: async () => leaderMember((await readSnapshot(session, scope, null)).groups[0].view)?.data.routers ?? [],
+    awaitRouters: (routers) => post(`upgrade?routers=${encodeURIComponent(routers.join(','))}`),
+  }
 }
 
 /** Works with the leaders of both clusters. */

@@ -59,3 +59,29 @@ test('upgrade names the old cluster to a user who gives it the new one', async (
   for (const action of ['status', 'back', 'finish'])
     assert.match((await world.run('upgrade', action, 'next')).err, /Name the old one in this command: orders\n/)
 })
+
+test('upgrade status says how far the new cluster is while that has no leader', async () => {
+  const upgrade = { peer: 'next', step: 1, clients: 'old', moving: false, slots: {} }
+  for (const [next, says] of [
+    [{}, /next is not made yet/],
+    [{ initialize: '' }, /The first member of next copies/],
+    [{ initialize: '7' }, /next has no leader/],
+  ] as const) {
+    const { out } = await testWorld({ orders: { ...ORDERS, config: { upgrade } }, next }).run('upgrade', 'status')
+    assert.match(out, /^Clients are on orders\n/)
+    assert.match(out, says)
+  }
+})
+
+test('on Raft and Kubernetes the way with a second cluster is refused at once, and the other way is named', async () => {
+  const world = testWorld({ orders: ORDERS })
+  for (const section of ['raft', 'kubernetes'] as const) {
+    world.storeSection = section
+    for (const action of ['check', 'rehearse', 'prepare'])
+      assert.match(
+        (await world.run('upgrade', action, '--to', '17')).err,
+        /\n +matriarchctl upgrade in-place orders --to 17\n/,
+      )
+    assert.match((await world.run('upgrade', 'check', '--to', '17', '--in-place')).err, /The primary cannot be asked/)
+  }
+})

@@ -34,6 +34,8 @@ export class Lifecycle implements ServerLifecycle {
   #launch: Launch | null = null
   /** Called before a promotion is requested. */
   onPromotion: () => void = () => {}
+  /** The agent's own question before a promotion. While it applies, it counts as a `pre_promote` script. */
+  promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> } | null = null
 
   constructor(parts: LifecycleParts) {
     this.#parts = parts
@@ -154,10 +156,11 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   hasPrePromoteScript(): boolean {
-    return Boolean(this.#parts.config().postgresql.prePromote)
+    return Boolean(this.#parts.config().postgresql.prePromote) || this.promotionCheck?.applies() === true
   }
 
   async prePromote(signal: AbortSignal): Promise<boolean> {
+    if (this.promotionCheck?.applies() && !(await this.promotionCheck.passes(signal))) return false
     const command = this.#parts.config().postgresql.prePromote
     if (!command) return true
     const code = await runHook(this.#parts, command, signal)

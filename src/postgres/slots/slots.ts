@@ -38,6 +38,11 @@ WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type 
 const CREATE_LOGICAL = `SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)
 WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND slot_name = $1)`
 
+const UPGRADE_SLOT = /^matriarch_upgrade_\d+$/
+/** Of the two sides of an upgrade, the one whose subscriptions rest is followed: its slots have been in use. */
+const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
+AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
+
 const ADVANCE_PHYSICAL = `SELECT pg_catalog.pg_replication_slot_advance(s.slot_name, m.lsn)
 FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.text[]), pg_catalog.unnest($2::pg_catalog.pg_lsn[])) AS m (name, lsn)
 JOIN pg_catalog.pg_replication_slots AS s ON s.slot_name OPERATOR(pg_catalog.=) m.name::pg_catalog.name AND NOT s.active`
@@ -182,10 +187,16 @@ export class ServerSlots implements ReplicationSlots {
       options: '-c statement_timeout=2000 -c search_path=pg_catalog',
       connect_timeout: '3',
     }
-    const question = { sql: CREATE_LOGICAL, parameters: [name, plugin], limitMs: STATEMENT_LIMIT_MS }
+    const isOfUpgrade = UPGRADE_SLOT.test(name)
+    const sql = isOfUpgrade ? CREATE_UNLESS_FOLLOWED : CREATE_LOGICAL
+    const question = { sql, parameters: [name, plugin], limitMs: STATEMENT_LIMIT_MS }
     const outcome = await askOnce(this.#parts, keywords, question, signal)
     if (outcome.kind !== 'rows')
       this.#failed(`Failed to create logical replication slot '${name}' plugin='${plugin}'`, outcome)
+    else if (isOfUpgrade && outcome.rows.length === 0)
+      this.#parts.log.error(
+        `The slot '${name}' is lost. A new one would hide that the other side of the upgrade lacks rows`,
+      )
   }
 
   /**

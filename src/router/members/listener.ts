@@ -1,5 +1,11 @@
-import { parseJson } from '../../cluster/json.ts'
-import { type HoldAnswer, parseRoutingPicture, printHoldAnswer, type RoutingPicture } from '../../cluster/routing.ts'
+import { type JsonObject, parseJson } from '../../cluster/json.ts'
+import {
+  type Arrival,
+  type HoldAnswer,
+  parseRoutingPicture,
+  printHoldAnswer,
+  type RoutingPicture,
+} from '../../cluster/routing.ts'
 import { later } from '../../cluster/time.ts'
 import type { HttpClient, HttpFailure, HttpResponse } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -92,12 +98,20 @@ export class MemberListener {
   /** Tells the member what came of holding clients. */
   async answer(answer: HoldAnswer): Promise<void> {
     if (this.#patroni.hears(answer)) return
+    await this.#tell(printHoldAnswer(answer), 'clients wait')
+  }
+
+  arrive(arrival: Arrival): Promise<void> {
+    return this.#tell({ ...arrival }, 'clients have arrived')
+  }
+
+  async #tell(body: JsonObject, news: string): Promise<void> {
     const { http, clock, log } = this.#parts
     const sent = await http.request(
-      { method: 'POST', url: this.#url, headers: this.#headers(), body: JSON.stringify(printHoldAnswer(answer)) },
+      { method: 'POST', url: this.#url, headers: this.#headers(), body: JSON.stringify(body) },
       { deadline: later(clock.now(), ANSWER_LIMIT_MS), signal: new AbortController().signal },
     )
-    if (sent.kind === 'failed') log.warning(`${this.#url} did not hear that clients wait: ${sent.reason}`)
+    if (sent.kind === 'failed') log.warning(`${this.#url} did not hear that ${news}: ${sent.reason}`)
   }
 
   #ask(signal: AbortSignal): Promise<HttpResponse | HttpFailure> {

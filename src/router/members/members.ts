@@ -1,4 +1,4 @@
-import type { HoldAnswer } from '../../cluster/routing.ts'
+import type { Arrival, HoldAnswer } from '../../cluster/routing.ts'
 import type { MemberSeen } from '../core/route.ts'
 import { type ListenerParts, MemberListener } from './listener.ts'
 
@@ -52,6 +52,10 @@ export class Members {
 
   async answer(member: string, answer: HoldAnswer): Promise<void> {
     await this.#listenerOf(member)?.answer(answer)
+  }
+
+  async arrive(member: string, arrival: Arrival): Promise<void> {
+    await this.#listenerOf(member)?.arrive(arrival)
   }
 
   hurry(): void {

@@ -9,8 +9,9 @@ export function refusesConnections(
   { host, port }: { readonly host: string; readonly port: number },
   clock: Clock,
   parent: AbortSignal,
+  limitMs = LIMIT_MS,
 ): Promise<boolean> {
-  const { signal, done } = clock.deadline(later(clock.now(), LIMIT_MS), parent)
+  const { signal, done } = clock.deadline(later(clock.now(), limitMs), parent)
   return new Promise((resolve) => {
     const socket = connect({ host, port })
     const end = (refuses: boolean): void => {

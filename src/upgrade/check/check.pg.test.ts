@@ -110,3 +110,23 @@ test('definitions that a release does not know are found without copying a row',
 test('a version that is not here is named with the folders in which it was searched', async () => {
   assert.deepEqual(await findInstallation(99, null, signal), ['/usr/lib/postgresql/99/bin', '/usr/pgsql-99/bin'])
 })
+
+test('policies and functions that would stop a subscription are found', async () => {
+  const calling = (name: string, call: string, setting = ''): string =>
+    `CREATE FUNCTION ${name}(int) RETURNS int IMMUTABLE LANGUAGE plpgsql ${setting} AS 'BEGIN RETURN ${call}; END';
+    CREATE INDEX ON good (${name}(a));`
+  await cluster.sql(`${calling('plain', 'abs($1)')} ${calling('loose', 'abs(plain($1))')} ${calling('exact', 'public.plain($1)')}
+    ${calling('mended', 'plain($1)', 'SET search_path = public')}
+    ALTER TABLE app.bait ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+    ALTER TABLE good ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`)
+  const [database] = (await inspectSource(server)).databases
+  assert.deepEqual([database?.pathFunctions.names, database?.forcedPolicies.names], [['loose(integer)'], ['app.bait']])
+})
+
+test('a generated column counts only in the replica identity', async () => {
+  const generated = 'b int GENERATED ALWAYS AS (a + 1) STORED'
+  await cluster.sql(
+    `CREATE TABLE inside (a int, ${generated} PRIMARY KEY); CREATE TABLE beside (a serial PRIMARY KEY, ${generated})`,
+  )
+  assert.deepEqual((await inspectSource(server)).databases[0]?.generatedKeys.names, ['public.inside'])
+})

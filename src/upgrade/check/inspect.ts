@@ -60,6 +60,17 @@ const INCOMPARABLE_COLUMN = `(WITH RECURSIVE part(name, type) AS (
     WHERE opcdefault AND amname IN ('btree', 'hash') AND (opcintype = type OR opcintype IN (
       SELECT casttarget FROM pg_catalog.pg_cast WHERE castsource = type AND castmethod = 'b' AND castcontext = 'i'))))`
 
+/** Only its text says what a function calls: a name without a schema, before a parenthesis, that is no built-in function. */
+const PATH_FUNCTIONS = `SELECT own.oid::regprocedure::text AS name FROM pg_catalog.pg_proc AS own
+  WHERE own.oid >= 16384 AND coalesce(proconfig::text, '') !~ 'search_path=' AND EXISTS (
+    SELECT FROM pg_catalog.pg_depend WHERE refclassid = 'pg_proc'::regclass AND refobjid = own.oid
+      AND (classid IN ('pg_class'::regclass, 'pg_constraint'::regclass) OR classid = 'pg_attrdef'::regclass AND provolatile = 'i')) AND EXISTS (
+    SELECT FROM regexp_matches(own.prosrc, '(?<![.[:alnum:]_])([[:alnum:]_]+) *[(]', 'g') AS call
+    WHERE (SELECT bool_and(pronamespace <> 'pg_catalog'::regnamespace) FROM pg_catalog.pg_proc WHERE proname = lower(call[1])::name))`
+
+const WITH_GENERATED = `SELECT DISTINCT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_attribute AS part ON attrelid = pg_class.oid
+  WHERE relkind = 'r' AND relpersistence = 'p' AND atthasdef AND NOT attisdropped AND to_json(part)->>'attgenerated' <> ''`
+
 const DATABASE = `SELECT json_build_object(
   'without_key', (SELECT coalesce(json_agg(tables), '[]') FROM (
     SELECT ${FULL_NAME} AS name, pg_catalog.pg_table_size(class.oid) AS bytes, ${INCOMPARABLE_COLUMN} AS incomparable,
@@ -74,7 +85,14 @@ const DATABASE = `SELECT json_build_object(
   'unlogged', ${named(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND ${USER_TABLE}`)},
   'materialized', ${named(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class WHERE relkind = 'm' AND ${USER_TABLE}`)},
   'triggers', ${named(`SELECT format('%I on %s', tgname, tgrelid::regclass) AS name FROM pg_catalog.pg_trigger
-    WHERE NOT tgisinternal AND tgenabled IN ('A', 'R')`)},
+    WHERE NOT tgisinternal AND tgenabled IN ('A', 'R')
+    UNION ALL SELECT format('event trigger %I', evtname) FROM pg_catalog.pg_event_trigger WHERE evtenabled IN ('A', 'R')`)},
+  'forced_policies', ${named(`SELECT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_roles AS owner ON owner.oid = relowner
+    WHERE relkind = 'r' AND relpersistence = 'p' AND relrowsecurity AND relforcerowsecurity AND NOT rolsuper AND NOT rolbypassrls`)},
+  'generated_keys', ${named(`${WITH_GENERATED} AND EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = attrelid AND attnum = ANY (indkey)
+    AND (indisreplident OR indisprimary AND relreplident <> 'i'))`)},
+  'generated_in_full', ${named(`${WITH_GENERATED} AND relreplident = 'f'`)},
+  'path_functions', ${named(PATH_FUNCTIONS)},
   'extensions', (SELECT json_agg(extname ORDER BY extname) FROM pg_catalog.pg_extension),
   'subscriptions', ${named(`SELECT subname AS name FROM pg_catalog.pg_subscription
     WHERE subdbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()) AND subname NOT LIKE '${OWN_PREFIX}%'`)},
@@ -130,6 +148,10 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
     unloggedTables: namedOf(facts['unlogged']),
     materializedViews: namedOf(facts['materialized']),
     eagerTriggers: namedOf(facts['triggers']),
+    forcedPolicies: namedOf(facts['forced_policies']),
+    generatedKeys: namedOf(facts['generated_keys']),
+    generatedInFull: namedOf(facts['generated_in_full']),
+    pathFunctions: namedOf(facts['path_functions']),
     extensions: texts(facts['extensions']),
     subscriptions: namedOf(facts['subscriptions']),
     icuIndexes: namedOf(facts['icu_indexes']),
@@ -137,8 +159,11 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
   }
 }
 
+/** Compiling these queries takes seconds, running them milliseconds. PostgreSQL 10 does not have the setting. */
+const NO_JIT = `DO $$ BEGIN PERFORM set_config(name, 'off', true) FROM pg_catalog.pg_settings WHERE name = 'jit'; END $$`
+
 async function ask(server: Server, database: string, sql: string): Promise<JsonObject> {
-  const [row] = await server.rows(database, sql)
+  const [row] = await server.rows(database, `${NO_JIT}; ${sql}`)
   const answer = parseJson(row?.[0] ?? '')
   if (!isObject(answer)) throw new ServerRefused(`database ${database}: an answer that cannot be read`, null)
   return answer

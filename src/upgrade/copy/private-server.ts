@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { CopyPlace } from '../../backup/copy.ts'
+import { type CopyPlace, signalCopy } from '../../backup/copy.ts'
 import { runTool, type ToolOutcome } from '../../backup/tool.ts'
 
 const START_MS = 600_000
@@ -21,9 +21,12 @@ export async function withPrivateServer(
   const options = `-c listen_addresses='' -c unix_socket_directories='${socketDir}' -c port=${port} -c archive_mode=off -c max_logical_replication_workers=0`
   const started = await pgCtl('-l', logFile, '-o', options, 'start')
   if (started.kind === 'failed') return started.reason
+  const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
+  process.prependOnceListener('exit', endToo)
   try {
     await work()
   } finally {
+    process.removeListener('exit', endToo)
     await runTool([join(binDir, 'pg_ctl'), '-D', dataDir, '-w', '-m', 'fast', 'stop'], {
       limitMs: START_MS,
       signal: new AbortController().signal,

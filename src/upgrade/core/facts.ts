@@ -25,6 +25,14 @@ export interface DatabaseFacts {
   readonly materializedViews: Named
   /** Triggers that fire for replicated rows too. */
   readonly eagerTriggers: Named
+  /** Tables whose row-level security binds their owner too. */
+  readonly forcedPolicies: Named
+  /** Tables with a generated column in their key. */
+  readonly generatedKeys: Named
+  /** Tables with a generated column and `REPLICA IDENTITY FULL`. */
+  readonly generatedInFull: Named
+  /** Functions in indexes, constraints and generated columns that call others by way of `search_path`. */
+  readonly pathFunctions: Named
   readonly extensions: readonly string[]
   readonly subscriptions: Named
   /** Indexes whose order depends on a collation of the operating system. */

@@ -32,6 +32,9 @@ export function findingsOf(source: SourceFacts, target: TargetFacts): readonly F
     ...ofServer(source),
     ...source.databases.flatMap((database) => [
       ...ofDatabase(database),
+      ...ofGenerated(database, target),
+      ...ofPolicies(database, target),
+      ...ofSearchPath(database, 'stops', 'Replication'),
       ...ofExtensions(database, target),
       ...ofJobs(database),
     ]),
@@ -47,6 +50,9 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts): reado
     ...ofCollation(source, target, 'Build them anew: reindexdb --all --concurrently'),
     ...ofAnyWay(source),
     ...source.databases.flatMap((database) => ofExtensions(database, target)),
+    ...(target.major < 17 ? [] : source.databases).flatMap((database) =>
+      ofSearchPath(database, 'differs', 'From PostgreSQL 17 on, ANALYZE'),
+    ),
     ...subscribers.map(({ name, subscriptions }) =>
       differs(name, `pg_upgrade keeps the state of subscriptions only from PostgreSQL 17 on: ${named(subscriptions)}`, [
         'Stop the writes at their publisher first. Afterwards: ALTER SUBSCRIPTION ... ENABLE, and REFRESH PUBLICATION',
@@ -184,7 +190,7 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
     found.push(
       stops(
         name,
-        `${count(tablesWithoutKey.length, 'table has', 'tables have')} no primary key, so changed rows cannot be followed`,
+        `${count(tablesWithoutKey.length, 'table has', 'tables have')} no primary key, or a deferrable one, so changed rows cannot be followed`,
         tablesWithoutKey.map(({ name: table, incomparableColumn }) =>
           incomparableColumn === null
             ? `ALTER TABLE ${table} REPLICA IDENTITY FULL;`
@@ -209,7 +215,7 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
   if (eagerTriggers.count > 0)
     found.push(
       stops(name, `Triggers would fire a second time for replicated rows: ${named(eagerTriggers)}`, [
-        'ALTER TABLE ... ENABLE TRIGGER, without ALWAYS or REPLICA',
+        'ALTER TABLE ... ENABLE TRIGGER, or ALTER EVENT TRIGGER ... ENABLE, without ALWAYS or REPLICA',
       ]),
     )
   if (subscriptions.count > 0)
@@ -227,6 +233,36 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
       ]),
     )
   return found
+}
+
+/** Generated columns are not sent. From 18 on PostgreSQL misses them in `REPLICA IDENTITY FULL` too. */
+function ofGenerated({ name, generatedKeys, generatedInFull }: DatabaseFacts, target: TargetFacts): readonly Finding[] {
+  return [generatedKeys, ...(target.major < 18 ? [] : [generatedInFull])]
+    .filter((tables) => tables.count > 0)
+    .map((tables) =>
+      stops(
+        name,
+        `A generated column is part of the replica identity, so changed rows cannot be followed: ${named(tables)}`,
+        ['Upgrade in place, or ALTER TABLE ... REPLICA IDENTITY USING INDEX with a unique index on other columns'],
+      ),
+    )
+}
+
+/** From 16 on a subscription writes as the owner of each table. */
+function ofPolicies({ name, forcedPolicies }: DatabaseFacts, target: TargetFacts): readonly Finding[] {
+  if (target.major < 16 || forcedPolicies.count === 0) return []
+  return [
+    stops(name, `Rows cannot be replicated into tables with FORCE ROW LEVEL SECURITY: ${named(forcedPolicies)}`, [
+      'Upgrade in place. Or give these tables to a role with NOLOGIN BYPASSRLS, and GRANT the former owner its rights',
+    ]),
+  ]
+}
+
+function ofSearchPath({ name, pathFunctions }: DatabaseFacts, weight: Weight, actor: string): readonly Finding[] {
+  if (pathFunctions.count === 0) return []
+  const what = `${actor} runs without your search_path, and functions in indexes or constraints need it. Name the schemas that they use`
+  const todo = pathFunctions.names.map((one) => `ALTER FUNCTION ${one} SET search_path = public;`)
+  return [{ weight, database: name, what, todo }]
 }
 
 function ofExtensions({ name, extensions }: DatabaseFacts, target: TargetFacts): readonly Finding[] {

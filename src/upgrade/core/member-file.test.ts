@@ -83,3 +83,18 @@ test('a data directory without the number of its version gets the new one at its
   assert.equal(dataDir(MEMBER), '/data/orders-17')
   assert.equal(dataDir({ ...MEMBER, dataDir: '/fast/new' }), '/fast/new')
 })
+
+test('the leader of the closed side runs no callback of the old cluster', () => {
+  const dynamic = { postgresql: { callbacks: { on_start: 'take-the-address' } } }
+  const places = { binDir: '/bin', dataDir: null, port: null, restPort: null }
+  const made = newMemberDocument(dynamic, {
+    ...places,
+    from: 15,
+    to: 17,
+    old: 'orders',
+    dynamic,
+    slots: {},
+    command: '',
+  })
+  assert.doesNotMatch(JSON.stringify(made), /take-the-address/)
+})

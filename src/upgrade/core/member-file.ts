@@ -1,5 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import type { Json, JsonObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
+import { sectionOf, slotSection } from './settings.ts'
 
 export interface NewMember {
   readonly from: number
@@ -15,6 +16,8 @@ export interface NewMember {
   /** The dynamic configuration of the old cluster. */
   readonly dynamic: JsonObject
   readonly slots: Readonly<Record<string, string>>
+  /** Parameters that the old server has, from whichever file. */
+  readonly parameters?: JsonObject
   /** The superuser of the old cluster has such a hash. */
   readonly hashesByMd5?: boolean
   /** What makes the data of the first member. */
@@ -23,6 +26,8 @@ export interface NewMember {
 
 /** What belongs to the old version, its archive or its place on the host. */
 const LEFT_OUT = [
+  // They would announce the leader of a closed side as the primary.
+  'callbacks',
   'config_dir',
   'custom_conf',
   'create_replica_methods',
@@ -42,7 +47,7 @@ export function newScope(old: string, to: number): string {
  * belongs to the old version.
  */
 export function newMemberDocument(document: JsonObject, member: NewMember): JsonObject {
-  const { to, from, old, binDir, dynamic, slots, command } = member
+  const { to, from, old, binDir, command } = member
   const postgresql = sectionOf(document, 'postgresql')
   const restapi = sectionOf(document, 'restapi')
   // From 14 on the default is another one. The agents would hash their passwords anew, and a pooler with the old hashes could not log in.
@@ -57,7 +62,7 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
     scope: newScope(old, to),
     name: `${textForm(document['name'] ?? '')}-${to}`,
     restapi: { ...restapi, ...addresses(restapi, member.restPort, 8008) },
-    bootstrap: { dcs: newDynamic(dynamic, old, slots), method: 'upgrade', upgrade: { command, no_params: true } },
+    bootstrap: { dcs: newDynamic(member), method: 'upgrade', upgrade: { command, no_params: true } },
     postgresql: {
       ...kept,
       ...addresses(postgresql, member.port, 5432),
@@ -70,22 +75,18 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   }
 }
 
-function newDynamic(dynamic: JsonObject, old: string, slots: Readonly<Record<string, string>>): JsonObject {
+function newDynamic({ dynamic, old, slots, parameters }: NewMember): JsonObject {
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
-  const postgresql = sectionOf(dynamic, 'postgresql')
+  const { callbacks: _callbacks, ...postgresql } = sectionOf(dynamic, 'postgresql')
   return {
     ...others,
-    postgresql: { ...postgresql, parameters: withoutArchive(sectionOf(postgresql, 'parameters')) },
+    postgresql: {
+      ...postgresql,
+      parameters: { ...parameters, ...withoutArchive(sectionOf(postgresql, 'parameters')) },
+    },
     slots: slotSection(slots),
     upgrade: { of: old },
   }
-}
-
-/** As `slots` in the dynamic configuration has them: the agents make them and keep them. */
-export function slotSection(slots: Readonly<Record<string, string>>): JsonObject {
-  return Object.fromEntries(
-    Object.entries(slots).map(([database, slot]) => [slot, { type: 'logical', database, plugin: 'pgoutput' }]),
-  )
 }
 
 function withoutArchive(parameters: JsonObject): JsonObject {
@@ -112,9 +113,4 @@ function withPort(value: Json, port: number | null, usual: number): Json {
 function logOf(document: JsonObject, to: number): JsonObject {
   const log = sectionOf(document, 'log')
   return typeof log['dir'] === 'string' ? { log: { ...log, dir: `${log['dir']}-${to}` } } : {}
-}
-
-function sectionOf(document: JsonObject, key: string): JsonObject {
-  const section = document[key]
-  return isObject(section) ? section : {}
 }

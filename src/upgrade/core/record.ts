@@ -13,7 +13,7 @@ export interface UpgradeRecord {
   readonly step: number
   /** Where clients are, or were before the move that is under way. */
   readonly clients: Side
-  /** Clients wait: neither side takes any. */
+  /** A move is under way: its tool has the side of the clients closed, and no side opens. */
   readonly isMoving: boolean
   /** The slot of each database; it has the same name in both clusters. */
   readonly slots: Readonly<Record<string, string>>
@@ -21,6 +21,17 @@ export interface UpgradeRecord {
   readonly isFinished: boolean
   /** The name by which routers know the cluster since an earlier upgrade. */
   readonly routedAs?: string
+  /** `wal_writer_delay` is the upgrade's setting and not the operator's: it ends with the upgrade. */
+  readonly ownsWalWriterDelay?: true
+  /** Of the last move. */
+  readonly patience?: Patience
+}
+
+/** How a move treats transactions that are open at the poolers. */
+export interface Patience {
+  readonly waitMs: number
+  /** After the wait they are ended. Otherwise the move is called off. */
+  readonly endsThem: boolean
 }
 
 /** The same section in the new cluster: where the record is. After the end it is in the cluster that has the clients. */
@@ -37,7 +48,7 @@ const SLOT = /^matriarch_upgrade_\d{1,9}$/
 
 export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | null {
   if (!isObject(section)) return null
-  const { peer, step, clients, moving, slots, routed_as: routedAs } = section
+  const { peer, step, clients, moving, slots, routed_as: routedAs, wait_ms: waitMs } = section
   if (typeof peer !== 'string' || !NAME.test(peer) || !Number.isSafeInteger(step)) return null
   if ((clients !== 'old' && clients !== 'new') || typeof moving !== 'boolean' || !isObject(slots)) return null
   const named = Object.entries(slots).filter((entry): entry is [string, string] => typeof entry[1] === 'string')
@@ -50,11 +61,13 @@ export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | n
     slots: Object.fromEntries(named),
     isFinished: section['finished'] === true,
     ...(typeof routedAs === 'string' ? { routedAs } : {}),
+    ...(section['owns_wal_writer_delay'] === true ? { ownsWalWriterDelay: true } : {}),
+    ...(typeof waitMs === 'number' && waitMs > 0 ? { patience: { waitMs, endsThem: section['force'] === true } } : {}),
   }
 }
 
 export function printUpgradeRecord(record: UpgradeRecord): JsonObject {
-  const { peer, step, clients, isMoving, slots, isFinished, routedAs } = record
+  const { peer, step, clients, isMoving, slots, isFinished, routedAs, ownsWalWriterDelay, patience } = record
   return {
     peer,
     step,
@@ -63,6 +76,8 @@ export function printUpgradeRecord(record: UpgradeRecord): JsonObject {
     slots,
     ...(isFinished ? { finished: true } : {}),
     ...(routedAs ? { routed_as: routedAs } : {}),
+    ...(ownsWalWriterDelay ? { owns_wal_writer_delay: true } : {}),
+    ...(patience ? { wait_ms: patience.waitMs, force: patience.endsThem } : {}),
   }
 }
 

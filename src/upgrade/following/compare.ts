@@ -15,13 +15,33 @@ const DEFINITIONS = `SELECT line FROM (
     FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
     WHERE relkind IN ('r', 'p', 'f') AND relpersistence <> 't' AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
   UNION ALL
-  SELECT format('%s %I.%I', CASE relkind WHEN 'v' THEN 'view' WHEN 'm' THEN 'materialized view' WHEN 'S' THEN 'sequence' ELSE 'index' END, nspname, relname)
+  SELECT format('%s %I.%I', CASE relkind WHEN 'v' THEN 'view' WHEN 'm' THEN 'materialized view' ELSE 'sequence' END, nspname, relname)
     FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
-    WHERE relkind IN ('v', 'm', 'S', 'i', 'I') AND relpersistence <> 't' AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
+    WHERE relkind IN ('v', 'm', 'S') AND relpersistence <> 't' AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
   UNION ALL
-  SELECT format('function %I.%I(%s) %s', nspname, proname, pg_catalog.pg_get_function_identity_arguments(function.oid), md5(prosrc))
+  SELECT format('function %I.%I(%s) %s, owner %s', nspname, proname, pg_catalog.pg_get_function_identity_arguments(function.oid), md5(prosrc),
+      proowner::regrole)
     FROM pg_catalog.pg_proc AS function JOIN pg_catalog.pg_namespace AS schema ON schema.oid = pronamespace
     WHERE ${OWN} AND ${notOfExtension('pg_proc', 'function.oid')}
+  UNION ALL
+  SELECT format('%I.%I: %s', nspname, relname, fact)
+    FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace, LATERAL (
+      SELECT 'owner ' || relowner::regrole
+      UNION ALL SELECT 'replica identity ' || relreplident::text WHERE relkind = 'r' AND relreplident <> 'd'
+      UNION ALL SELECT 'row level security' || CASE WHEN relforcerowsecurity THEN ', forced' ELSE '' END WHERE relrowsecurity
+      UNION ALL SELECT format('%sindex %s (%s)%s', CASE WHEN indisunique THEN 'unique ' END, indexrelid::regclass,
+          (SELECT string_agg(coalesce(quote_ident(attname), 'expression'), ', ' ORDER BY place) FROM unnest(indkey::int2[]) WITH ORDINALITY AS keys(number, place)
+            LEFT JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = number), CASE WHEN indpred IS NOT NULL THEN ', partial' END)
+        FROM pg_catalog.pg_index WHERE indrelid = class.oid AND indisvalid
+      UNION ALL SELECT format('policy %I', polname) FROM pg_catalog.pg_policy WHERE polrelid = class.oid
+      UNION ALL SELECT format('default for %I', attname) FROM pg_catalog.pg_attribute WHERE attrelid = class.oid AND atthasdef AND NOT attisdropped
+      UNION ALL SELECT format('constraint %I', conname) FROM pg_catalog.pg_constraint
+        WHERE conrelid = class.oid AND contype IN ('c', 'f') AND conislocal AND NOT relispartition) AS facts(fact)
+    WHERE relkind IN ('r', 'p', 'f', 'v', 'm', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
+  UNION ALL
+  SELECT format('value %L of %s', enumlabel, enumtypid::regtype) FROM pg_catalog.pg_enum
+  UNION ALL
+  SELECT format('schema %I: owner %s', nspname, nspowner::regrole) FROM pg_catalog.pg_namespace WHERE ${OWN} AND nspname <> 'public'
   UNION ALL
   SELECT format('trigger %I on %s', tgname, tgrelid::regclass) FROM pg_catalog.pg_trigger WHERE NOT tgisinternal
   UNION ALL
@@ -33,7 +53,7 @@ const DEFINITIONS = `SELECT line FROM (
   SELECT format('rights of %I.%I: %s', nspname, relname, (SELECT string_agg(regexp_replace(item::text, 'm[*]?/', '/'), ' ' ORDER BY item::text COLLATE "C")
       FROM unnest(relacl) AS item WHERE item::text !~ '^postgres='))
     FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
-    WHERE relacl IS NOT NULL AND relkind IN ('r', 'p', 'v', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
+    WHERE relacl IS NOT NULL AND relkind IN ('r', 'p', 'f', 'v', 'm', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
   UNION ALL
   SELECT format('right %s on %s for %s', privilege_type, name, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) FROM (
     SELECT format('schema %I', nspname) AS name, nspowner AS owner, nspacl AS rights FROM pg_catalog.pg_namespace WHERE ${OWN}
@@ -70,9 +90,23 @@ const clusterSql = (
     FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database ON oid = setdatabase, unnest(setconfig) AS setting
     WHERE setting !~ '^default_transaction_read_only=' AND (setrole <> 0 OR setdatabase <> 0)
   UNION ALL
+  SELECT format('parameter %s = %s', name, lower(value)) FROM (${MEANINGS}) AS meanings
+  UNION ALL
   SELECT format('database %I', datname) FROM (${DATABASES}) AS bases`
 
 const DATABASES = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
+
+/** Parameters that change what the statements of clients mean, as the server's files have them. initdb sets some by the host's locale. */
+const MEANINGS = `SELECT lower(name) AS name, coalesce((SELECT setting FROM pg_catalog.pg_file_settings AS file
+    WHERE lower(file.name) = lower(known.name) AND applied ORDER BY seqno DESC LIMIT 1), boot_val) AS value
+  FROM pg_catalog.pg_settings AS known WHERE name IN ('DateStyle', 'IntervalStyle', 'TimeZone', 'lc_monetary', 'lc_numeric', 'lc_time',
+    'default_text_search_config', 'default_transaction_isolation', 'bytea_output', 'standard_conforming_strings')`
+
+/** The parameters in which both sides have to agree. @throws {ServerRefused} */
+export async function sharedParameters(server: Server): Promise<Readonly<Record<string, string>>> {
+  const rows = await server.rows(MAINTENANCE_DATABASE, MEANINGS)
+  return Object.fromEntries(rows.flatMap(([name, value]) => (name && value ? [[name, value]] : [])))
+}
 
 /** Tables of which the rows would not arrive. */
 const UNFOLLOWED = `SELECT format('rows of %s are not followed', class.oid::regclass)

@@ -78,6 +78,20 @@ test('the owner of a database cannot come to own the guard, which superusers run
   await assert.rejects(owner.rows('shop', 'CREATE TABLE late ()'), /is refused/)
 })
 
+test('the guard keeps the index that is a replica identity, and no other', async () => {
+  await owner.rows(
+    'shop',
+    `SET matriarch_upgrade.ddl = on; CREATE TABLE keyed (id int NOT NULL); CREATE UNIQUE INDEX by_id ON keyed (id);
+      ALTER TABLE keyed REPLICA IDENTITY USING INDEX by_id`,
+  )
+  for (const drop of ['DROP INDEX', 'DROP INDEX CONCURRENTLY']) {
+    await assert.rejects(owner.rows('shop', `${drop} by_id`), /the replica identity of public.keyed is refused/)
+    await owner.rows('shop', 'UPDATE keyed SET id = 1; CREATE INDEX spare ON keyed (id)')
+    await owner.rows('shop', `${drop} spare`)
+  }
+  await old.rows('shop', 'DROP TABLE public.keyed')
+})
+
 test('the password of the subscriptions is not in the statistics', async () => {
   await setPassword(old, 'sesame')
   await onBoth('postgres', 'CREATE EXTENSION pg_stat_statements SCHEMA public')
@@ -97,6 +111,33 @@ test('sequences go along whatever their names are, and also when they were set a
 test('a client is ended on the side that closes, whatever it calls itself', async () => {
   const client = await connect(0, { user: 'app', application_name: 'matriarch-shop' })
   await whileClosed(old, () => assert.rejects(client.query('SELECT'))).finally(() => void client.end())
+})
+
+test('a client that is logging in while the side closes does not stay', { timeout: 120_000 }, async (t) => {
+  let isIn = false
+  const login = connect(0, { user: 'app', options: '-c post_auth_delay=2' })
+    .catch(() => null)
+    .finally(() => {
+      isIn = true
+    })
+  const isUnderWay = async () =>
+    isIn || (await old.rows('postgres', "SELECT FROM pg_locks WHERE locktype = 'object'")).length > 0
+  while (!(await isUnderWay())) t.signal.throwIfAborted()
+  await whileClosed(old, async () => {
+    while ((await lastPosition(old, 1)) === null) t.signal.throwIfAborted()
+    const client = await login
+    if (client) await assert.rejects(client.query('SELECT')).finally(() => void client.end())
+  })
+})
+
+test('an event trigger that audits DDL sees no statement of the upgrade', async () => {
+  await old.rows(
+    'shop',
+    `CREATE FUNCTION public.audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'it was seen'; END $$;
+    CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION public.audit()`,
+  )
+  await prepareSource(old, ['shop'])
+  await old.rows('shop', 'DROP FUNCTION public.audit CASCADE')
 })
 
 test('clients do not leave a prepared transaction behind', { timeout: 120_000 }, async (t) => {
@@ -120,7 +161,7 @@ test('a database that was read-only stays so, and one that was made meanwhile is
   )
 })
 
-test('rights and settings that only one side has are found', async () => {
+test('rights, owners and settings that only one side has are found', async () => {
   await onBoth(
     'shop',
     "CREATE SCHEMA s; CREATE TABLE s.t (a int); CREATE FUNCTION s.f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
@@ -131,6 +172,14 @@ test('rights and settings that only one side has are found', async () => {
     'GRANT USAGE ON SCHEMA s TO reader',
     'GRANT SELECT (a) ON s.t TO reader',
     'REVOKE ALL ON FUNCTION s.f FROM PUBLIC',
+    'ALTER TABLE s.t OWNER TO app',
+    'ALTER FUNCTION s.f OWNER TO app',
+    'ALTER TABLE s.t ENABLE ROW LEVEL SECURITY',
+    'ALTER TABLE s.t ADD CHECK (a > 0)',
+    'ALTER TABLE s.t REPLICA IDENTITY FULL',
+    'CREATE INDEX i ON s.t (a)',
+    'DROP INDEX s.i; CREATE UNIQUE INDEX i ON s.t (a)',
+    "ALTER SYSTEM SET datestyle = 'iso, dmy'",
     'ALTER ROLE reader BYPASSRLS',
     "ALTER ROLE reader VALID UNTIL '2100-01-01'",
     'ALTER ROLE reader SET search_path = s',

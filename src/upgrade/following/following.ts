@@ -8,6 +8,15 @@ import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE, unlessOver } from './side.ts'
 /** Publication and subscription have the same name everywhere. */
 const NAME = UPGRADE_ROLE
 
+/** Values travel as text: settings of a database must not change how they are written or read. */
+const TEXT_SETTINGS = [
+  'array_nulls = on',
+  'xmloption = content',
+  'extra_float_digits = 3',
+  'datestyle = iso',
+  'intervalstyle = postgres',
+]
+
 type Slots = Readonly<Record<string, string>>
 
 /** Where the members of the other side are reached. */
@@ -39,6 +48,7 @@ export async function prepareSource(server: Server, databases: readonly string[]
     `DO $role$ BEGIN
   IF NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = '${NAME}') THEN
     CREATE ROLE ${NAME} LOGIN SUPERUSER REPLICATION;
+    ${TEXT_SETTINGS.map((setting) => `ALTER ROLE ${NAME} SET ${setting};`).join(' ')}
     COMMENT ON ROLE ${NAME} IS '{"step": 0, "open": true}';
   END IF;
 END $role$`,

@@ -1,15 +1,7 @@
 import { UPGRADE_ROLE } from './side.ts'
 
 /** Commands without which no rows are lost. Rights are compared before clients move, as are roles, of which no event trigger is told. */
-const HARMLESS = [
-  'CREATE INDEX',
-  'ALTER INDEX',
-  'DROP INDEX',
-  'REINDEX',
-  'REFRESH MATERIALIZED VIEW',
-  'GRANT',
-  'REVOKE',
-]
+const HARMLESS = ['CREATE INDEX', 'ALTER INDEX', 'REINDEX', 'REFRESH MATERIALIZED VIEW', 'GRANT', 'REVOKE']
 const ALLOWED = HARMLESS.map((tag) => `'${tag}'`).join(', ')
 
 /** By this setting a session says that it knows what it does; ours do. */
@@ -17,11 +9,13 @@ export const DDL_SETTING = `${UPGRADE_ROLE}.ddl`
 
 export const NO_GUARD = `DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
 DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_drop;
+DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_index;
 DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`
 
 /**
  * Refuses changes of definitions while one side follows the other: rows of a table that only one of them has are lost without a word.
- * Temporary tables and indexes go through. It is always made anew: a function that was there before would keep its owner.
+ * Temporary tables and indexes go through, but a replica identity stays: without it a published table takes no UPDATE or DELETE.
+ * The guard is always made anew: a function that was there before would keep its owner.
  */
 export const GUARD = `${NO_GUARD};
 CREATE SCHEMA ${UPGRADE_ROLE};
@@ -30,7 +24,14 @@ DECLARE
   named text;
 BEGIN
   IF current_setting('${DDL_SETTING}', true) = 'on' OR tg_tag IN (${ALLOWED}) THEN RETURN; END IF;
-  IF tg_event = 'sql_drop' THEN
+  IF tg_event = 'ddl_command_start' THEN
+    -- CONCURRENTLY commits before any later event, and at this one only the text says which index is meant.
+    SELECT 'the replica identity of ' || indrelid::regclass INTO named FROM pg_index JOIN pg_class ON oid = indexrelid
+      WHERE indisreplident AND current_query() ~* 'concurrently' AND strpos(lower(current_query()), lower(relname)) > 0 LIMIT 1;
+  ELSIF tg_tag = 'DROP INDEX' THEN
+    SELECT 'the replica identity of ' || oid::regclass INTO named FROM pg_class WHERE relreplident = 'i' AND relpersistence = 'p'
+      AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = pg_class.oid AND indisreplident) LIMIT 1;
+  ELSIF tg_event = 'sql_drop' THEN
     SELECT object_identity INTO named FROM pg_catalog.pg_event_trigger_dropped_objects()
       WHERE original AND NOT is_temporary AND object_type <> 'index' LIMIT 1;
   ELSE
@@ -42,5 +43,6 @@ BEGIN
       USING HINT = 'matriarchctl upgrade status says how far that is. After upgrade finish, or upgrade abort, it is possible again.';
   END IF;
 END $guard$;
+CREATE EVENT TRIGGER ${UPGRADE_ROLE}_index ON ddl_command_start WHEN TAG IN ('DROP INDEX') EXECUTE FUNCTION ${UPGRADE_ROLE}.refuse_changes();
 CREATE EVENT TRIGGER ${UPGRADE_ROLE}_ddl ON ddl_command_end EXECUTE FUNCTION ${UPGRADE_ROLE}.refuse_changes();
 CREATE EVENT TRIGGER ${UPGRADE_ROLE}_drop ON sql_drop EXECUTE FUNCTION ${UPGRADE_ROLE}.refuse_changes()`

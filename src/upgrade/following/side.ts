@@ -156,10 +156,13 @@ export async function notedPosition(server: Server): Promise<string | null> {
  * or the side is not closed by this step
  */
 export async function lastPosition(server: Server, step: number): Promise<string | null> {
-  const sql = `SELECT CASE WHEN ended = 0 AND (${SIDE_COMMENT}::jsonb->>'step')::bigint = ${step} AND NOT (${SIDE_COMMENT}::jsonb->>'open')::boolean
-        AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
-      THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position
-    FROM (SELECT count(pg_catalog.pg_terminate_backend(pid)) AS ended FROM pg_catalog.pg_stat_activity WHERE ${CLIENTS}) AS sessions`
+  // In this order: a session that logs in has a lock on its database until it shows in pg_stat_activity.
+  const sql = `SELECT CASE
+    WHEN EXISTS (SELECT FROM pg_catalog.pg_locks WHERE classid = 'pg_database'::regclass AND locktype = 'object' AND mode = 'RowExclusiveLock') THEN NULL
+    WHEN (SELECT count(pg_catalog.pg_terminate_backend(pid)) FROM pg_catalog.pg_stat_activity WHERE ${CLIENTS}) > 0 THEN NULL
+    WHEN (${SIDE_COMMENT}::jsonb->>'step')::bigint = ${step} AND NOT (${SIDE_COMMENT}::jsonb->>'open')::boolean
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
+    THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
   return row?.[0] ?? null
 }

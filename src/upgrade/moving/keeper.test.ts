@@ -30,7 +30,15 @@ function agent(section: JsonObject, scope: string) {
     deadline: () => ({ signal, done: () => {} }),
   }
   const done: string[] = []
-  const world = { record: RECORD, storeAnswers: true, leads: true, isOpen: scope === 'orders', step: 1, follows: true }
+  const world = {
+    record: RECORD,
+    storeAnswers: true,
+    leads: true,
+    isOpen: scope === 'orders',
+    step: 1,
+    follows: true,
+    transactions: 0,
+  }
   const keeper = new UpgradeKeeper({
     clock,
     log: { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} },
@@ -55,7 +63,7 @@ function agent(section: JsonObject, scope: string) {
     routers: {
       hold: async () => {
         done.push('hold')
-        return { routers: 1, held: 1, open: 0, tookMs: 1, unheld: [] }
+        return { routers: 1, held: 1, open: world.transactions, tookMs: 1, unheld: [] }
       },
       release: () => void done.push('release'),
     },
@@ -135,4 +143,53 @@ test('an agent that starts when there is no record any more draws no clients to 
   world.record = { ...RECORD, peer: '' }
   await keeper.follow(signal)
   assert.equal(keeper.routed?.isOpen, false)
+})
+
+test('an open transaction keeps the side open, unless the move was told to end it', async () => {
+  for (const endsThem of [false, true]) {
+    const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
+    world.record = { ...moveBegun(RECORD), patience: { waitMs: 500, endsThem } }
+    world.transactions = 1
+    keeper.notice()
+    assert.equal((await keeper.follow(signal)).ok, endsThem)
+    assert.deepEqual(done, endsThem ? ['hold', 'close'] : ['hold'])
+  }
+})
+
+test('a standby that has missed the move is not promoted until it knows that its side is closed', async () => {
+  const { keeper, world } = agent(printUpgradeRecord(RECORD), 'orders')
+  assert.equal(await keeper.allowsPromotion(signal), true)
+  world.record = moveDone(moveBegun(RECORD))
+  assert.equal(await keeper.allowsPromotion(signal), false)
+  world.isOpen = false
+  assert.equal(await keeper.allowsPromotion(signal), true)
+})
+
+test('a promotion on the side that clients are leaving calls the move off first', async () => {
+  const { keeper, world } = agent(printUpgradeRecord(RECORD), 'orders')
+  world.record = moveBegun(RECORD)
+  assert.equal(await keeper.allowsPromotion(signal), true)
+  assert.equal(world.record.isMoving, false)
+})
+
+test('clients do not wait before the tool asks for it', async () => {
+  const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
+  await keeper.follow(signal)
+  world.record = moveBegun(RECORD)
+  time.ms += 1000
+  keeper.notice()
+  await new Promise(setImmediate)
+  assert.deepEqual([done.includes('hold'), keeper.routed?.isOpen], [false, true])
+})
+
+test('a follower that is away for a minute is a problem of the leader that keeps its WAL', async () => {
+  const { keeper, world, time } = agent(printUpgradeRecord(RECORD), 'orders')
+  for (const ms of [0, 59_000, 60_000]) {
+    time.ms = ms
+    keeper.notice()
+    await new Promise(setImmediate)
+    assert.equal(keeper.problem !== null, ms === 60_000)
+  }
+  world.leads = false
+  assert.equal(keeper.problem, null)
 })

@@ -8,12 +8,14 @@ import type { Routers } from '../../ports/routers.ts'
 import {
   isOpen,
   moveCalledOff,
+  type Patience,
   parseUpgradePointer,
   parseUpgradeRecord,
   type Side,
   type UpgradeRecord,
 } from '../core/record.ts'
 import { serversOf } from '../following/following.ts'
+import { FollowerWatch } from './follower-watch.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
 import type { SideServer } from './side-server.ts'
 
@@ -47,10 +49,15 @@ export interface Routed {
   readonly members: Readonly<Record<string, string>>
 }
 
+/** Why the keeper looks. */
+type Cause = 'cycle' | 'tool'
+
+/** So long after a request of the tool the cycle does not look: the next request would queue behind it while clients wait. */
+const TOOL_AT_WORK_MS = 500
 /** A move that nobody brings to its end is called off after so long: its tool has died, or its host. */
 const ABANDONED_MS = 10_000
-/** Poolers are waited for so long before open transactions are ended. */
-const HOLD_MS = 1000
+/** For a record that names none. */
+const PATIENCE: Patience = { waitMs: 1000, endsThem: false }
 const LOOK_LIMIT_MS = 5000
 /** A slot that nobody reads keeps all WAL. */
 const SKIP_EVERY_MS = 60_000
@@ -64,7 +71,11 @@ export class UpgradeKeeper {
   #routed: Routed | null = null
   #isBusy: Promise<unknown> = Promise.resolve()
   #looks = 0
+  readonly #followers = new FollowerWatch()
+  #problem: string | null = null
+  #askedAt: Instant | null = null
   #moving: { readonly step: number; readonly since: Instant } | null = null
+  #held: { readonly step: number; readonly open: number } | null = null
   #skippedAt: Instant | null = null
   #told = ''
   #isSubscribed = false
@@ -80,6 +91,11 @@ export class UpgradeKeeper {
     return this.#routed
   }
 
+  /** What the operator has to mend. */
+  get problem(): string | null {
+    return this.hasOtherSide && this.#parts.facts().leads ? this.#problem : null
+  }
+
   /** To be called in each cycle. Never waits. */
   notice(): void {
     const { section } = this.#parts.facts()
@@ -87,14 +103,20 @@ export class UpgradeKeeper {
       if (this.#routed) this.#route(null)
       return
     }
-    if (this.#looks === 0) void this.follow(new AbortController().signal)
+    const isToolAtWork = this.#askedAt !== null && elapsedMs(this.#askedAt, this.#parts.clock.now()) < TOOL_AT_WORK_MS
+    if (this.#looks === 0 && !isToolAtWork) void this.#lookInTurn('cycle', new AbortController().signal)
   }
 
   /** Makes this side what the record says now, and ends when it is so. */
-  async follow(signal: AbortSignal): Promise<RequestAnswer> {
+  follow(signal: AbortSignal): Promise<RequestAnswer> {
+    this.#askedAt = this.#parts.clock.now()
+    return this.#lookInTurn('tool', signal)
+  }
+
+  async #lookInTurn(cause: Cause, signal: AbortSignal): Promise<RequestAnswer> {
     this.#looks += 1
     const turn = this.#isBusy.then(() =>
-      withBudget(this.#parts.clock, LOOK_LIMIT_MS, signal, (budget) => this.#look(budget)),
+      withBudget(this.#parts.clock, LOOK_LIMIT_MS, signal, (budget) => this.#look(cause, budget)),
     )
     this.#isBusy = turn.catch(() => undefined)
     try {
@@ -104,6 +126,39 @@ export class UpgradeKeeper {
     } finally {
       this.#looks -= 1
     }
+  }
+
+  /** Another cluster may have the clients. */
+  get hasOtherSide(): boolean {
+    const { section } = this.#parts.facts()
+    return parseUpgradeRecord(section) !== null || parseUpgradePointer(section)?.finishedAt === null
+  }
+
+  /** A standby that was away while the clients left still lets them in: promoted, it would be a second open side. */
+  async allowsPromotion(signal: AbortSignal): Promise<boolean> {
+    const { clock, log } = this.#parts
+    const objection = await withBudget(clock, LOOK_LIMIT_MS, signal, (budget) => this.#objection(budget)).catch(String)
+    if (objection !== null) log.warning(`Upgrade: this member is not promoted: ${objection}`)
+    return objection === null
+  }
+
+  async #objection(budget: Budget): Promise<string | null> {
+    const { facts, tree, server } = this.#parts
+    const { scope, section } = facts()
+    const pointer = parseUpgradePointer(section)
+    const home = await tree(pointer?.of ?? scope, budget)
+    const read = await readRecord(home, budget)
+    if (read.kind !== 'done') return `the store does not answer: ${read.reason}`
+    if (!read.value) return null
+    const { record } = read.value
+    if (record.clients !== (pointer ? 'new' : 'old'))
+      return (await server.state())?.isOpen === false
+        ? null
+        : 'it has missed that the clients moved to the other side, and would let them write. Start the former leader'
+    if (!record.isMoving) return null
+    // Either this write wins, or the move does.
+    await writeRecord(home, read.value, moveCalledOff(record), budget)
+    return this.#objection(budget)
   }
 
   #tell(answer: RequestAnswer): RequestAnswer {
@@ -116,7 +171,7 @@ export class UpgradeKeeper {
     return answer
   }
 
-  async #look(budget: Budget): Promise<RequestAnswer> {
+  async #look(cause: Cause, budget: Budget): Promise<RequestAnswer> {
     const { facts, tree } = this.#parts
     const { scope, section, leads } = facts()
     const pointer = parseUpgradePointer(section)
@@ -146,7 +201,9 @@ export class UpgradeKeeper {
       this.#route(routed(other ? addressesOf(other) : (this.#routed?.members ?? {})))
       return { ok: true, text: 'this member does not lead' }
     }
-    if (await this.#callOff(home, read.value, budget)) return this.#look(budget)
+    if (await this.#callOff(home, read.value, budget)) return this.#look(cause, budget)
+    // The tool says when clients begin to wait. It goes on only when it has seen this side closed.
+    if (record.isMoving && cause === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
     const problem = await this.#settle(record, side, budget.signal)
     if (problem !== null) return { ok: false, text: problem }
     this.#route(routed(this.#routed?.members ?? {}))
@@ -155,6 +212,7 @@ export class UpgradeKeeper {
       // Clients do not wait for this.
       void this.#otherSide(side, record, view, budget).then((other) => other && this.#learnMembers(record, other))
     }
+    if (cause === 'cycle') await this.#watchFollowers(record, isHere)
     return { ok: true, text: `step ${record.step}: this side is ${isHere ? 'open' : 'closed'}` }
   }
 
@@ -198,14 +256,17 @@ export class UpgradeKeeper {
 
   /** @returns why the server is not as it should be; `null`: it is */
   async #settle(record: UpgradeRecord, side: Side, signal: AbortSignal): Promise<string | null> {
-    const { server, clock, routers } = this.#parts
+    const { server, clock } = this.#parts
     const wanted = { step: record.step, isOpen: isOpen(record, side) }
     const found = await server.state()
     if (!found) return 'this cluster is not prepared yet'
     this.#isSubscribed = found.follows !== null
     if (!this.#isSubscribed) this.#hosts = []
     // Routers first: clients that wait see no error when their sessions end.
-    if (found.isOpen && record.isMoving) await routers.hold('upgrade', HOLD_MS, signal)
+    if (found.isOpen && record.isMoving) {
+      const problem = await this.#hold(record, signal)
+      if (problem !== null) return problem
+    }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
     if (record.isMoving || record.isFinished) return null
     // An open side still follows if its last leader was lost in the middle of a move: each row would go round for ever.
@@ -216,6 +277,16 @@ export class UpgradeKeeper {
       await server.skipOwnWal(record)
     }
     return null
+  }
+
+  /** Asks the routers once in each move. @returns why this side stays open */
+  async #hold({ step, patience = PATIENCE }: UpgradeRecord, signal: AbortSignal): Promise<string | null> {
+    if (this.#held?.step !== step) {
+      const { open } = await this.#parts.routers.hold('upgrade', patience.waitMs, signal)
+      this.#held = { step, open }
+    }
+    if (this.#held.open === 0 || patience.endsThem) return null
+    return `transactions are still open (${this.#held.open}). Try again, wait longer with --limit, or end them with --force`
   }
 
   /** @returns whether the record has changed */
@@ -232,6 +303,12 @@ export class UpgradeKeeper {
     // Whoever else changes it at the same time wins, or we do: never both.
     await writeRecord(home, stored, moveCalledOff(record), budget)
     return true
+  }
+
+  async #watchFollowers(record: UpgradeRecord, isHere: boolean): Promise<void> {
+    const { server, clock } = this.#parts
+    const followers = isHere && !record.isFinished ? await server.followers(record) : []
+    this.#problem = this.#followers.see(followers, this.#isSubscribed, clock.now())
   }
 
   #route(routed: Routed | null): void {

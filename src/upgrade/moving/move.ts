@@ -1,7 +1,6 @@
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import { moveBegun, moveCalledOff, moveDone, otherSide, type Side, type UpgradeRecord } from '../core/record.ts'
-import type { Sequences } from '../following/sequences.ts'
 import { ServerRefused } from '../server.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
 import type { SideServer } from './side-server.ts'
@@ -20,6 +19,8 @@ export interface Move {
   readonly sides: Readonly<Record<Side, MovingSide>>
   /** Clients wait so long at most. Then they go on where they were. */
   readonly limitMs: number
+  /** Transactions that are still open after half of that time are ended. Otherwise the move is called off. */
+  readonly endsTransactions: boolean
   readonly signal: AbortSignal
 }
 
@@ -34,6 +35,8 @@ export type Moved =
   | { readonly kind: 'not open yet'; readonly reason: string }
 
 const POLL_MS = 2
+/** Keeps other work away from the hold: both sides often share their hosts. */
+const CALM_MS = 200
 const STORE_LIMIT_MS = 5000
 /** The agents call a move off that nobody ends; so the tool has to know before that what became of it. */
 const OUTCOME_LIMIT_MS = 20_000
@@ -49,9 +52,10 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   const { clock, tree, sides, limitMs } = move
   const { record } = stored
   const [from, to] = [sides[record.clients], sides[otherSide(record.clients)]]
-  const sequences = sequenceCopier(from.primary, to.primary)
   // What takes long is done while clients still work; only the rest is left for the time in which they wait.
-  await sequences(record)
+  const unready = await bothFollow(from, to)
+  if (unready !== null) return { kind: 'called off', reason: unready }
+  await copySequences(from.primary, to.primary, record)
   for (let round = 0; round < 2; round += 1) await to.primary.skipOwnWal(record)
 
   let held = clock.now()
@@ -62,7 +66,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
     return result
   }
-  const begun = moveBegun(record)
+  const begun = { ...moveBegun(record), patience: { waitMs: Math.ceil(limitMs / 2), endsThem: move.endsTransactions } }
   try {
     const written = await step(
       'record',
@@ -71,25 +75,20 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     if (written.kind === 'refused')
       return { kind: 'called off', reason: 'somebody else has changed the configuration of the cluster: try again' }
     if (written.kind === 'unknown') throw new Obstacle(`the store does not answer: ${written.reason}`)
+    const seen = await step('ready', ready(move, to, begun))
     held = clock.now()
     const deadline = later(held, limitMs)
-    await step('hold', bothFollow(from, to))
+    const unheld = await step('hold', from.follow())
+    if (unheld !== null) throw new Obstacle(unheld)
     const position = await step('close', closed(move, from.primary, begun.step, deadline))
-    const [own] = await step(
+    await step(
       'drain',
-      Promise.all([
-        inStore(move, (budget) => readRecord(tree, budget)),
-        drained(move, from.primary, { position, record, deadline }),
-        sequences(begun),
-        sameLeaders(from.primary, to.primary),
-      ]),
+      Promise.all([drained(move, from.primary, { position, record, deadline }), sameLeaders(from.primary, to.primary)]),
     )
-    await step('turn', turned(from.primary, to.primary, begun))
-    if (own.kind !== 'done' || own.value?.record.step !== begun.step)
-      throw new Obstacle(
-        own.kind === 'done' ? 'somebody has called it off' : `the store does not answer: ${own.reason}`,
-      )
-    const seen = own.value
+    await step(
+      'turn',
+      Promise.all([turned(from.primary, to.primary, begun), copySequences(from.primary, to.primary, begun)]),
+    )
     const done = await step(
       'record',
       inStore(move, (budget) => writeRecord(tree, seen, moveDone(begun), budget)),
@@ -99,22 +98,35 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     if (!(error instanceof Obstacle) && !(error instanceof ServerRefused)) throw error
     const outcome = await settle(move, begun)
     if (outcome !== 'moved') {
-      await Promise.all([from.follow(), to.follow()])
+      await bothFollow(from, to)
       return { kind: 'called off', reason: error.message }
     }
   }
   const problem = await step('open', to.follow())
   const heldMs = elapsedMs(held, clock.now())
-  // Nobody waits for the old side any more; it begins to follow.
+  // The side that clients have left begins to follow once they have logged in.
+  await clock.sleep(CALM_MS, move.signal)
   await from.follow()
   if (problem !== null) return { kind: 'not open yet', reason: problem }
   return { kind: 'moved', heldMs, steps }
 }
 
-async function bothFollow(from: MovingSide, to: MovingSide): Promise<void> {
+/** The last things before clients wait. @returns the record of this move, with its version */
+async function ready(move: Move, to: MovingSide, begun: UpgradeRecord): Promise<StoredRecord> {
+  const problem = await to.follow()
+  if (problem !== null) throw new Obstacle(problem)
+  // The new record has woken the agents of the old cluster.
+  await move.clock.sleep(CALM_MS, move.signal)
+  const own = await inStore(move, (budget) => readRecord(move.tree, budget))
+  if (own.kind !== 'done') throw new Obstacle(`the store does not answer: ${own.reason}`)
+  if (own.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has called it off')
+  return own.value
+}
+
+/** @returns why an agent does not; `null`: both do */
+async function bothFollow(from: MovingSide, to: MovingSide): Promise<string | null> {
   const problems = await Promise.all([from.follow(), to.follow()])
-  const problem = problems.find((one) => one !== null)
-  if (problem) throw new Obstacle(problem)
+  return problems.find((one) => one !== null) ?? null
 }
 
 /** @returns the position behind the last thing that a client has written */
@@ -161,16 +173,13 @@ async function sameLeaders(...sides: readonly SideServer[]): Promise<void> {
   if (changed.includes(true)) throw new Obstacle('one side has a new leader, and rows may be missing')
 }
 
-/** @returns what copies the sequences that have changed since its last call */
-function sequenceCopier(from: SideServer, to: SideServer): (record: UpgradeRecord) => Promise<unknown> {
-  const copied = new Map<string, Sequences>()
-  const copy = async (database: string, step: number): Promise<void> => {
-    const values = await from.sequences(database)
-    const changed = [...values].filter(([name, value]) => copied.get(database)?.get(name) !== value)
-    await to.setSequences(database, new Map(changed), step)
-    copied.set(database, values)
+/** Counts only when the other side has applied everything: a TRUNCATE that is still on its way restarts sequences there. */
+async function copySequences(from: SideServer, to: SideServer, { slots, step }: UpgradeRecord): Promise<void> {
+  const copy = async (database: string): Promise<void> => {
+    const [wanted, found] = await Promise.all([from.sequences(database), to.sequences(database)])
+    await to.setSequences(database, new Map([...wanted].filter(([name, value]) => found.get(name) !== value)), step)
   }
-  return ({ slots, step }) => Promise.all(Object.keys(slots).map((database) => copy(database, step)))
+  await Promise.all(Object.keys(slots).map(copy))
 }
 
 /** Finds out what became of a move, and calls it off if nothing has. */

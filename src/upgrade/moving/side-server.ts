@@ -1,5 +1,13 @@
 import type { UpgradeRecord } from '../core/record.ts'
-import { followFrom, type Hosts, laggards, setFollowing, setHosts } from '../following/following.ts'
+import {
+  type Follower,
+  followers,
+  followFrom,
+  type Hosts,
+  laggards,
+  setFollowing,
+  setHosts,
+} from '../following/following.ts'
 import { readSequences, type Sequences, setSequences } from '../following/sequences.ts'
 import {
   closedPosition,
@@ -28,6 +36,7 @@ export interface SideServer {
   closedPosition(step: number): Promise<string | null>
   lastPosition(step: number): Promise<string | null>
   laggards(record: UpgradeRecord, position: string): Promise<string | null>
+  followers(record: UpgradeRecord): Promise<readonly Follower[]>
   sequences(database: string): Promise<Sequences>
   setSequences(database: string, values: Sequences, step: number): Promise<void>
 }
@@ -45,6 +54,7 @@ export function sideServer(server: Server): SideServer {
     closedPosition: (step) => closedPosition(server, step),
     lastPosition: (step) => lastPosition(server, step),
     laggards: ({ slots }, position) => laggards(server, slots, position),
+    followers: ({ slots }) => followers(server, slots),
     sequences: (database) => readSequences(server, database),
     setSequences: (database, values, step) => setSequences(server, database, values, step),
   }

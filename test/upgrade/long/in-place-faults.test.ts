@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import type { Member } from '../../../lab/member.ts'
+import { signalAll } from '../../../lab/processes.ts'
 import { until } from '../../../lab/wait.ts'
 import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from '../scene.ts'
 
@@ -20,6 +21,21 @@ told('pg_upgrade refuses the data: the old version goes on, and clients see no e
   assert.deepEqual(scene.clients.errors, [])
   assert.equal(await scene.cluster.healthy(LIMIT_MS), leader)
   await leader.sql('DROP TABLE handlers')
+})
+
+told('the kept replica lacks the last WAL: it would be no way back, so the old version goes on', async (scene) => {
+  const { cluster, newer } = scene
+  const [leader, kept] = [await cluster.healthy(LIMIT_MS), cluster.member('db3')]
+  const command = newer.inPlace('--keep', kept.name)
+  await until('the leader prepares', LIMIT_MS, () => existsSync(`${leader.dataDir}.upgrade`))
+  const [receiver] = await kept.sql('SELECT pid FROM pg_stat_wal_receiver')
+  const pids = [Number(receiver?.['pid'])]
+  signalAll(pids, 'SIGSTOP')
+  await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1', [kept.name])
+  await ends(command, 1, /called off.*db3, the way back, does not have all WAL/).finally(() =>
+    signalAll(pids, 'SIGCONT'),
+  )
+  await nothingIsLost(scene)
 })
 
 told(
@@ -68,7 +84,8 @@ told(
 
 told('after finish all members have the new version, and any can lead', async (scene) => {
   const { cluster, newer } = scene
-  await ends(newer.upgrade('finish'), 0, /is copied anew/)
+  await ends(newer.upgrade('finish'), 1, /Type the name of the cluster/)
+  await ends(newer.upgrade('finish', '--force'), 0, /is copied anew/)
   const leader = await cluster.healthy(LIMIT_MS)
   for (const member of cluster.members) assert.equal(await majorOf(member), NEWER.major)
   await ends(newer.upgrade('back', '--force'), 1, /no way back/)

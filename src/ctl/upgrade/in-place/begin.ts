@@ -92,8 +92,13 @@ async function analyze(session: Session, { scope, group, record }: InPlace): Pro
     const databases = await server.rows(MAINTENANCE_DATABASE, sql)
     for (const target of record.new.major < 18 ? ['1', 'DEFAULT'] : ['DEFAULT'])
       for (const [database] of databases)
-        for (const statement of [`SET default_statistics_target = ${target}`, 'ANALYZE'])
-          await server.rows(String(database), statement)
+        await server
+          .rows(String(database), `SET default_statistics_target = ${target}`)
+          .then(() => server.rows(String(database), 'ANALYZE'))
+          .catch((error: unknown) => {
+            if (!(error instanceof ServerRefused) || error.sqlState === null) throw error
+            session.log.warning(`${database} lacks statistics: ${error.message}. ANALYZE VERBOSE there names the table`)
+          })
   } catch (error) {
     if (!(error instanceof ServerRefused)) throw error
     throw new CtlError(`${scope} is upgraded, but has no statistics: ${error.message}. Run this command again`)

@@ -27,8 +27,7 @@ export async function backInPlace(session: Session, upgrade: InPlace, force: boo
     terminal.write(
       `${scope} LOSES all that was written since the upgrade. ${leader} keeps it beside its data directory, in *.before-back-*\n`,
     )
-    if (!force && (await askText(terminal, 'Type the name of the cluster to go on', 'no')) !== scope)
-      throw new CtlError('Nothing was changed')
+    if (!force) await confirmName(session, scope)
     await change(session, upgrade, { phase: 'returning', leader })
   } else if (phase !== 'returning' && phase !== 'returned') throw refusal('There is no way back now', upgrade)
   const done = await awaitPrimary(session, scope)
@@ -37,10 +36,16 @@ export async function backInPlace(session: Session, upgrade: InPlace, force: boo
 }
 
 /** Gives the way back up: that replica is copied anew. */
-export async function finishInPlace(session: Session, upgrade: InPlace): Promise<void> {
+export async function finishInPlace(session: Session, upgrade: InPlace, force: boolean): Promise<void> {
   const { record, scope, group } = upgrade
   if (record.phase === 'finished') return session.terminal.write(inPlaceText(upgrade))
   if (record.phase !== 'upgraded' || !primaryRuns(group.view)) throw refusal('It cannot be finished now', upgrade)
+  if (!force && record.kept !== null) {
+    session.terminal.write(
+      `${record.kept} deletes the data of PostgreSQL ${record.old.major}: then there is no way back\n`,
+    )
+    await confirmName(session, scope)
+  }
   await change(session, upgrade, { phase: 'finished' })
   const copy = record.kept === null ? '' : `. ${record.kept} is copied anew: matriarchctl list ${scope}`
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n`)
@@ -52,6 +57,11 @@ export async function abortInPlace(session: Session, upgrade: InPlace): Promise<
   if (!canBeCalledOff(record)) throw refusal('It is too late for abort; see upgrade back', upgrade)
   await change(session, upgrade, { phase: 'called off', reason: 'matriarchctl upgrade abort' })
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.old.major}\n`)
+}
+
+async function confirmName({ terminal }: Session, scope: string): Promise<void> {
+  if ((await askText(terminal, 'Type the name of the cluster to go on', 'no')) !== scope)
+    throw new CtlError('Nothing was changed')
 }
 
 function change(session: Session, upgrade: InPlace, changes: Partial<InPlaceRecord>): Promise<void> {

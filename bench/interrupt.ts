@@ -1,0 +1,24 @@
+import type { Cluster } from '../lab/cluster.ts'
+import { processTree, serversBelow, signalAll } from '../lab/processes.ts'
+
+const INTERRUPTED = 130
+
+/** On Ctrl-C or a signal to end: kills every program that this one has started, removes the cluster, and exits. */
+export function destroyOnInterrupt(cluster: Cluster): void {
+  let isEnding = false
+  const killAll = (): void =>
+    signalAll([...processTree(process.pid).slice(1), ...serversBelow(cluster.folder)], 'SIGKILL')
+  const end = (): void => {
+    // npm passes the terminal's signal on, so it comes twice.
+    if (isEnding) return
+    isEnding = true
+    killAll()
+    // The measurement goes on meanwhile, and may start more.
+    process.once('exit', killAll)
+    void cluster.destroy().finally(() => process.exit(INTERRUPTED))
+  }
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    process.on(signal, end)
+    cluster.ended.addEventListener('abort', () => isEnding || process.off(signal, end))
+  }
+}

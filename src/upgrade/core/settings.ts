@@ -1,0 +1,46 @@
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { printUpgradeRecord, type UpgradeRecord } from './record.ts'
+
+/** The apply workers of PostgreSQL wait for the WAL writer: it makes the difference of 0.4 s to a switch. */
+const WAL_WRITER_DELAY = '10ms'
+
+/** The dynamic configuration with the record, and with the settings that the upgrade needs. */
+export function withUpgrade(document: JsonObject, record: UpgradeRecord): JsonObject {
+  const postgresql = sectionOf(document, 'postgresql')
+  const parameters = sectionOf(postgresql, 'parameters')
+  return {
+    ...document,
+    postgresql: { ...postgresql, parameters: { wal_writer_delay: WAL_WRITER_DELAY, ...parameters } },
+    slots: { ...sectionOf(document, 'slots'), ...slotSection(record.slots) },
+    upgrade: printUpgradeRecord('wal_writer_delay' in parameters ? record : { ...record, ownsWalWriterDelay: true }),
+  }
+}
+
+/** Takes those settings back. What the operator has set, before or since, stays. */
+export function withoutUpgradeSettings(document: JsonObject, record: UpgradeRecord): JsonObject {
+  const own = Object.values(record.slots)
+  const slots = Object.entries(sectionOf(document, 'slots')).filter(([name]) => !own.includes(name))
+  const rest = withSection(document, 'slots', Object.fromEntries(slots))
+  const postgresql = sectionOf(document, 'postgresql')
+  const { wal_writer_delay: delay, ...parameters } = sectionOf(postgresql, 'parameters')
+  if (!record.ownsWalWriterDelay || delay !== WAL_WRITER_DELAY) return rest
+  return withSection(rest, 'postgresql', withSection(postgresql, 'parameters', parameters))
+}
+
+/** As `slots` in the dynamic configuration has them: the agents make them and keep them. */
+export function slotSection(slots: UpgradeRecord['slots']): JsonObject {
+  return Object.fromEntries(
+    Object.entries(slots).map(([database, slot]) => [slot, { type: 'logical', database, plugin: 'pgoutput' }]),
+  )
+}
+
+export function sectionOf(document: JsonObject, key: string): JsonObject {
+  const section = document[key]
+  return isObject(section) ? section : {}
+}
+
+/** An empty section is left out. */
+function withSection(document: JsonObject, key: string, section: JsonObject): JsonObject {
+  const { [key]: _before, ...others } = document
+  return Object.keys(section).length === 0 ? others : { ...document, [key]: section }
+}

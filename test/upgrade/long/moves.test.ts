@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict'
+import { chmodSync } from 'node:fs'
+import { ctl } from '../../../lab/ctl.ts'
+import { query, Session } from '../../../lab/sql.ts'
+import { until } from '../../../lab/wait.ts'
+import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
+
+const told = stories({ members: ['db1', 'db2'], dcs: { maximum_lag_on_failover: 1e9 } })
+
+told(
+  'forced policies, and functions that need search_path, follow once they are mended as check says',
+  async ({ cluster, newer }) => {
+    const old = cluster.member('db1')
+    await old.sql(`CREATE ROLE app; CREATE TABLE tenants (id int PRIMARY KEY);
+    ALTER TABLE tenants OWNER TO app, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+    CREATE FUNCTION same(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1';
+    CREATE FUNCTION key(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN same($1); END'; CREATE INDEX ON tenants (key(id))`)
+    const { stdout } = await newer.upgrade('check', '--to', NEWER.major, '--bin-dir', NEWER.binDir)
+    assert.match(stdout, /SECURITY: public.tenants/)
+    await old.sql(/ALTER FUNCTION .*;/.exec(stdout)?.[0] ?? assert.fail(stdout))
+    await old.sql('CREATE ROLE keeper NOLOGIN BYPASSRLS; ALTER TABLE tenants OWNER TO keeper')
+    await old.sql("ALTER SYSTEM SET datestyle = 'iso, dmy'")
+    await newer.follow()
+    await old.sql('INSERT INTO tenants VALUES (1)')
+    const next = await newer.leader()
+    assert.deepEqual(await next.sql('SHOW datestyle'), [{ DateStyle: 'ISO, DMY' }])
+    await until('the row has come', LIMIT_MS, async () => (await next.sql('SELECT FROM tenants')).length === 1)
+  },
+)
+
+told('a transaction that stays open calls the move off, and is committed afterwards', async (scene) => {
+  const open = await Session.open(scene.pooler.address, LIMIT_MS)
+  await open.query('BEGIN; INSERT INTO tenants VALUES (2)')
+  await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*transactions are still open/)
+  await open.query('COMMIT', [], LIMIT_MS)
+  open.destroy()
+  await nothingIsLost(scene)
+  assert.deepEqual(scene.clients.errors, [])
+})
+
+told('a router that cannot lead its clients to the other side is named, and the way back works', async (scene) => {
+  chmodSync(scene.pooler.folder, 0o500)
+  await ends(scene.newer.upgrade('switch', '--limit', '8'), 1, /is open, but .* have not arrived: router-\d+/)
+  chmodSync(scene.pooler.folder, 0o700)
+  await ends(scene.newer.upgrade('back', '--limit', '8'), 0, /Success/)
+  await nothingIsLost(scene)
+})
+
+told(
+  'a replica that was away during the move is not promoted, and the other side tells of the WAL that it keeps',
+  async (scene) => {
+    const { cluster, newer } = scene
+    const [leader, away] = [cluster.member('db1'), cluster.member('db2')]
+    await away.killHost()
+    await ends(newer.upgrade('switch', '--limit', '8'), 0, /Success/)
+    await leader.killHost()
+    await away.start()
+    await until('it refuses', LIMIT_MS, () => away.logSince().includes('it has missed that the clients moved'))
+    await until('list tells of it', LIMIT_MS, async () =>
+      (await ctl(cluster, ['list', `orders-${NEWER.major}`])).stdout.includes('WAL piles up'),
+    )
+    const sql = "SELECT pg_is_in_recovery() AS standby, has_database_privilege('app', 'postgres', 'CONNECT') AS open"
+    assert.deepEqual(await away.sql(sql), [{ standby: true, open: true }])
+    await leader.start()
+    await until('the former leader leads, and is closed', LIMIT_MS, async () => {
+      const [row] = await query(leader.server, sql).catch(() => [])
+      return row?.['standby'] === false && row['open'] === false
+    })
+    await nothingIsLost(scene)
+  },
+)
+
+told('a slot that was lost is not made anew: that would hide the gap, and clients would move', async ({ newer }) => {
+  const next = await newer.leader()
+  const slot = "FROM pg_replication_slots WHERE slot_name = 'matriarch_upgrade_1'"
+  await until('it is dropped', LIMIT_MS, async () => {
+    await next.sql(`SELECT pg_terminate_backend(active_pid) ${slot}`)
+    return next.sql(`SELECT pg_drop_replication_slot(slot_name) ${slot}`).catch(() => null)
+  })
+  await until('the agent refuses', LIMIT_MS, () => next.logSince().includes('would hide'))
+  await ends(newer.upgrade('back', '--after-switchover'), 1, /slot was lost/)
+})
