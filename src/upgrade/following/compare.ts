@@ -49,11 +49,12 @@ const DEFINITIONS = `SELECT line FROM (
   UNION ALL
   SELECT format('large objects: %s; no replication carries them', count(*)) FROM pg_catalog.pg_largeobject_metadata HAVING count(*) > 0
   UNION ALL
-  -- From 17 on ALL includes MAINTAIN, printed as m.
+  -- From 17 on ALL includes MAINTAIN, printed as m. pg_upgrade drops a list of rights that is the default one.
   SELECT format('rights of %I.%I: %s', nspname, relname, (SELECT string_agg(regexp_replace(item::text, 'm[*]?/', '/'), ' ' ORDER BY item::text COLLATE "C")
       FROM unnest(relacl) AS item WHERE item::text !~ '^postgres='))
     FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
-    WHERE relacl IS NOT NULL AND relkind IN ('r', 'p', 'f', 'v', 'm', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
+    WHERE relacl <> pg_catalog.acldefault(CASE relkind WHEN 'S' THEN 's' ELSE 'r' END::"char", relowner)
+      AND relkind IN ('r', 'p', 'f', 'v', 'm', 'S') AND ${OWN} AND ${notOfExtension('pg_class', 'class.oid')}
   UNION ALL
   SELECT format('right %s on %s for %s', privilege_type, name, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) FROM (
     SELECT format('schema %I', nspname) AS name, nspowner AS owner, nspacl AS rights FROM pg_catalog.pg_namespace WHERE ${OWN}
