@@ -1,6 +1,8 @@
 import { Cluster, type ClusterOptions } from '../cluster.ts'
 import { CountingClients } from '../counting-clients.ts'
+import type { Member } from '../member.ts'
 import { Pooler } from '../pooler.ts'
+import { until } from '../wait.ts'
 import type { NewerPostgres } from './installation.ts'
 import { NewVersion } from './new-version.ts'
 
@@ -38,6 +40,7 @@ export class UpgradeScene {
     let pooler: Pooler | undefined
     try {
       await cluster.bootstrap(LIMIT_MS)
+      await readyForUpgrade(cluster)
       pooler = await Pooler.start(cluster, { holdLimitSeconds: 100 })
       const clients = await CountingClients.start(pooler.address, ['keep', 'keep', 'new', 'tx'], {
         perSecond: 40,
@@ -57,4 +60,14 @@ export class UpgradeScene {
     await this.newer.destroy()
     await this.cluster.destroy()
   }
+}
+
+/** `upgrade in-place` judges the replicas by the store, which is a cycle behind the servers. @returns the leader */
+export async function readyForUpgrade(cluster: Cluster): Promise<Member> {
+  const leader = await cluster.healthy(LIMIT_MS)
+  await until('the store says that the replicas stream', LIMIT_MS, async () => {
+    const streaming = (await cluster.rows()).filter(({ state }) => state === 'streaming')
+    return streaming.length === cluster.members.length - 1
+  })
+  return leader
 }

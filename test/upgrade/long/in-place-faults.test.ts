@@ -1,20 +1,22 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
+import type { CtlResult } from '../../../lab/ctl.ts'
 import type { Member } from '../../../lab/member.ts'
 import { signalAll } from '../../../lab/processes.ts'
+import { readyForUpgrade } from '../../../lab/upgrade/scene.ts'
 import { until } from '../../../lab/wait.ts'
 import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from '../scene.ts'
 
 const told = stories({ members: ['db1', 'db2', 'db3'] })
 
-async function converts({ dataDir }: Member): Promise<void> {
+async function converts({ dataDir }: Member, command: Promise<CtlResult>): Promise<void> {
   await until('pg_upgrade runs the new server', LIMIT_MS, () =>
     ['old', 'new/postmaster.pid'].every((name) => existsSync(`${dataDir}.upgrade/${name}`)),
-  )
+  ).catch(async () => assert.fail(`pg_upgrade was not seen: ${JSON.stringify(await command)}`))
 }
 
 told('pg_upgrade refuses the data: the old version goes on, and clients see no error', async (scene) => {
-  const leader = await scene.cluster.healthy(LIMIT_MS)
+  const leader = await readyForUpgrade(scene.cluster)
   await leader.sql('CREATE TABLE handlers (handler regproc)')
   await ends(scene.newer.inPlace(), 1, /called off.*reg\* data types/)
   await nothingIsLost(scene)
@@ -25,7 +27,7 @@ told('pg_upgrade refuses the data: the old version goes on, and clients see no e
 
 told('the kept replica lacks the last WAL: it would be no way back, so the old version goes on', async (scene) => {
   const { cluster, newer } = scene
-  const [leader, kept] = [await cluster.healthy(LIMIT_MS), cluster.member('db3')]
+  const [leader, kept] = [await readyForUpgrade(cluster), cluster.member('db3')]
   const command = newer.inPlace('--keep', kept.name)
   await until('the leader prepares', LIMIT_MS, () => existsSync(`${leader.dataDir}.upgrade`))
   const [receiver] = await kept.sql('SELECT pid FROM pg_stat_wal_receiver')
@@ -41,9 +43,9 @@ told('the kept replica lacks the last WAL: it would be no way back, so the old v
 told(
   'the agent is killed while pg_upgrade runs on: the next one ends it, and starts the old version',
   async (scene) => {
-    const leader = await scene.cluster.healthy(LIMIT_MS)
+    const leader = await readyForUpgrade(scene.cluster)
     const command = scene.newer.inPlace()
-    await converts(leader)
+    await converts(leader, command)
     leader.signalAgent('SIGKILL')
     await leader.agentEnd()
     await leader.start()
@@ -55,9 +57,9 @@ told(
 )
 
 told('the host is lost while it converts: a replica takes over, and the old leader joins it later', async (scene) => {
-  const leader = await scene.cluster.healthy(LIMIT_MS)
+  const leader = await readyForUpgrade(scene.cluster)
   const command = scene.newer.inPlace()
-  await converts(leader)
+  await converts(leader, command)
   await leader.killHost()
   await ends(command, 1, /called off.*has lost the lock/)
   await nothingIsLost(scene)
@@ -69,7 +71,7 @@ told(
   'all hosts are lost after the decision: the new version starts, with the old bin_dir in each file',
   async (scene) => {
     const { cluster, newer } = scene
-    const leader = await cluster.healthy(LIMIT_MS)
+    const leader = await readyForUpgrade(cluster)
     const from = leader.logSize()
     const command = newer.inPlace()
     await until('it is decided', 2 * LIMIT_MS, () => leader.logSince(from).includes('Upgrade in place: settle files'))
