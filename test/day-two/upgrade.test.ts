@@ -27,7 +27,12 @@ const STATE =
   "SELECT current_setting('server_version_num')::int / 10000, string_agg(word, ' ' ORDER BY word) FROM notes"
 
 const setVersion = (version: string): Promise<string> =>
-  applyCluster('orders', { ...WITH_BACKUPS, numberOfInstances: PODS.length, postgresql: { version } })
+  applyCluster('orders', {
+    ...WITH_BACKUPS,
+    numberOfInstances: PODS.length,
+    connectionPooler: { numberOfInstances: 1 },
+    postgresql: { version },
+  })
 
 story('helm installs an operator that has rights in one namespace, and it makes a cluster there', async () => {
   await run(

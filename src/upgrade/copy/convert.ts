@@ -115,7 +115,8 @@ async function firstError(folders: readonly string[]): Promise<string | null> {
     const names = await readdir(folder, { recursive: true }).catch(() => [])
     for (const name of names.filter((one) => /\.(log|txt)$/.test(one)).sort()) {
       const text = await readFile(join(folder, name), 'utf8').catch(() => '')
-      const line = text.split('\n').find((one) => /\b(ERROR|FATAL|error):/.test(one))
+      // By the lock file a check learns that the old server runs.
+      const line = text.split('\n').find((one) => /\b(ERROR|FATAL|error):(?! +lock file "postmaster.pid")/.test(one))
       if (line !== undefined) return inOneLine(line.trim(), MESSAGE_MAX)
     }
   }
