@@ -43,8 +43,8 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const waiting = waitsFor(facts)
   const isWhole = waiting === null
   const ignored = manifest.ignored.length === 0 ? '' : `; ${ignoredText(manifest.ignored)}`
-  const reason =
-    failures[0] ?? waiting ?? (manifest.isDeleted ? PROTECTED : `${healthy} of ${wanted} members run${ignored}`)
+  const state = failures[0] ?? waiting ?? `${healthy} of ${wanted} members run${ignored}`
+  const reason = manifest.isDeleted ? `${PROTECTED}; ${state}` : state
   const word = wordOf(failures.length > 0, isWhole, previous)
   return {
     PostgresClusterStatus: word,
@@ -90,7 +90,7 @@ export function membersStatus(facts: MemberFacts, pods: number, previous: JsonOb
   return { ...memberFields(facts, pods), conditions }
 }
 
-const PROTECTED = 'the object was deleted, and the cluster goes on: spec.deletionProtection is true'
+const PROTECTED = 'the object was deleted, and the cluster goes with it as soon as spec.deletionProtection is false'
 
 /** What is under way; `null`: the cluster is as its manifest says. */
 export function waitsFor({
