@@ -108,7 +108,7 @@ function readTarget(
   // One that has not come yet stands for the newest state.
   if (atMs === null || atMs > nowMs) return { words: [], settings }
   return {
-    words: [`--before=${new Date(atMs).toISOString()}`],
+    words: [`--before=${new Date(atMs).toISOString()}`, ...(timeline === null ? [] : [`--timeline=${timeline}`])],
     settings: { ...settings, recovery_target_time: recoveryTime(atMs) },
   }
 }

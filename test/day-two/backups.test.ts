@@ -7,6 +7,8 @@ const NOTES = "SELECT string_agg(word, ' ' ORDER BY word) FROM notes"
 const { additionalVolumes } = WITH_BACKUPS
 const uids = async (cluster: string): Promise<string[]> =>
   (await run(`kubectl get pods -l cluster-name=${cluster} -o jsonpath='{.items[*].metadata.uid}'`)).split(' ')
+/** Between the notes `c` and `d`. */
+let timestamp: string | null = null
 
 async function note(cluster: string, word: string): Promise<void> {
   assert.equal(await ask(await running(cluster), `INSERT INTO notes VALUES ('${word}')`), 'INSERT 0 1')
@@ -47,7 +49,7 @@ story(
   'a clone as of a moment ago has nothing later; until its manifest is right, the status says what is wrong',
   async () => {
     await note('orders', 'c')
-    const timestamp = await ask(await running('orders'), 'SELECT now()')
+    timestamp = await ask(await running('orders'), 'SELECT now()')
     await note('orders', 'd')
     await applyCluster('earlier', { clone: { cluster: 'orders', timestamp: '2020-01-01T00:00:00Z' } })
     await statusSays('earlier', 'reason', /^spec.clone.timestamp is 2020.*expected a time after/)
@@ -100,4 +102,14 @@ story('a deleted cluster comes back under its name from a Backup, and makes back
   await note('orders', 'z')
   for (const pod of ['orders-0', 'orders-1']) await answers(pod, NOTES, 'a z')
   await run('kubectl matriarch backup orders')
+})
+
+story('a time from before that recovery needs its timeline, and then has the data of that time', async () => {
+  const spec = { clone: { backup: 'before-release', timestamp }, additionalVolumes }
+  await applyCluster('again', spec)
+  const advice = await run(
+    "until kubectl logs again-0 | grep -m1 -o 'CLONE_TARGET_TIMELINE to [0-9]*'; do sleep 2; done",
+  )
+  await applyCluster('again', { ...spec, env: [{ name: 'CLONE_TARGET_TIMELINE', value: advice.replace(/\D/g, '') }] })
+  assert.equal(await ask(await running('again'), NOTES), 'a b c')
 })

@@ -56,6 +56,18 @@ void describe('an upgrade with WAL-G', { skip: !withWalG && 'wal-g or envdir is 
     await statusSays('orders', 'reason', /First move or delete WAL-G's archive/)
   })
 
+  story('a time after the way back is cloned', async () => {
+    const leader = textAt(await statusSays('orders', 'currentPrimary', /./), 'status', 'currentPrimary')
+    const timestamp = await ask(leader, 'SELECT now()')
+    await ask(leader, "INSERT INTO notes VALUES ('d')")
+    await applyCluster('timed', {
+      clone: { cluster: 'orders', timestamp },
+      additionalVolumes,
+      postgresql: { version: older },
+    })
+    assert.equal(await ask(await running('timed'), WORDS), 'a c')
+  })
+
   story('each of these Backups can be cloned', async () => {
     await run('kubectl delete pg orders --wait=false')
     for (const [backup, version, words] of [

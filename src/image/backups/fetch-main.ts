@@ -1,8 +1,12 @@
 import { parseArgs } from 'node:util'
 import { roomObstacle } from '../../backup/copy.ts'
+import { strictRestoreCommand } from '../../backup/core/recovery-settings.ts'
 import { backupFor } from '../../backup/core/restorable.ts'
+import { runTool } from '../../backup/tool.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
+import { QUESTION_LIMIT_MS } from '../../backup/tools/port.ts'
 import { parseBackupTool } from '../../cluster/backup-plan.ts'
+import { whyAmbiguous } from './forks.ts'
 
 const TEXT = { type: 'string', default: '' } as const
 
@@ -12,7 +16,7 @@ const TEXT = { type: 'string', default: '' } as const
  * @returns why it was not done; `null`: it was
  */
 async function fetchBackup(signal: AbortSignal): Promise<string | null> {
-  const options = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT, before: TEXT, name: TEXT }
+  const options = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT, before: TEXT, name: TEXT, timeline: TEXT }
   const { values, positionals: command } = parseArgs({ options, allowPositionals: true })
   const { scope, major, into, before, name } = values
   const tool = backupTool({ tool: parseBackupTool(values.tool) ?? 'pgbackrest', command }, scope)
@@ -32,7 +36,26 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
   if (obstacle !== null) return obstacle
   process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
   const outcome = await tool.fetch(backup.label, into, signal)
-  return outcome.kind === 'done' ? null : outcome.reason
+  if (outcome.kind === 'failed') return outcome.reason
+  if (before === '' || values.timeline !== '' || backup.timeline === null) return null
+  // Only now: pgBackRest reads its archive only beside a data directory.
+  const restore = strictRestoreCommand(tool.name, command, scope)
+  return whyAmbiguous(backup.timeline, Date.parse(before), (file) => readArchived(restore, file, into, signal))
+}
+
+/** Fetches a text file as PostgreSQL would. @returns `null`: the archive has none. @throws when the archive fails */
+async function readArchived(
+  restore: string,
+  file: string,
+  dataDir: string,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const path = 'pg_wal/RECOVERYHISTORY'
+  const fetch = restore.replace(/%[fp%]/g, (mark) => (mark === '%f' ? file : mark === '%p' ? path : '%'))
+  const script = `cd "$0" || exit; if (${fetch}) >&2; then cat ${path} && rm ${path}; else [ $? -eq 1 ]; fi`
+  const outcome = await runTool(['sh', '-c', script, dataDir], { limitMs: QUESTION_LIMIT_MS, signal })
+  if (outcome.kind === 'failed') throw new Error(`${file} cannot be read: ${outcome.reason}`)
+  return outcome.output || null
 }
 
 const ended = new AbortController()

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { whyAmbiguous } from './forks.ts'
+
+const FAILOVER = '9\t0/3000000\tno recovery target specified\n'
+
+/** For noon, where timeline 10 began with a failover, and 11 for this reason. */
+function judged(reason: string, first = 9): Promise<string | null> {
+  const files = new Map([
+    ['0000000A.history', FAILOVER],
+    ['0000000B.history', `${FAILOVER}\n10\t0/5000000\t${reason}\n\n`],
+  ])
+  return whyAmbiguous(first, Date.parse('2026-12-17T12:00:00Z'), async (name) => files.get(name) ?? null)
+}
+
+test('a time behind the point to which a cluster was taken back needs a timeline', async () => {
+  for (const reason of ['reached consistency', 'before 2026-12-17 11:59:00.5+00', 'after transaction 731'])
+    assert.match((await judged(reason)) ?? '', /CLONE_TARGET_TIMELINE to 10 /)
+})
+
+test('failovers, a recovery to a later time, and one from before the backup leave one history', async () => {
+  assert.equal(await judged('no recovery target specified'), null)
+  assert.equal(await judged('before 2026-12-17 12:01:00.5+00'), null)
+  assert.equal(await judged('reached consistency', 11), null)
+})
