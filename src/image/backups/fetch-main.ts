@@ -6,6 +6,7 @@ import { runTool } from '../../backup/tool.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { QUESTION_LIMIT_MS } from '../../backup/tools/port.ts'
 import { parseBackupTool } from '../../cluster/backup-plan.ts'
+import { fillAtOnce } from './fill-at-once.ts'
 import { whyAmbiguous } from './forks.ts'
 
 const TEXT = { type: 'string', default: '' } as const
@@ -32,15 +33,18 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
       ? backupFor(read.repository, before === '' ? null : Date.parse(before), scope, null)
       : (backups.find(({ label }) => label === name) ?? `the repository has no backup ${name}`)
   if (typeof backup === 'string') return backup
-  const obstacle = await roomObstacle(backup, into)
-  if (obstacle !== null) return obstacle
-  process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
-  const outcome = await tool.fetch(backup.label, into, signal)
-  if (outcome.kind === 'failed') return outcome.reason
-  if (before === '' || values.timeline !== '' || backup.timeline === null) return null
-  // Only now: pgBackRest reads its archive only beside a data directory.
-  const restore = strictRestoreCommand(tool.name, command, scope)
-  return whyAmbiguous(backup.timeline, Date.parse(before), (file) => readArchived(restore, file, into, signal))
+  return fillAtOnce(into, async (folder) => {
+    const obstacle = await roomObstacle(backup, folder)
+    if (obstacle !== null) return obstacle
+    process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
+    const outcome = await tool.fetch(backup.label, folder, signal)
+    if (outcome.kind === 'failed') return outcome.reason
+    if (before === '' || values.timeline !== '' || backup.timeline === null) return null
+    // Only now: pgBackRest reads its archive only beside a data directory.
+    const words = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command
+    const restore = strictRestoreCommand(tool.name, words, scope)
+    return whyAmbiguous(backup.timeline, Date.parse(before), (file) => readArchived(restore, file, folder, signal))
+  })
 }
 
 /** Fetches a text file as PostgreSQL would. @returns `null`: the archive has none. @throws when the archive fails */

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { fillAtOnce } from './fill-at-once.ts'
+
+test('the data directory gets a whole backup or nothing, and no rest of an earlier attempt', async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'matriarch-fill-'))
+  t.after(() => rm(root, { recursive: true }))
+  const data = join(root, 'data')
+  for (const failure of ['no room', null]) {
+    await mkdir(`${data}.fetching/rest`, { recursive: true })
+    const told = await fillAtOnce(data, async (folder) => {
+      await writeFile(join(folder, 'PG_VERSION'), '17')
+      assert.deepEqual(await readdir(data), [])
+      return failure
+    })
+    assert.equal(told, failure)
+    assert.deepEqual(
+      (await readdir(root, { recursive: true })).sort(),
+      failure ? ['data'] : ['data', 'data/PG_VERSION'],
+    )
+  }
+})
