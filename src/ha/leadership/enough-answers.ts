@@ -5,7 +5,7 @@ import { formerLeader, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
 import { lostBytesIfPromoted } from './lost-bytes.ts'
-import { inability } from './member-rules.ts'
+import { leaveToCandidate } from './request-rules.ts'
 
 /**
  * Whether the answers that are there decide a switchover, whatever the others would say. Nobody is primary meanwhile: one member
@@ -20,8 +20,8 @@ export function areAnswersEnough(facts: RaceFacts): boolean {
   const { candidate } = request
   const answerOf = (member: string) => answers.find((answer) => answer.name === member)
   if (candidate !== null && candidate !== name) {
-    const said = answerOf(candidate)
-    return said !== undefined && inability(said) === null
+    // A member that may still take the lock has to hear the old leader: the store may have ended its lock early.
+    return answerOf(candidate) !== undefined && leaveToCandidate.judge(facts)?.verdict === 'stand-back'
   }
   const oldLeader = answerOf(request.leader)
   if (!oldLeader || mayRunWithoutStore(oldLeader) || formerLeader(facts) !== request.leader) return false

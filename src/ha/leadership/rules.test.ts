@@ -10,6 +10,7 @@ import { timeline } from '../../cluster/timeline.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { elect, RACE_RULES } from './contests.ts'
+import { areAnswersEnough } from './enough-answers.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { decide, type Rule } from './rule.ts'
@@ -234,4 +235,17 @@ test('each rule of who may lead has a test with its name, and says what it preve
   const rules: readonly Rule<never>[] = [...OWN_RULES, ...Object.values(RACE_RULES).flat()]
   assert.deepEqual([...new Set(rules.map((rule) => rule.name))].sort(), Object.keys(CASES).sort())
   for (const { name, prevents } of rules) assert.match(prevents, /^[A-Z].*\.$/, name)
+})
+
+test('a member that does not leave the lock to the candidate waits for the answer of the old leader', () => {
+  const isEnough = (keys: JsonObject): boolean =>
+    areAnswersEnough(
+      situation({
+        keys: { failover: { leader: 'b', member: 'c' }, ...keys },
+        facts: { answers: [{ ...STANDBY, name: 'c' }] },
+      }),
+    )
+  assert.equal(isEnough({}), true)
+  assert.equal(isEnough({ 'members/c': null }), false)
+  assert.equal(isEnough({ 'members/c': { api_url: 'http://c:8008/', tags: { nofailover: true } } }), false)
 })
