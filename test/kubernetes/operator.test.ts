@@ -96,7 +96,10 @@ story('one pooler leads to the primary, the other to the replica', async () => {
   await assert.rejects(clients('orders').ask('SELECT FROM pg_shadow'), /permission denied/)
   await orders.change({ enableReplicaConnectionPooler: false })
   await orders.settled()
-  await assert.rejects(orders.addresses('orders-pooler-repl'), /not found/)
+  // Kubernetes removes the Endpoints of a Service in its own time.
+  await until('its Service is gone', SETTLE_MS, () =>
+    assert.rejects(orders.addresses('orders-pooler-repl'), /not found/).then(() => true),
+  )
   await clients('orders').prepare()
 })
 
