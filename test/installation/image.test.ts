@@ -20,6 +20,23 @@ const VARIABLES = {
   WALG_FILE_PREFIX: '/home/postgres/pgdata/backups',
 }
 
+/**
+ * Prints the arguments and the variables of all processes but the container's first. The first backup may be running: the agent gives
+ * pgBackRest the one variable that it logs in with.
+ */
+const EXPOSED = String.raw`cd /proc
+words() { tr '\0' '\n' < $1; }
+for i in [0-9]*; do
+  arguments=$(words $i/cmdline) variables=$(words $i/environ)
+  # It has ended, or has become another program meanwhile.
+  [ -n "$arguments" ] && [ "$arguments" = "$(words $i/cmdline)" ] || continue
+  case $arguments in
+    *run-member*) continue ;;
+    *pgbackrest*) variables=$(grep -v ^PGPASSWORD= <<< "$variables") ;;
+  esac
+  printf '%s\n' "$arguments" "$variables"
+done 2> /dev/null`
+
 let containers: Hosts
 let reason = ''
 
@@ -63,8 +80,15 @@ test('containers that are given a few variables become a cluster, and one that i
   assert.equal(await execute(primary, query(about)), '7MB|on|2\n')
   await execute(primary, query('CREATE TABLE kept AS SELECT 1 AS id'))
   // PostgreSQL, the agent and what they start inherit no password.
-  const others = `cd /proc; for i in [0-9]*; do case $(cat $i/cmdline | tr '\\0' ' ') in *run-member*) ;; *) cat $i/environ $i/cmdline;; esac; done`
-  assert.equal(await execute(primary, `(${others}) 2> /dev/null | grep -ac [s]ecret || true`), '0\n')
+  const exposed = (await execute(primary, EXPOSED)).split('\n')
+  assert.ok(
+    exposed.some((line) => line.includes('checkpointer')),
+    'the processes were read',
+  )
+  assert.deepEqual(
+    exposed.filter((line) => line.includes('secret')),
+    [],
+  )
   assert.equal((await execute(primary, 'ps -eo uid= | sort -u')).trim(), '101')
 
   // `docker stop`
