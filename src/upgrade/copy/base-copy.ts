@@ -4,10 +4,14 @@ import type { CopyPlace } from '../../backup/copy.ts'
 import { escapeSetting } from '../../backup/core/recovery-settings.ts'
 import { startIsolated } from '../../backup/isolation.ts'
 import { runTool } from '../../backup/tool.ts'
+import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Login } from '../check/schema-trial.ts'
 
 const DAY_MS = 86_400_000
+/** Soon after `upgrade prepare` each replica restarts to take the new slots. A copy that fails so early is begun again. */
+const RETRY_WITHIN_MS = 30_000
+const RETRY_PAUSE_MS = 2000
 const SIGNAL_FILES = ['standby.signal', 'recovery.signal']
 
 /**
@@ -17,12 +21,18 @@ const SIGNAL_FILES = ['standby.signal', 'recovery.signal']
 export async function takeBaseCopy(
   from: Login,
   { binDir, dataDir }: Pick<CopyPlace, 'binDir' | 'dataDir'>,
+  clock: Pick<Clock, 'now' | 'sleep'>,
   signal: AbortSignal,
 ): Promise<string | null> {
   const address = ['-h', from.host, '-p', from.port, '-U', from.user, '-w']
   const argv = [join(binDir, 'pg_basebackup'), ...address, '-D', dataDir, '-X', 'stream', '-c', 'fast']
-  const taken = await runTool(argv, { limitMs: DAY_MS, signal, env: passwordOf(from), inBackground: true })
-  if (taken.kind === 'failed') return taken.reason
+  const lastTry = later(clock.now(), RETRY_WITHIN_MS)
+  for (;;) {
+    const taken = await runTool(argv, { limitMs: DAY_MS, signal, env: passwordOf(from), inBackground: true })
+    if (taken.kind === 'done') break
+    if (signal.aborted || clock.now() >= lastTry) return taken.reason
+    await clock.sleep(RETRY_PAUSE_MS, signal)
+  }
   // A copy of a standby would go on following.
   for (const name of SIGNAL_FILES) await rm(join(dataDir, name), { force: true })
   await writeFile(join(dataDir, 'postgresql.auto.conf'), FOLLOWS_NOBODY, { flag: 'a' })

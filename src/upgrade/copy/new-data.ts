@@ -77,7 +77,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
     const fresh = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
     let superuser = user
     const plan: readonly (readonly [string, () => Promise<string | null>])[] = [
-      ['copy', () => takeBaseCopy(from, copy, signal)],
+      ['copy', () => takeBaseCopy(from, copy, clock, signal)],
       [
         'recovery',
         async () => {

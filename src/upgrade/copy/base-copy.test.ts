@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { type Instant, later } from '../../cluster/time.ts'
+import { takeBaseCopy } from './base-copy.ts'
+
+/** With a pg_basebackup that fails so many times. */
+async function copyAfter(failures: number): Promise<string | null> {
+  const folder = await mkdtemp(join(tmpdir(), 'matriarch-base-copy-'))
+  const script = `#!/bin/sh\necho >> "$0.tries"\n[ $(wc -l < "$0.tries") -gt ${failures} ] && exit\necho starting up >&2\nexit 1\n`
+  let now = 0 as Instant
+  const clock = {
+    now: () => now,
+    async sleep(ms: number) {
+      now = later(now, ms)
+    },
+  }
+  try {
+    await writeFile(join(folder, 'pg_basebackup'), script, { mode: 0o755 })
+    const from = { host: '127.0.0.1', port: '5432', user: 'replicator', password: null }
+    return await takeBaseCopy(from, { binDir: folder, dataDir: folder }, clock, new AbortController().signal)
+  } finally {
+    await rm(folder, { recursive: true })
+  }
+}
+
+test('a copy waits for a replica that is restarting, but not for ever', async () => {
+  assert.equal(await copyAfter(2), null)
+  assert.match((await copyAfter(100)) ?? '', /starting up/)
+})
