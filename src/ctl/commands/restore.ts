@@ -16,7 +16,7 @@ import { readSnapshot } from '../reading.ts'
 import { findOrigin, untilText } from '../restoring.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Group, Target } from '../snapshot.ts'
-import { askText } from '../term/prompts.ts'
+import { confirmName } from '../term/prompts.ts'
 
 const DAY_MS = 86_400_000
 const START_LIMIT_MS = 600_000
@@ -45,11 +45,12 @@ export default defineCommand({
     session.terminal.write(
       `From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(own.dataDir)}, on this host.\n`,
     )
-    if (!force) await confirmName(session, cluster, place)
-    const paused = await pauseUnder(session, cluster, target).catch(async (error: unknown) => {
+    const giveUp = async (error: unknown): Promise<never> => {
       await removeCopy(place)
       throw error
-    })
+    }
+    if (!force) await confirmName(session.terminal, cluster).catch(giveUp)
+    const paused = await pauseUnder(session, cluster, target).catch(giveUp)
     await exchange(session, cluster, target, own, origin.binDir)
     await rm(place.logFile, { force: true })
     if (group.settings.backup) await backUp(session, target)
@@ -99,16 +100,6 @@ async function prepare(
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
   if (!(await stopCopy(place, 'fast')))
     throw new CtlError(`Nothing was changed: the copy in ${place.dataDir} does not stop`)
-}
-
-async function confirmName({ terminal }: Session, cluster: string, place: CopyPlace): Promise<void> {
-  let answer = ''
-  try {
-    answer = await askText(terminal, 'Type the name of the cluster to go on', 'no')
-  } finally {
-    if (answer !== cluster) await removeCopy(place)
-  }
-  if (answer !== cluster) throw new CtlError('Nothing was changed')
 }
 
 /** Restoring can take hours. If another member leads by now, the restored data would become a second primary. */

@@ -1,4 +1,4 @@
-import { Aborted } from '../errors.ts'
+import { Aborted, CtlError } from '../errors.ts'
 import type { Terminal } from './terminal.ts'
 
 /** Reads one line, verbatim. Empty input takes `fallback`; without one the question is put again (spec ctl.md 1.3). */
@@ -40,4 +40,10 @@ async function line(terminal: Terminal, question: string): Promise<string> {
   const answer = await terminal.readLine(question)
   if (answer === null) throw new Aborted()
   return answer
+}
+
+/** Before a step that loses data. @throws {CtlError} unless the user types the name of the cluster */
+export async function confirmName(terminal: Terminal, cluster: string): Promise<void> {
+  if ((await askText(terminal, 'Type the name of the cluster to go on', 'no')) !== cluster)
+    throw new CtlError('Nothing was changed')
 }

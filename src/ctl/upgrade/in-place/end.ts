@@ -3,7 +3,7 @@ import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../u
 import { parseUpgradeRecord } from '../../../upgrade/core/record.ts'
 import { CtlError } from '../../errors.ts'
 import type { Session } from '../../session.ts'
-import { askText } from '../../term/prompts.ts'
+import { confirmName } from '../../term/prompts.ts'
 import { awaitPrimary, type InPlace, inPlaceText, primaryRuns, readInPlace, writeInPlace } from './progress.ts'
 
 /** @returns the upgrade in place that `status`, `back`, `finish` and `abort` mean; `null`: they mean one with two clusters */
@@ -27,7 +27,7 @@ export async function backInPlace(session: Session, upgrade: InPlace, force: boo
     terminal.write(
       `${scope} LOSES all that was written since the upgrade. ${leader} keeps it beside its data directory, in *.before-back-*\n`,
     )
-    if (!force) await confirmName(session, scope)
+    if (!force) await confirmName(session.terminal, scope)
     await change(session, upgrade, { phase: 'returning', leader })
   } else if (phase !== 'returning' && phase !== 'returned') throw refusal('There is no way back now', upgrade)
   const done = await awaitPrimary(session, scope)
@@ -44,7 +44,7 @@ export async function finishInPlace(session: Session, upgrade: InPlace, force: b
     session.terminal.write(
       `${record.kept} deletes the data of PostgreSQL ${record.old.major}: then there is no way back\n`,
     )
-    await confirmName(session, scope)
+    await confirmName(session.terminal, scope)
   }
   await change(session, upgrade, { phase: 'finished' })
   const copy = record.kept === null ? '' : `. ${record.kept} is copied anew: matriarchctl list ${scope}`
@@ -57,11 +57,6 @@ export async function abortInPlace(session: Session, upgrade: InPlace): Promise<
   if (!canBeCalledOff(record)) throw refusal('It is too late for abort; see upgrade back', upgrade)
   await change(session, upgrade, { phase: 'called off', reason: 'matriarchctl upgrade abort' })
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.old.major}\n`)
-}
-
-async function confirmName({ terminal }: Session, scope: string): Promise<void> {
-  if ((await askText(terminal, 'Type the name of the cluster to go on', 'no')) !== scope)
-    throw new CtlError('Nothing was changed')
 }
 
 function change(session: Session, upgrade: InPlace, changes: Partial<InPlaceRecord>): Promise<void> {
