@@ -3021,6 +3021,37 @@ components:
             name: {type: string}
         scheduled_restart: {$ref: '#/components/schemas/ScheduledRestart'}
         watchdog_failed: {const: true}
+        progress:
+          description: Present while the server of this member runs and makes no progress (failover-timing.md)
+          type: object
+          required: [stalls]
+          properties:
+            stalls:
+              description: The most serious first
+              type: array
+              items:
+                type: object
+                required: [cause, for_ms, confirmed, detail]
+                properties:
+                  cause:
+                    description: >-
+                      disk_stalled, not_responding, unreachable, wal_stalled, commits_wait, replay_stuck, crash_loop,
+                      connections_full or probe_unavailable. Later versions may add causes
+                    type: string
+                  for_ms: {type: integer, minimum: 0}
+                  confirmed: {type: boolean, description: 'A second signal agrees, or the cause needs none'}
+                  detail: {type: string}
+            failover:
+              description: Present on a primary whose stall leads to a failover
+              type: object
+              required: [in_ms, blocked_by]
+              properties:
+                in_ms:
+                  description: Until the primary gives up the leader lock; null while that cannot be foreseen
+                  type: [integer, 'null']
+                blocked_by:
+                  description: disabled, paused, rate_limit, no_candidate or candidate_stalled
+                  type: [string, 'null']
         wal_on_disk:
           description: >-
             The server is about to be started, and its data go at least this far; null while the agent has not looked yet. Absent

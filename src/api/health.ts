@@ -1,5 +1,6 @@
 import type { Json } from '../cluster/json.ts'
 import { maxLsn } from '../cluster/lsn.ts'
+import { PROGRESSING, writeStall } from '../cluster/progress.ts'
 import { isNoloadbalance, publishedTags, type Tags } from '../cluster/tags.ts'
 import { parseInteger, textForm } from '../cluster/values.ts'
 import type { MemberStatus } from '../ports/control.ts'
@@ -74,7 +75,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
   if (!status.holdsLock) return { primary: false, standbyLeader: false, leader: false, replica }
   if (!status.settings.standbyCluster) {
     // Who leads has the lock some time before its server takes writes.
-    const leader = !query.has('writable') || picture.observation?.inRecovery === false
+    const leader = !query.has('writable') || isWritable(picture)
     return { primary: leader && status.isClosed !== true, standbyLeader: false, leader, replica }
   }
   return {
@@ -83,6 +84,10 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
     leader: true,
     replica: false,
   }
+}
+
+function isWritable({ observation, status }: Picture): boolean {
+  return observation?.inRecovery === false && writeStall(status.progress ?? PROGRESSING) === null
 }
 
 function isReplicaOk(picture: Picture, query: Target['query']): boolean {

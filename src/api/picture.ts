@@ -1,6 +1,7 @@
 import type { InstanceState, Role } from '../cluster/instance.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { problemsJson } from '../cluster/member-problem.ts'
+import { PROGRESSING, progressJson } from '../cluster/progress.ts'
 import { syncMode } from '../cluster/settings.ts'
 import { isVoter } from '../cluster/sync-state.ts'
 import { publishedTags } from '../cluster/tags.ts'
@@ -82,6 +83,7 @@ export function statusDocument(picture: Picture): JsonObject {
       ? { pending_restart: true, pending_restart_reason: { ...status.pendingRestart } }
       : {}),
     ...problemsJson(status.problems ?? []),
+    ...progressJson(status.progress ?? PROGRESSING),
     patroni: { version: status.version, scope: status.scope, name: status.name },
     ...(status.scheduledRestart ? { scheduled_restart: withoutStartTime(status.scheduledRestart) } : {}),
     ...flag('watchdog_failed', status.watchdogFailed),

@@ -20,6 +20,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   effectiveTags: true,
   pendingRestart: true,
   problems: true,
+  progress: true,
   archiving: false,
   backups: false,
   scheduledRestart: true,

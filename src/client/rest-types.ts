@@ -100,6 +100,25 @@ export interface MemberStatus {
   }
   readonly scheduled_restart?: ScheduledRestart
   readonly watchdog_failed?: true
+  /** Present while the server of this member runs and makes no progress (failover-timing.md) */
+  readonly progress?: {
+    /** The most serious first */
+    readonly stalls: ReadonlyArray<{
+      /** disk_stalled, not_responding, unreachable, wal_stalled, commits_wait, replay_stuck, crash_loop, connections_full or probe_unavailable. Later versions may add causes */
+      readonly cause: string
+      readonly for_ms: number
+      /** A second signal agrees, or the cause needs none */
+      readonly confirmed: boolean
+      readonly detail: string
+    }>
+    /** Present on a primary whose stall leads to a failover */
+    readonly failover?: {
+      /** Until the primary gives up the leader lock; null while that cannot be foreseen */
+      readonly in_ms: number | null
+      /** disabled, paused, rate_limit, no_candidate or candidate_stalled */
+      readonly blocked_by: string | null
+    }
+  }
   /** The server is about to be started, and its data go at least this far; null while the agent has not looked yet. Absent while the server answers, and where it stays stopped */
   readonly wal_on_disk?: {
     /** Byte position in the WAL */

@@ -1,4 +1,5 @@
 import type { LongActionKind } from './long-action.ts'
+import type { FailoverBlocker, StallCause } from './progress.ts'
 import type { HandoverReason } from './routing.ts'
 
 /**
@@ -37,8 +38,14 @@ export type Seen = {
   }
   /** What a person has to mend at this member, whenever that has changed; empty: nothing any more. */
   readonly problems: { readonly texts: readonly string[] }
+  /** `forMs`: how long the stall had lasted when the agent recognized it. */
+  readonly 'stall began': StallDetail
+  /** `forMs`: how long it lasted in total. */
+  readonly 'stall ended': Omit<StallDetail, 'detail'>
   readonly 'no initialize key, yet there may be data': { readonly member: string | null }
 }
+
+type StallDetail = { readonly cause: StallCause; readonly forMs: number; readonly detail: string }
 
 /** Values of `for` in the query of `POST /restart`. */
 export const RESTART_PURPOSES = ['restore', 'failed-restore'] as const
@@ -66,6 +73,8 @@ export type Decided = {
     readonly leader: string | null
     readonly candidate: string | null
   }
+  readonly 'fail over stalled primary': StallDetail
+  readonly 'keep stalled primary': { readonly cause: StallCause; readonly blockedBy: FailoverBlocker }
   readonly 'history diverged': HistoryComparison
   readonly 'history is a prefix of the leader': HistoryComparison
 }

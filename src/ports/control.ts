@@ -5,6 +5,7 @@ import type { Seen } from '../cluster/journal-event.ts'
 import type { Json, JsonObject } from '../cluster/json.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { MemberProblem } from '../cluster/member-problem.ts'
+import type { ProgressVerdict } from '../cluster/progress.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { Tags } from '../cluster/tags.ts'
 import type { Instant } from '../cluster/time.ts'
@@ -57,6 +58,8 @@ export interface MemberStatus {
   readonly pendingRestart: Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>
   /** What a person has to mend at this member; where it is not said, nothing. */
   readonly problems?: readonly MemberProblem[]
+  /** Missing: the server makes progress. */
+  readonly progress?: ProgressVerdict
   /** Of a server that archives its WAL; missing or `null`: it does not. */
   readonly archiving?: Archiving | null
   /** Of the leader, where the cluster looks after its backups; missing or `null` elsewhere. */

@@ -21,6 +21,8 @@ const WORDS: StepWords = {
     'PostgreSQL is not running': ({ role, holdsLock }) =>
       `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader key' : ''})`,
     'lease guard struck': () => 'the lease guard killed PostgreSQL, for the agent had not renewed its lease in time',
+    'stall began': ({ cause, detail }) => `detected a stall (${textOf(cause) ?? 'unknown'})${because(detail)}`,
+    'stall ended': ({ cause }) => `saw the stall end (${textOf(cause) ?? 'unknown'})`,
     'store unreachable': ({ reason }) => `got no answer from the store${because(reason)}`,
     problems: ({ texts }) => {
       const told = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
@@ -44,6 +46,8 @@ const WORDS: StepWords = {
   decided: {
     'stand back': ({ because: reason, rule }) =>
       `did not stand for leader: ${textOf(reason) ?? 'no reason was noted'}${textOf(rule) === null ? '' : ` [rule ${textOf(rule)}]`}`,
+    'fail over stalled primary': ({ detail }) => `decided to fail over from its stalled PostgreSQL${because(detail)}`,
+    'keep stalled primary': ({ blockedBy }) => `kept the leader lock despite the stall${because(blockedBy)}`,
     'refuse request': ({ because: reason, leader, candidate }) =>
       `refused a request to switch over${aimed(leader, candidate)}${because(reason)}`,
     'history diverged': ({ because: reason, switchpoint }) => {
