@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
+import { newAuthority, newServerCertificate } from '../../system/x509.ts'
 import { isFit } from './certificates.ts'
-import { newAuthority, newServerCertificate } from './x509.ts'
 
 const until = (day: string) => ({ fromMs: Date.parse('2030-01-01'), untilMs: Date.parse(day) })
 const authority = newAuthority('orders CA', until('2060-01-01'))

@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto'
+import { type KeyPair, newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
 import { troubleOf } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
 import { authoritySecret, certificateSecret, hostNames } from '../core/names.ts'
 import { type Look, messageOf } from '../parts/look.ts'
 import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
-import { type KeyPair, newAuthority, newServerCertificate, type Validity } from './x509.ts'
 
 const DAY_MS = 86_400_000
 /** Clients keep a copy of the authority, so it is made to outlast the cluster. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { TLSSocket } from 'node:tls'
-import { type KeyPair, newAuthority, newServerCertificate } from '../certificates/x509.ts'
+import { type KeyPair, newAuthority, newServerCertificate } from '../../system/x509.ts'
 import { inDatabase } from './leader-access.ts'
 
 const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400_000 }
