@@ -321,3 +321,17 @@ test('1.1 PyYAML reads random number-like and word-like scalars the same', { ski
   const samples = fc.sample(scalar, { numRuns: 4000, seed: 7 }).map((text) => `k: ${text}`)
   assert.deepEqual(differences(samples, python(samples) ?? []), [])
 })
+
+test('lines may end with CR alone', () => {
+  const read = parseYaml('scope: a\rrestapi:\r  listen: b # c\r  text: |\r    d\r    e\r')
+  assert.ok(read.kind === 'document')
+  assert.deepEqual(read.value, { scope: 'a', restapi: { listen: 'b', text: 'd\ne\n' } })
+  assert.equal(read.lineOf(['restapi', 'text']), 4)
+})
+
+test('a no-break space that breaks the syntax is named, with its line', () => {
+  const read = parseYaml('scope: a\u00a0b\nname:\u00a0db1\nlog: {}\n')
+  assert.ok(read.kind === 'error')
+  assert.match(read.message, /no-break space/)
+  assert.equal(read.line, 2)
+})

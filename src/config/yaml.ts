@@ -47,6 +47,9 @@ export interface YamlError {
 
 const UNPRINTABLE = /[^\t\n\r\x20-\x7e\x85\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u
 
+/** Text pasted from a web page has them: in the indentation, after a dash or after the colon of a key. */
+const FALSE_BLANK = /^[ -]*(?:\w[\w.-]*:)?[\u00a0\u2007\u202f]/m
+
 /** Nothing that people configure is longer; the agent renews no lease while it reads. */
 const LENGTH_MAX = 2 ** 21
 /** Who walks a deeper document, here or in the library, runs out of stack. */
@@ -60,7 +63,8 @@ const ENTRIES_MAX = 1_000_000
  * and merge keys; the last of duplicate keys wins; key order is kept. Keys that are not text get their JSON spelling.
  */
 export function parseYaml(source: string): YamlDocument | YamlError {
-  const text = source.startsWith('\ufeff') ? source.slice(1) : source
+  // A CR alone ends a line in YAML, but not for the library.
+  const text = source.replace(/^\ufeff/, '').replace(/\r(?!\n)/g, '\n')
   const lines = new LineCounter()
   const failed = (message: string, offset: number): YamlError => {
     const line = lines.linePos(offset).line
@@ -84,6 +88,8 @@ export function parseYaml(source: string): YamlDocument | YamlError {
   const first = parsed.errors[0]
   if (first) {
     if (first.message.includes('call stack')) return failed(TOO_DEEP, first.pos[0])
+    const blank = FALSE_BLANK.exec(text)
+    if (blank) return failed('this line has a no-break space where YAML needs an ordinary space', blank.index)
     const offset = first.message.startsWith('Missing closing') ? lastScalarBefore(parsed, first.pos[0]) : first.pos[0]
     return failed(withoutQuotations(first.code, first.message), offset)
   }
