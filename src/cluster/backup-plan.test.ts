@@ -13,7 +13,7 @@ test('a schedule has the same moments for everybody, whenever it is asked', () =
   ] as const
   for (const [text, now, last] of cases) {
     const schedule = parseSchedule(text)
-    assert.ok(schedule, text)
+    assert.ok(schedule && 'everyMs' in schedule, text)
     assert.equal(lastDueMs(schedule, Date.parse(now)), Date.parse(last), text)
     assert.equal(nextDueMs(schedule, Date.parse(now)), Date.parse(last) + schedule.everyMs)
   }

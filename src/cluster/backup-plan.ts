@@ -1,3 +1,4 @@
+import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { isTruthy, parseInteger, textForm } from './values.ts'
 
@@ -5,10 +6,7 @@ import { isTruthy, parseInteger, textForm } from './values.ts'
  * When something is due again and again. All moments are on one grid in UTC, counted from 1970: whoever asks, on whatever host and
  * whatever happened meanwhile, finds the same ones. No change of summer time moves or doubles them.
  */
-export interface Schedule {
-  readonly everyMs: number
-  readonly offsetMs: number
-}
+export type Schedule = { readonly everyMs: number; readonly offsetMs: number } | Cron
 
 export const BACKUP_TOOLS = ['pgbackrest', 'wal-g'] as const
 export type BackupToolName = (typeof BACKUP_TOOLS)[number]
@@ -44,9 +42,9 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 /** 1970 began on a Thursday. */
 const WEEKDAYS = ['thursday', 'friday', 'saturday', 'sunday', 'monday', 'tuesday', 'wednesday']
 
-export const SCHEDULE_FORMS = '`daily 02:00`, `sunday 02:00` (UTC), `every 6 hours`'
+export const SCHEDULE_FORMS = '`daily 02:00`, `sunday 02:00` (UTC), `every 6 hours`, or a cron expression'
 
-/** Reads `daily 02:00`, `sunday 02:00`, `every 6 hours`; `null`: it is none. */
+/** Reads `daily 02:00`, `sunday 02:00`, `every 6 hours`, `30 1 * * *`; `null`: it is none. */
 export function parseSchedule(value: Json | undefined): Schedule | null {
   const text = typeof value === 'string' ? value.trim().toLowerCase().slice(0, 40) : ''
   const interval = /^every (?:(\d{1,4}) )?(minute|hour|day|week)s?$/.exec(text)
@@ -55,7 +53,7 @@ export function parseSchedule(value: Json | undefined): Schedule | null {
     return everyMs > 0 ? { everyMs, offsetMs: 0 } : null
   }
   const moment = /^([a-z]+) (\d{1,2}):(\d{2})$/.exec(text)
-  if (!moment) return null
+  if (!moment) return typeof value === 'string' ? parseCron(value) : null
   const [, name = '', hour, minute] = moment
   if (Number(hour) > 23 || Number(minute) > 59) return null
   const timeMs = (Number(hour) * 60 + Number(minute)) * MINUTE_MS
@@ -65,12 +63,14 @@ export function parseSchedule(value: Json | undefined): Schedule | null {
 }
 
 /** The last moment of the schedule, not after `nowMs`. */
-export function lastDueMs({ everyMs, offsetMs }: Schedule, nowMs: number): number {
+export function lastDueMs(schedule: Schedule, nowMs: number): number {
+  if ('timesMs' in schedule) return nearestMs(schedule, nowMs, -1)
+  const { everyMs, offsetMs } = schedule
   return Math.floor((nowMs - offsetMs) / everyMs) * everyMs + offsetMs
 }
 
 export function nextDueMs(schedule: Schedule, nowMs: number): number {
-  return lastDueMs(schedule, nowMs) + schedule.everyMs
+  return 'timesMs' in schedule ? nearestMs(schedule, nowMs, 1) : lastDueMs(schedule, nowMs) + schedule.everyMs
 }
 
 const DEFAULT_FULL: Schedule = { everyMs: 7 * DAY_MS, offsetMs: 3 * DAY_MS + 120 * MINUTE_MS }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { nextDueMs, parseBackupPlan } from '../cluster/backup-plan.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import { misplacedKeys } from '../config/misplaced-keys.ts'
@@ -65,7 +66,7 @@ test('each variable that cannot be used is named, with what it has to be, and no
     PGPASSWORD_SUPERUSER: '',
     PGVERSION: '12',
     PGPORT: 'tcp://192.0.2.1:5432',
-    BACKUP_SCHEDULE: '*/5 * * * *',
+    BACKUP_SCHEDULE: '99 */6 * * *',
     CLONE_METHOD: 'COPY',
     SPILO_CONFIGURATION: '[secret]',
     SSL_CERTIFICATE: 'x',
@@ -301,4 +302,18 @@ test('a variable that would become a command, a rule or a line of its own is ref
     /would write its WAL into the archive of old/,
   )
   assert.match(problems({ BACKUP_TOOL: 'wal-g' }).join(), /built without WAL-G/)
+})
+
+test('BACKUP_SCHEDULE is due when cron would run it', () => {
+  for (const [schedule, next] of [
+    ['30 */6 * * *', '2026-12-25T12:30Z'],
+    ['0 */5 * * *', '2026-12-25T10:00Z'],
+    ['0 */6 * * *', '2026-12-25T12:00Z'],
+    ['15 3 * * mon-thu', '2026-12-28T03:15Z'],
+    ['@daily', '2026-12-26T00:00Z'],
+  ] as const) {
+    const { document } = made({ WAL_S3_BUCKET: 'backups-eu-central-1', BACKUP_SCHEDULE: schedule })
+    const plan = parseBackupPlan(at(document, 'bootstrap.dcs.backup') as never)
+    assert.equal(plan && nextDueMs(plan.full, Date.parse('2026-12-25T07:00Z')), Date.parse(next), schedule)
+  }
 })

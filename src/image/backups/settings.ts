@@ -1,4 +1,4 @@
-import { parseSchedule } from '../../cluster/backup-plan.ts'
+import { parseSchedule, SCHEDULE_FORMS } from '../../cluster/backup-plan.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import type { Variables } from '../variables.ts'
 import { readArchive } from './archive.ts'
@@ -34,16 +34,18 @@ export function backupSettings(variables: Variables, container: Container, scope
 
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday']
 
-/** `BACKUP_SCHEDULE`: as the agent has it, or the lines of cron that mean the same. */
 function readSchedule(variables: Variables): string {
   const text = variables.text('BACKUP_SCHEDULE') ?? '0 1 * * *'
-  if (parseSchedule(text)) return text
-  const [, minute = '', hour = '', day = ''] =
-    /^(\d{1,2}) (\d{1,2}|\*\/\d{1,2}) \* \* ([0-7]|\*)$/.exec(text.trim()) ?? []
-  const every = /^\*\/(\d+)$/.exec(hour)
-  const time = `${hour.padStart(2, '0')}:${minute.padStart(2, '0')}`
-  const schedule = every ? `every ${every[1]} hours` : `${day === '*' ? 'daily' : WEEKDAYS[Number(day)]} ${time}`
-  if (minute !== '' && (!every || day === '*') && parseSchedule(schedule)) return schedule
-  variables.refuse('BACKUP_SCHEDULE', 'a time of day (`0 1 * * *`), of a week (`0 1 * * 0`), or `every 6 hours`')
+  if (parseSchedule(text)) return inWords(text.trim()) ?? text
+  variables.refuse('BACKUP_SCHEDULE', SCHEDULE_FORMS)
   return 'daily 01:00'
+}
+
+/** Where words mean exactly the same: older agents of the cluster read no cron expressions. */
+function inWords(cron: string): string | null {
+  const hours = /^00? \*\/(\d+) \* \* \*$/.exec(cron)?.[1]
+  if (hours !== undefined && 24 % Number(hours) === 0) return `every ${hours} hours`
+  const [, minute = '', hour = '', day] = /^(\d+) (\d+) \* \* ([0-7*])$/.exec(cron) ?? []
+  if (day === undefined) return null
+  return `${day === '*' ? 'daily' : WEEKDAYS[Number(day)]} ${hour.padStart(2, '0')}:${minute.padStart(2, '0')}`
 }
