@@ -21,6 +21,7 @@ export interface Arguments {
 }
 
 export const USAGE = `usage: matriarch [-h] [--version] [--validate-config] [--generate-sample-config] [--generate-config] [--dsn DSN] [--ignore-listen-port | -i] [--print | -p] [configfile]
+       matriarch init --cluster NAME --replication MODE NAME=ADDRESS...
        matriarch adopt --cluster NAME
        matriarch config explain [configfile]
        matriarch config schema
@@ -47,6 +48,7 @@ options:
   -p, --print           with --validate-config: print the configuration after merging
 
 commands:
+  init                  write the files of a new cluster, with passwords and TLS: matriarch init --help
   adopt                 take a running PostgreSQL over, without a restart: matriarch adopt --help
   config explain        show each setting in force, where it comes from, and what a change would restart
   config schema         print the JSON Schema of the configuration file, for editors

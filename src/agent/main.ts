@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings.ts'
 import { VERSION } from '../cluster/version.ts'
 import { loadCache } from '../config/cache.ts'
@@ -30,6 +31,12 @@ async function main(argv: readonly string[]): Promise<void> {
   if (argv[0] === 'adopt') {
     const { adopt } = await import('./adopt/adopt.ts')
     exitAfterOutput(await adopt(argv.slice(1)))
+    return
+  }
+  // `init` can be the name of a configuration too; the command always has --cluster.
+  if (argv[0] === 'init' && (!existsSync('init') || typeof readArguments(argv) === 'string')) {
+    const { init } = await import('./init/init.ts')
+    exitAfterOutput(init(argv.slice(1)))
     return
   }
   const read = readArguments(argv)

@@ -1,4 +1,5 @@
 import { createHash, createPublicKey, generateKeyPairSync, randomBytes, sign, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
 
 /** PEM texts. */
 export interface KeyPair {
@@ -22,9 +23,10 @@ const OID = {
   authorityKeyIdentifier: '551d23',
   extendedKeyUsage: '551d25',
   serverAuth: '2b06010505070301',
+  clientAuth: '2b06010505070302',
 } as const
 
-/** Tags of DER. The last four have their meaning from the place in a certificate. */
+/** Tags of DER. The last five have their meaning from the place in a certificate. */
 const TAG = {
   boolean: 0x01,
   integer: 0x02,
@@ -38,6 +40,7 @@ const TAG = {
   set: 0x31,
   keyIdentifier: 0x80,
   dnsName: 0x82,
+  ipAddress: 0x87,
   version: 0xa0,
   extensions: 0xa3,
 } as const
@@ -55,13 +58,31 @@ export function newAuthority(name: string, validity: Validity): KeyPair {
 }
 
 /** @param authority made by `newAuthority` @param hosts names by which clients reach the server */
-export function newServerCertificate(authority: KeyPair, hosts: readonly string[], validity: Validity): KeyPair {
+export function newServerCertificate(
+  authority: KeyPair,
+  hosts: readonly string[],
+  validity: Validity,
+  purposes: readonly ('serverAuth' | 'clientAuth')[] = ['serverAuth'],
+): KeyPair {
   return issue(hosts[0] ?? '', authority, validity, [
     extension('keyUsage', der('bits', USAGE.signsData), TRUE),
-    extension('extendedKeyUsage', der('sequence', oid('serverAuth'))),
-    extension('subjectAltName', der('sequence', ...hosts.map((host) => der('dnsName', Buffer.from(host))))),
+    extension('extendedKeyUsage', der('sequence', ...purposes.map(oid))),
+    extension('subjectAltName', der('sequence', ...hosts.flatMap(alternativeNames))),
     extension('authorityKeyIdentifier', der('sequence', der('keyIdentifier', keyIdentifier(authority.key)))),
   ])
+}
+
+/** An IP address is listed as a DNS name too: libpq before 15 compares only those. */
+function alternativeNames(host: string): readonly Buffer[] {
+  const name = der('dnsName', Buffer.from(host))
+  return isIP(host) === 0 ? [name] : [name, der('ipAddress', addressBytes(host))]
+}
+
+function addressBytes(address: string): Buffer {
+  if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number))
+  const hex = (groups: string): string => groups.replace(/([^:]+):?/g, (_, group: string) => group.padStart(4, '0'))
+  const [head = '', tail = ''] = address.split('::').map(hex)
+  return Buffer.from(head + tail.padStart(32 - head.length, '0'), 'hex')
 }
 
 function issue(name: string, authority: KeyPair | null, validity: Validity, extensions: readonly Buffer[]): KeyPair {

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { readOptions } from '../../src/agent/adopt/options.ts'
 import { readArguments as readAgentArguments } from '../../src/agent/arguments.ts'
+import { readInitOptions } from '../../src/agent/init/options.ts'
 import { flag, text } from '../../src/ctl/cli/options.ts'
 import { parseOptions, readArguments } from '../../src/ctl/cli/parse.ts'
 import { COMMANDS } from '../../src/ctl/commands.ts'
@@ -78,6 +79,10 @@ const UNFINISHED = /^Missing argument|requires an argument|^no command $/
 async function objection(program: string, words: readonly string[]): Promise<string | null> {
   if (program === 'matriarch' && words[0] === 'adopt') {
     const read = readOptions(words.slice(1))
+    return typeof read === 'string' ? read : null
+  }
+  if (program === 'matriarch' && words[0] === 'init' && words.length > 1) {
+    const read = readInitOptions(words.slice(1))
     return typeof read === 'string' ? read : null
   }
   if (program === 'matriarch') {

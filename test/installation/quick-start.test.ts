@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
+import { parse } from 'yaml'
 import { until } from '../../lab/wait.ts'
 import { stepOf } from './documents.ts'
 import { type DebianHost, debian, Hosts } from './hosts.ts'
@@ -62,9 +63,8 @@ story(
     const [db1] = [hosts.get('db1')]
     await db1.do(write)
     await each(async (host) => {
-      const file = `${host.name}.yml`
-      await host.do(`cat > ${file}.copy && mv ${file}.copy ${file}`, await db1.do(`cat ${file}`))
-      await host.do(put.replace('db1.yml', file))
+      await host.do('base64 -d | tar -x', await db1.do(`tar -c orders/${host.name} | base64`))
+      await host.do(put.replace('db1', host.name))
       const [check = ''] = stepOf(GUIDE, '4. Check')
       const said = await host.do(check)
       assert.deepEqual(
@@ -79,6 +79,21 @@ story(
     process.stdout.write(`# three members after ${Math.round((performance.now() - startedAt) / 1000)} s\n`)
   },
 )
+
+story('clients and replicas use TLS, and the switchover of the quick start moves the clients', async () => {
+  const db1 = hosts.get('db1')
+  const { password } = parse(await db1.do('cat /etc/matriarch/patroni.yml')).postgresql.authentication.superuser
+  const [connect = ''] = stepOf(GUIDE, '6. Connect')
+  const ask = (sql: string) =>
+    db1.do(`read -r PGPASSWORD; export PGPASSWORD; ${connect.trim()} -XAt`, `${password}\n${sql}`)
+  assert.equal(await ask('SELECT count(*) FROM pg_stat_replication JOIN pg_stat_ssl USING (pid) WHERE ssl'), '2\n')
+  assert.match((await db1.tryTo(`${connect.trim().replace('verify-full', 'disable')} -w`)).output, /no encryption/)
+  await until('both replicas vote', HEAL_MS, async () => (await streaming())?.match(/Quorum Standby/g)?.length === 2)
+  const primary = await ask('SELECT inet_server_addr()')
+  for (const script of stepOf(GUIDE, '7. Try it')) await db1.do(script)
+  await streaming()
+  assert.notEqual(await ask('SELECT inet_server_addr()'), primary)
+})
 
 const SERVER = `sudo -u postgres psql -XAtc "SELECT pg_postmaster_start_time(), pg_is_in_recovery()"`
 const AGENT = 'systemctl show --property=MainPID --value matriarch'

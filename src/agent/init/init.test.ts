@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { after, test } from 'node:test'
+import { parse } from 'yaml'
+import { readInitOptions } from './options.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'matriarch-init-'))
+after(() => rmSync(directory, { recursive: true }))
+writeFileSync(join(directory, 'postgres'), '#!/bin/sh\necho "postgres (PostgreSQL) 18.1"\n', { mode: 0o755 })
+
+const GOOD = ['--cluster', 'orders', '--replication', 'quorum', 'db-1=192.0.2.11', 'db2=192.0.2.12', 'db3=2001:db8::d']
+const init = (...more: string[]) =>
+  spawnSync(resolve('bin/matriarch'), ['init', ...GOOD, ...more], {
+    cwd: directory,
+    encoding: 'utf8',
+    env: { PATH: `${directory}:${process.env['PATH']}` },
+  })
+const read = (path: string) => readFileSync(join(directory, path), 'utf8')
+
+test('init writes private files with shared passwords, for the PostgreSQL that it finds', () => {
+  const { status, stdout, stderr } = init()
+  assert.equal(status, 0, stderr)
+  const [first, third] = ['db-1', 'db3'].map((host) => parse(read(`orders/${host}/patroni.yml`)))
+  assert.deepEqual(first.postgresql.authentication, third.postgresql.authentication)
+  assert.equal(third.postgresql.connect_address, '[2001:db8::d]:5432')
+  assert.equal(first.postgresql.bin_dir, directory)
+  assert.match(first.postgresql.data_dir, /\/18\/orders$/)
+  assert.equal(first.bootstrap.dcs.synchronous_mode, 'quorum')
+  assert.doesNotMatch(stdout, /[\da-f]{32}/)
+  for (const name of readdirSync(join(directory, 'orders'), { recursive: true, encoding: 'utf8' }))
+    assert.equal(statSync(join(directory, 'orders', name)).mode & 0o077, 0, name)
+})
+
+test('OpenSSL accepts each certificate for a server and a client, at its own address only', () => {
+  assert.equal(init('--out', 'tls').status, 0)
+  for (const [host, address] of Object.entries({ db2: '192.0.2.12', db3: '2001:db8::d' })) {
+    const file = `tls/${host}/server.crt`
+    for (const purpose of ['sslserver', 'sslclient']) {
+      const args = ['verify', '-x509_strict', '-purpose', purpose, '-verify_ip', address, '-CAfile', 'tls/ca.crt', file]
+      const { status, stderr } = spawnSync('openssl', args, { cwd: directory, encoding: 'utf8' })
+      assert.equal(status, 0, stderr)
+    }
+    assert.equal(new X509Certificate(read(file)).checkIP('192.0.2.11'), undefined)
+  }
+})
+
+test('init overwrites nothing, and writes nothing without PostgreSQL', () => {
+  init('--out', 'twice')
+  const before = read('twice/db2/patroni.yml')
+  const again = init('--out', 'twice')
+  assert.equal(again.status, 1)
+  assert.match(again.stderr, /twice exists/)
+  assert.equal(read('twice/db2/patroni.yml'), before)
+  assert.match(init('--out', 'none', '--bin-dir', join(directory, 'no')).stderr, /expected PostgreSQL 12.*ENOENT/)
+  assert.equal(existsSync(join(directory, 'none')), false)
+})
+
+test('init names the argument that is bad or repeated', () => {
+  for (const [argv, message] of [
+    [[...GOOD, 'db4=192.0.2.12'], /"db4=192.0.2.12".*db2 has this one/],
+    [[...GOOD, 'db4=2001:DB8:0::D'], /db3 has this one/],
+    [[...GOOD, 'db_1=192.0.2.14'], /share a replication slot with db-1/],
+    [[...GOOD, 'db4=192.0.2.256'], /"db4=192.0.2.256": expected NAME=ADDRESS/],
+    [[...GOOD, 'db4=127.0.0.1'], /other hosts can reach/],
+    [[...GOOD, '../db4=192.0.2.14'], /expected a name of/],
+    [[...GOOD, '--clients', '192.0.2.0/33'], /--clients "192.0.2.0\/33"/],
+    [[...GOOD, '--data-dir', 'data'], /--data-dir "data": expected an absolute path/],
+    [GOOD.slice(0, -1), /at least 3 hosts, got 2/],
+    [GOOD.toSpliced(2, 2), /--replication is missing: expected asynchronous or/],
+  ] as const)
+    assert.match(readInitOptions(argv) as string, message)
+})

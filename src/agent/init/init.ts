@@ -1,0 +1,116 @@
+import { spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { delimiter, dirname, join } from 'node:path'
+import { printYaml } from '../../config/yaml-print.ts'
+import { newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
+import { findPostgres } from '../installed-postgres.ts'
+import { memberFile, type NewCluster, TLS_FILES } from './member-file.ts'
+import { INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from './options.ts'
+
+/** Content by relative path. */
+type Files = ReadonlyMap<string, string>
+
+const DAY_MS = 86_400_000
+/** Nothing renews these certificates, and an expired one stops the DCS. */
+const VALID_DAYS = 3650
+const VERSION_LIMIT_MS = 10_000
+const OLDEST_MAJOR = 12
+const HEADER = '# bootstrap.dcs is read once, at the first start. Afterwards use: matriarchctl edit-config\n'
+
+/** `matriarch init`. @returns the exit code @throws when PostgreSQL is missing or the files cannot be written */
+export function init(argv: readonly string[]): number {
+  const options = readInitOptions(argv)
+  if (options === null) {
+    process.stdout.write(INIT_USAGE)
+    return 0
+  }
+  if (typeof options === 'string') {
+    process.stderr.write(`matriarch init: error: ${options}\nSee: matriarch init --help\n`)
+    return 2
+  }
+  const cluster = newCluster(options)
+  // Valid since yesterday: the clocks of the other hosts may be behind.
+  const validity = { fromMs: Date.now() - DAY_MS, untilMs: Date.now() + VALID_DAYS * DAY_MS }
+  writeNewDirectory(options.out, filesOf(cluster, validity))
+  process.stdout.write(summary(cluster, options.out, validity))
+  return 0
+}
+
+function newCluster(options: InitOptions): NewCluster {
+  const binDir = options.binDir ?? installedBinDir()
+  const major = majorOf(binDir)
+  const home = existsSync('/var/lib/pgsql') ? '/var/lib/pgsql' : '/var/lib/postgresql'
+  const secret = (): string => randomBytes(16).toString('hex')
+  return {
+    ...options,
+    binDir,
+    dataDir: options.dataDir ?? join(home, major, options.cluster),
+    passwords: { rest: secret(), raft: secret(), superuser: secret(), replication: secret(), rewind: secret() },
+  }
+}
+
+function installedBinDir(): string {
+  const path = process.env['PATH'] ?? ''
+  const found = findPostgres(path)
+  if (found === null) throw new Error('PostgreSQL is not installed on this host: install it, or pass --bin-dir')
+  if (found !== '') return found
+  // The service will have another PATH than this shell.
+  const directory = path.split(delimiter).find((one) => findPostgres(one, []) === '') ?? ''
+  return dirname(realpathSync(join(directory, 'postgres')))
+}
+
+function majorOf(binDir: string): string {
+  const program = join(binDir, 'postgres')
+  const { stdout, stderr, error } = spawnSync(program, ['--version'], { encoding: 'utf8', timeout: VERSION_LIMIT_MS })
+  const answer = error?.message ?? `${stdout}${stderr}`.trim()
+  const major = /\(PostgreSQL\) (\d+)/.exec(answer)?.[1]
+  if (major !== undefined && Number(major) >= OLDEST_MAJOR) return major
+  throw new Error(`${program}: expected PostgreSQL ${OLDEST_MAJOR} or later, got: ${answer}`)
+}
+
+function filesOf(cluster: NewCluster, validity: Validity): Files {
+  const authority = newAuthority(`${cluster.cluster} CA`, validity)
+  const files = new Map([
+    [TLS_FILES.ca, authority.certificate],
+    ['ca.key', authority.key],
+  ])
+  for (const host of cluster.hosts) {
+    // The agent verifies its own server too, by a loopback address.
+    const names = [host.name, host.address, 'localhost', '127.0.0.1', '::1']
+    const { certificate, key } = newServerCertificate(authority, names, validity, ['serverAuth', 'clientAuth'])
+    files.set(join(host.name, 'patroni.yml'), HEADER + printYaml(memberFile(cluster, host), { sortKeys: false }))
+    files.set(join(host.name, TLS_FILES.ca), authority.certificate)
+    files.set(join(host.name, TLS_FILES.certificate), certificate)
+    files.set(join(host.name, TLS_FILES.key), key)
+  }
+  return files
+}
+
+/** All files or none: a second run has other passwords, so it could not complete the first. */
+function writeNewDirectory(directory: string, files: Files): void {
+  if (existsSync(directory))
+    throw new Error(`${directory} exists, and init overwrites nothing: pass --out with a new directory`)
+  mkdirSync(directory, { mode: 0o700 })
+  try {
+    for (const [name, text] of files) {
+      mkdirSync(dirname(join(directory, name)), { recursive: true, mode: 0o700 })
+      writeFileSync(join(directory, name), text, { flag: 'wx', mode: 0o600 })
+    }
+  } catch (error) {
+    rmSync(directory, { recursive: true, force: true })
+    throw error
+  }
+}
+
+function summary(cluster: NewCluster, out: string, { untilMs }: Validity): string {
+  return `Wrote ${cluster.hosts.map(({ name }) => join(out, name)).join(', ')}.
+  PostgreSQL:   ${cluster.binDir}, data directory ${cluster.dataDir}
+  Replication:  ${cluster.replication}: ${REPLICATION_MODES[cluster.replication]}
+  TLS:          valid until ${new Date(untilMs).toISOString().slice(0, 10)}. Clients need ${join(out, TLS_FILES.ca)}. Keep ${join(out, 'ca.key')} off the database hosts.
+
+Copy each directory to its host. There, as root:
+  install -o postgres -g postgres -m 600 DIRECTORY/* ${cluster.configDir}
+  systemctl enable --now matriarch
+`
+}

@@ -1,0 +1,83 @@
+import { join } from 'node:path'
+import { joinHostPort } from '../../cluster/host-port.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import type { InitHost, InitOptions } from './options.ts'
+
+export const TLS_FILES = { ca: 'ca.crt', certificate: 'server.crt', key: 'server.key' } as const
+
+/** What is the same on all hosts. */
+export interface NewCluster extends Omit<InitOptions, 'out' | 'binDir' | 'dataDir'> {
+  readonly binDir: string
+  readonly dataDir: string
+  readonly passwords: Readonly<Record<'rest' | 'raft' | 'superuser' | 'replication' | 'rewind', string>>
+}
+
+const SYNCHRONOUS_MODE = { asynchronous: false, synchronous: true, quorum: 'quorum' } as const
+const REPLICATION_USER = 'replicator'
+/** `StateDirectory` of the systemd unit. */
+const STATE_DIR = '/var/lib/matriarch'
+
+/** The `patroni.yml` of one host. */
+export function memberFile(cluster: NewCluster, { name, address }: InitHost): JsonObject {
+  const { configDir, hosts, passwords } = cluster
+  const cacert = join(configDir, TLS_FILES.ca)
+  const cert = join(configDir, TLS_FILES.certificate)
+  const key = join(configDir, TLS_FILES.key)
+  const everywhere = address.includes(':') ? '*' : '0.0.0.0'
+  const verified = { sslmode: 'verify-full', sslrootcert: cacert }
+  return {
+    scope: cluster.cluster,
+    name,
+    restapi: {
+      listen: `${everywhere}:8008`,
+      connect_address: joinHostPort(address, '8008'),
+      authentication: { username: 'admin', password: passwords.rest },
+      cafile: cacert,
+      certfile: cert,
+      keyfile: key,
+    },
+    raft: {
+      self_addr: joinHostPort(address, '2380'),
+      partner_addrs: hosts.map((host) => joinHostPort(host.address, '2380')),
+      data_dir: join(STATE_DIR, 'raft'),
+      password: passwords.raft,
+      cacert,
+      cert,
+      key,
+    },
+    bootstrap: {
+      dcs: {
+        synchronous_mode: SYNCHRONOUS_MODE[cluster.replication],
+        maximum_lag_on_failover: 1048576,
+        postgresql: {
+          use_pg_rewind: true,
+          parameters: { max_connections: 200, password_encryption: 'scram-sha-256' },
+          pg_hba: accessRules(cluster),
+        },
+      },
+      initdb: [{ encoding: 'UTF8' }, 'data-checksums'],
+    },
+    postgresql: {
+      listen: `${everywhere}:5432`,
+      connect_address: joinHostPort(address, '5432'),
+      data_dir: cluster.dataDir,
+      bin_dir: cluster.binDir,
+      pgpass: join(STATE_DIR, 'pgpass'),
+      authentication: {
+        superuser: { username: 'postgres', password: passwords.superuser, ...verified },
+        replication: { username: REPLICATION_USER, password: passwords.replication, ...verified },
+        rewind: { username: 'rewind_user', password: passwords.rewind, ...verified },
+      },
+      parameters: { ssl: 'on', ssl_cert_file: cert, ssl_key_file: key },
+    },
+  }
+}
+
+function accessRules({ hosts, clients }: NewCluster): readonly string[] {
+  const members = ['samehost', ...hosts.map(({ address }) => `${address}/${address.includes(':') ? 128 : 32}`)]
+  return [
+    'local all all peer',
+    ...members.map((from) => `hostssl replication ${REPLICATION_USER} ${from} scram-sha-256`),
+    ...[...members, ...clients].map((from) => `hostssl all all ${from} scram-sha-256`),
+  ]
+}

@@ -1,0 +1,147 @@
+import { isIP, SocketAddress } from 'node:net'
+import { isAbsolute } from 'node:path'
+import { parseArgs } from 'node:util'
+import { slotName } from '../../cluster/slot-name.ts'
+
+export const REPLICATION_MODES = {
+  asynchronous: 'commits wait for no replica; a failover can lose the last acknowledged commits',
+  synchronous: 'commits wait for one chosen replica, while there is one; only it can take over',
+  quorum: 'commits wait for any one replica, while there is one; a failover needs all replicas',
+} as const
+type ReplicationMode = keyof typeof REPLICATION_MODES
+
+export interface InitHost {
+  readonly name: string
+  readonly address: string
+}
+
+export interface InitOptions {
+  readonly cluster: string
+  readonly replication: ReplicationMode
+  readonly hosts: readonly InitHost[]
+  /** Networks of the applications, as pg_hba.conf writes them. */
+  readonly clients: readonly string[]
+  readonly out: string
+  readonly configDir: string
+  readonly binDir: string | null
+  readonly dataDir: string | null
+}
+
+export const INIT_USAGE = `usage: matriarch init --cluster NAME --replication MODE [options] NAME=ADDRESS...
+
+Writes the files of a new cluster: a directory for each host, with its configuration, new passwords and a TLS certificate from a new CA.
+The agents are their own DCS (embedded Raft). It starts nothing and overwrites nothing. Run it where PostgreSQL is installed.
+
+replication modes:
+${Object.entries(REPLICATION_MODES)
+  .map(([mode, meaning]) => `  ${mode.padEnd(20)}${meaning}`)
+  .join('\n')}
+
+options:
+  --cluster NAME      name of the cluster
+  --replication MODE  see above; there is no default
+  --clients CIDR      network of the applications, repeatable; default: the networks that each host is on
+  --out DIR           directory to create; default: the name of the cluster
+  --config-dir DIR    where the files will be on each host; default: /etc/matriarch
+  --bin-dir DIR       PostgreSQL's programs; default: from PATH, or the newest version installed
+  --data-dir DIR      PostgreSQL's data directory; default: /var/lib/postgresql/MAJOR/CLUSTER (Red Hat: /var/lib/pgsql/...)
+  -h, --help          show this help message and exit
+
+example:
+  matriarch init --cluster orders --replication quorum db1=192.0.2.11 db2=192.0.2.12 db3=192.0.2.13
+`
+
+/** Names become directory names, DCS keys and names in certificates. */
+const NAME = /^[A-Za-z0-9][\w.-]{0,59}$/
+const NAME_FORM = 'up to 60 letters, digits, dots, dashes and underscores, beginning with a letter or digit'
+/** With fewer Raft voters the loss of one host stops all writes. */
+const HOSTS_MIN = 3
+
+/** @returns an error message for bad arguments; `null` for --help */
+export function readInitOptions(argv: readonly string[]): InitOptions | string | null {
+  try {
+    return parse(argv)
+  } catch (error) {
+    if (!(error instanceof Error)) throw error
+    return error.message
+  }
+}
+
+function parse(argv: readonly string[]): InitOptions | null {
+  const text = { type: 'string' } as const
+  const { values, positionals } = parseArgs({
+    args: [...argv],
+    allowPositionals: true,
+    options: {
+      cluster: text,
+      replication: text,
+      clients: { ...text, multiple: true },
+      out: text,
+      'config-dir': text,
+      'bin-dir': text,
+      'data-dir': text,
+      help: { type: 'boolean', short: 'h' },
+    },
+  })
+  if (values.help) return null
+  const { cluster, replication } = values
+  if (cluster === undefined || !NAME.test(cluster)) refuse('--cluster', cluster, NAME_FORM)
+  if (!isMode(replication)) refuse('--replication', replication, Object.keys(REPLICATION_MODES).join(' or '))
+  const directory = (option: 'config-dir' | 'bin-dir' | 'data-dir'): string | null => {
+    const path = values[option] ?? null
+    return path === null || isAbsolute(path) ? path : refuse(`--${option}`, path, 'an absolute path')
+  }
+  return {
+    cluster,
+    replication,
+    hosts: parseHosts(positionals),
+    clients: values.clients?.map(parseNetwork) ?? ['samenet'],
+    out: values.out ?? cluster,
+    configDir: directory('config-dir') ?? '/etc/matriarch',
+    binDir: directory('bin-dir'),
+    dataDir: directory('data-dir'),
+  }
+}
+
+function isMode(text: string | undefined): text is ReplicationMode {
+  return text !== undefined && Object.hasOwn(REPLICATION_MODES, text)
+}
+
+function parseHosts(words: readonly string[]): readonly InitHost[] {
+  const hosts: InitHost[] = []
+  for (const word of words) {
+    const host = parseHost(word)
+    for (const { name, address } of hosts) {
+      if (address === host.address) refuse('host', word, `an address of its own; ${name} has this one`)
+      if (slotName(name) === slotName(host.name))
+        refuse('host', word, `a name of its own; it would share a replication slot with ${name}`)
+    }
+    hosts.push(host)
+  }
+  if (hosts.length < HOSTS_MIN)
+    throw new Error(`expected at least ${HOSTS_MIN} hosts, got ${hosts.length}: a failover needs a majority of them`)
+  return hosts
+}
+
+function parseHost(word: string): InitHost {
+  const [name = '', typed = '', ...rest] = word.split('=')
+  const family = isIP(typed)
+  if (family === 0 || rest.length > 0)
+    refuse('host', word, 'NAME=ADDRESS with an IP address and no port, such as db1=192.0.2.11')
+  if (!NAME.test(name)) refuse('host', word, `a name of ${NAME_FORM}`)
+  // An IPv6 address has many spellings.
+  const { address } = new SocketAddress({ address: typed, family: family === 6 ? 'ipv6' : 'ipv4' })
+  if (/^(?:0\.|127\.|::|fe80:)/.test(address)) refuse('host', word, 'an address that the other hosts can reach')
+  return { name, address }
+}
+
+function parseNetwork(text: string): string {
+  const [, address = '', bits] = /^([\da-f.:]+)\/(\d{1,3})$/i.exec(text) ?? []
+  const family = isIP(address)
+  const fits = family !== 0 && Number(bits) <= (family === 6 ? 128 : 32)
+  return fits ? text : refuse('--clients', text, 'a network such as 192.0.2.0/24')
+}
+
+function refuse(key: string, value: string | undefined, expected: string): never {
+  throw new Error(`${key} ${value === undefined ? 'is missing' : JSON.stringify(value)}: expected ${expected}`)
+}
