@@ -313,7 +313,7 @@ test('BACKUP_SCHEDULE is due when cron would run it', () => {
     ['@daily', '2026-12-26T00:00Z'],
   ] as const) {
     const { document } = made({ WAL_S3_BUCKET: 'backups-eu-central-1', BACKUP_SCHEDULE: schedule })
-    const plan = parseBackupPlan(at(document, 'bootstrap.dcs.backup') as never)
+    const plan = parseBackupPlan(at(document, 'bootstrap.dcs.backup'))
     assert.equal(plan && nextDueMs(plan.full, Date.parse('2026-12-25T07:00Z')), Date.parse(next), schedule)
   }
 })
