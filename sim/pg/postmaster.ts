@@ -25,6 +25,8 @@ export class Postmaster {
   inRecovery: boolean
   replayLsn: Lsn
   replayPaused = false
+  /** Fault: a query holds a lock that replay needs. */
+  replayBlocked = false
   #promoting = false
   readonly receiver: WalReceiver
   readonly commits: CommitQueue
@@ -152,7 +154,7 @@ export class Postmaster {
     const { server, files } = this
     server.disk.io(this.process, ms, () => {
       if (this.phase !== 'ready') return
-      if (server.promotionHangs) {
+      if (server.promotionHangs || this.replayBlocked) {
         this.process.after(500, () => this.#finishPromotion(0))
         return
       }

@@ -56,7 +56,7 @@ export class WalReceiver {
     files.position = { branch, lsn: end }
     this.everStreamed = true
     this.#postmaster.ship()
-    if (this.#postmaster.replayPaused) return
+    if (this.#postmaster.replayPaused || this.#postmaster.replayBlocked) return
     if (server.replayDelayMs === 0) this.#postmaster.replayLsn = end
     else
       this.#postmaster.process.after(server.replayDelayMs, () => {

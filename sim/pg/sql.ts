@@ -7,6 +7,7 @@ import type { Postmaster } from './postmaster.ts'
 import { takeCheckpoint } from './running.ts'
 
 const STATEMENT_MS = 1.5
+const BLOCKER_PID = 4711
 
 /** What the agent asks of its virtual server. */
 export class SimSql implements ServerSql {
@@ -55,6 +56,16 @@ export class SimSql implements ServerSql {
       pm.replayPaused = false
       pm.replayLsn = pm.files.position.lsn
     })
+  }
+
+  async unblockReplay(signal: AbortSignal): Promise<readonly number[]> {
+    const pids = await this.#ask(signal, (pm) => {
+      if (!pm.replayBlocked) return []
+      pm.replayBlocked = false
+      pm.replayLsn = pm.files.position.lsn
+      return [BLOCKER_PID]
+    })
+    return pids ?? []
   }
 
   async nudgeWal(signal: AbortSignal): Promise<void> {

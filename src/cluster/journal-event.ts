@@ -14,6 +14,16 @@ import type { HandoverReason } from './routing.ts'
 export type Seen = {
   /** The leader key changed hands, as this member saw it. `null`: nobody has it. */
   readonly leader: { readonly from: string | null; readonly to: string | null; readonly ttlMs: number }
+  /** `stalledMs` counts from the first cycle that saw it, up to `loop_wait` after the fault. */
+  readonly 'synchronous standby stalled': {
+    readonly member: string
+    readonly stalledMs: number
+    readonly lagBytes: number
+  }
+  readonly 'standby caught up': { readonly member: string }
+  readonly 'promotion stalled': { readonly stalledMs: number; readonly pendingBytes: number }
+  /** Only after a promotion that outlasted its action. */
+  readonly 'promotion finished': null
   readonly 'store unreachable': { readonly reason: string }
   readonly 'PostgreSQL is not running': {
     readonly role: string
@@ -110,6 +120,8 @@ export type Done = {
   readonly 'archive the shutdown checkpoint': { readonly archived: boolean }
   readonly restart: null
   readonly promote: { readonly outcome: string; readonly timeline: number }
+  readonly 'terminate sessions blocking replay': { readonly pids: readonly number[] }
+  readonly 'undo ALTER SYSTEM': { readonly parameter: string; readonly value: string }
   readonly 'reserve timeline': { readonly timeline: number; readonly outcome: string }
   readonly 'win initialize': null
   readonly 'open new cluster': { readonly systemIdentifier: string; readonly leader: string }

@@ -14,6 +14,7 @@ import { userKeywords } from './credentials.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
 import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from './observation.ts'
 import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
+import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from './replay-blockers.ts'
 import { readSessions, SESSIONS } from './session-list.ts'
 import { askOnce, failureText, type SqlConnection, type SqlOutcome, type SqlRow } from './sql.ts'
 import { dataDirectoryVersion } from './version.ts'
@@ -276,6 +277,16 @@ export class SqlSessions implements ServerSql {
     const outcome = await this.query('SELECT pg_catalog.pg_wal_replay_resume()', [], signal)
     // The server ends by it, at times before it has answered.
     if (outcome.kind === 'error') log.error(`Could not resume the replay of WAL: ${outcome.message}`)
+  }
+
+  async unblockReplay(signal: AbortSignal): Promise<readonly number[]> {
+    if (this.serverVersion < 130000)
+      this.#complain('Could not resume WAL replay', await this.query(RESUME_PAUSED_REPLAY, [], signal), signal)
+    const outcome = await this.query(TERMINATE_REPLAY_BLOCKERS, [], signal)
+    this.#complain('Could not terminate the sessions that block WAL replay', outcome, signal)
+    return outcome.kind === 'rows'
+      ? outcome.rows.filter((row) => row['terminated']).map((row) => Number(row['pid']))
+      : []
   }
 
   async nudgeWal(signal: AbortSignal): Promise<void> {

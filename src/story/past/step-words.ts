@@ -23,6 +23,12 @@ const WORDS: StepWords = {
     'lease guard struck': () => 'the lease guard killed PostgreSQL, for the agent had not renewed its lease in time',
     'stall began': ({ cause, detail }) => `detected a stall (${textOf(cause) ?? 'unknown'})${because(detail)}`,
     'stall ended': ({ cause }) => `saw the stall end (${textOf(cause) ?? 'unknown'})`,
+    'synchronous standby stalled': ({ member, stalledMs, lagBytes }) =>
+      `saw that synchronous standby ${plain(member)} had confirmed no WAL for ${duration(numberOf(stalledMs) ?? 0)} (${plain(lagBytes)} bytes behind)`,
+    'standby caught up': ({ member }) => `saw that standby ${plain(member)} has caught up after its stall`,
+    'promotion stalled': ({ pendingBytes }) =>
+      `its promotion is stuck: WAL replay stands still with ${plain(pendingBytes)} bytes left`,
+    'promotion finished': () => 'finished its promotion',
     'store unreachable': ({ reason }) => `got no answer from the store${because(reason)}`,
     problems: ({ texts }) => {
       const told = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
@@ -86,6 +92,9 @@ const WORDS: StepWords = {
     restart: () => 'was asked to restart PostgreSQL',
     promote: ({ outcome, timeline }) =>
       `promotion: ${plain(outcome)}${numberOf(timeline) === null ? '' : `, timeline ${numberOf(timeline)}`}`,
+    'terminate sessions blocking replay': ({ pids }) =>
+      `terminated the sessions that blocked WAL replay: pid ${list(pids)}`,
+    'undo ALTER SYSTEM': ({ parameter, value }) => `undid ALTER SYSTEM SET ${plain(parameter)} = '${plain(value)}'`,
     'reserve timeline': ({ timeline, outcome }) =>
       isDone(outcome) ? `reserved timeline ${plain(timeline)}` : `could not reserve timeline ${plain(timeline)}`,
     'win initialize': () => 'may make the new cluster: it was the first to say so in the store',

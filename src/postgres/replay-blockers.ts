@@ -1,0 +1,17 @@
+/**
+ * Terminates the sessions that the startup process may be waiting for. PostgreSQL names them only for a lock; for the other recovery
+ * conflicts these are the sessions with a snapshot or an open transaction. Version 12 has no wait event for a snapshot conflict.
+ */
+export const TERMINATE_REPLAY_BLOCKERS = `SELECT a.pid, pg_catalog.pg_terminate_backend(a.pid) AS terminated
+FROM pg_catalog.pg_stat_activity s, pg_catalog.pg_stat_activity a
+WHERE s.backend_type = 'startup' AND a.backend_type = 'client backend' AND a.pid <> pg_catalog.pg_backend_pid()
+  AND CASE
+    WHEN s.wait_event_type = 'Lock' THEN a.pid = ANY (pg_catalog.pg_blocking_pids(s.pid))
+    WHEN s.wait_event = 'RecoveryConflictSnapshot' THEN a.backend_xmin IS NOT NULL
+    WHEN s.wait_event = 'RecoveryConflictTablespace' OR s.wait_event_type = 'BufferPin' THEN a.xact_start IS NOT NULL
+    ELSE s.wait_event IS NULL AND pg_catalog.current_setting('server_version_num')::int < 130000 AND a.backend_xmin IS NOT NULL
+  END`
+
+/** From version 13 on a promotion ends the pause by itself. */
+export const RESUME_PAUSED_REPLAY = `SELECT pg_catalog.pg_wal_replay_resume()
+WHERE CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END`
