@@ -76,7 +76,12 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
   if (!status.settings.standbyCluster) {
     // Who leads has the lock some time before its server takes writes.
     const leader = !query.has('writable') || isWritable(picture)
-    return { primary: leader && status.isClosed !== true, standbyLeader: false, leader, replica }
+    return {
+      primary: leader && status.isClosed !== true,
+      standbyLeader: false,
+      leader,
+      replica: replica && status.role !== 'promoted',
+    }
   }
   return {
     primary: false,
