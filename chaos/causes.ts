@@ -23,6 +23,9 @@ export const CAUSES: Readonly<Partial<Record<FaultName, RegExp>>> = {
   'cut-from-store-one-way': NO_STORE,
   'freeze-store-majority': NO_STORE,
   'freeze-postmaster': /PostgreSQL (does not answer|takes no new)/,
+  'freeze-postgres': /PostgreSQL (does not answer|takes no new)/,
+  'hang-disk': /disk/,
+  'read-only-disk': /read-only/i,
   'clock-step': /its clock is/,
   'full-disk': /disk/,
 }

@@ -4,6 +4,18 @@ import type { Member } from '../lab/member.ts'
 import type { Drop } from '../lab/network.ts'
 import { signalAll } from '../lab/processes.ts'
 import { setWallClock } from '../lab/wall-clock.ts'
+import {
+  blockPort,
+  blockReplay,
+  crashLoop,
+  type End,
+  endAll,
+  fillConnections,
+  freezePostgres,
+  readOnlyDisk,
+  stallLogicalConsumer,
+  stutterDisk,
+} from './gray-faults.ts'
 import { FAULTS, type FaultName, type PlannedFault } from './plan.ts'
 import { MEMBERS, STORES, type World } from './world.ts'
 
@@ -22,7 +34,6 @@ export interface Effect {
   readonly isUnavoidable: boolean
 }
 
-type End = () => Promise<void> | void
 type Begin = (world: World, target: Target, fault: PlannedFault) => Promise<End> | End
 
 const MEMBER_PROCESS = new Set<FaultName>([
@@ -32,23 +43,45 @@ const MEMBER_PROCESS = new Set<FaultName>([
   'freeze-agent',
   'freeze-postmaster',
   'freeze-host',
+  'freeze-postgres',
+  'read-only-disk',
 ])
+const MEMBER_DISK = new Set<FaultName>(['full-disk', 'hang-disk', 'slow-disk', 'read-only-disk'])
+/**
+ * On the primary these may stop writes for as long as they last: they cause no failover, or one that waits for
+ * `primary_stall_timeout` and is capped. The gray-failure benchmark holds them to a time.
+ */
+const UNBOUNDED = new Set<FaultName>([
+  'full-disk',
+  'hang-disk',
+  'freeze-postgres',
+  'block-port',
+  'crash-loop',
+  'full-connections',
+])
+const HARMLESS = new Set<FaultName>(['clock-step', 'switchover', 'kill-postmaster', 'stuck-consumer'])
 const STORE_PROCESS = new Set<FaultName>(['kill-store', 'freeze-store', 'freeze-store-majority'])
 
-/** Two faults of the processes of one host would undo each other. */
+/** Two faults of the processes or of the disk of one host would undo each other. */
 export function exclusiveHosts(kind: FaultName, target: Target): readonly string[] {
-  if (MEMBER_PROCESS.has(kind)) return [target.member.name]
-  return STORE_PROCESS.has(kind) ? target.stores.map(({ name }) => name) : []
+  const disk = MEMBER_DISK.has(kind) ? [`disk of ${target.member.name}`] : []
+  if (MEMBER_PROCESS.has(kind)) return [target.member.name, ...disk]
+  return STORE_PROCESS.has(kind) ? target.stores.map(({ name }) => name) : disk
 }
 
 /** After these nothing of a member starts it again but us. */
 export function endsAgent(kind: FaultName): boolean {
-  return kind === 'kill-agent' || kind === 'kill-host'
+  return kind === 'kill-agent' || kind === 'kill-host' || kind === 'read-only-disk'
+}
+
+/** These are set up by SQL, which fails while the cluster is under another fault or recovers from one. */
+export function needsSql(kind: FaultName): boolean {
+  return kind === 'block-replay' || kind === 'stuck-consumer'
 }
 
 export function effectOf(kind: FaultName, target: Target): Effect {
   const { member, stores } = target
-  const isUnavoidable = kind === 'full-disk' && target.isPrimary
+  const isUnavoidable = UNBOUNDED.has(kind) && target.isPrimary
   if (FAULTS[kind].target !== 'member')
     return {
       on: stores.map(({ name }) => name).join(' '),
@@ -56,9 +89,8 @@ export function effectOf(kind: FaultName, target: Target): Effect {
       stores: stores.map(({ name }) => name),
       isUnavoidable,
     }
-  const isHarmless = kind === 'clock-step' || kind === 'switchover' || kind === 'kill-postmaster'
   const on = `${member.name}${target.isPrimary ? ' (primary)' : ''}`
-  return { on, members: isHarmless ? [] : [member.name], stores: [], isUnavoidable }
+  return { on, members: HARMLESS.has(kind) ? [] : [member.name], stores: [], isUnavoidable }
 }
 
 /** Begins a fault. @returns what ends it */
@@ -95,7 +127,8 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
     return () => started(member)
   },
   'kill-postmaster': (_, { member }) => {
-    signalPostmaster(member, 'SIGKILL')
+    const pid = member.postmasterPid()
+    if (pid !== null) signalAll([pid], 'SIGKILL')
     return () => {}
   },
   'kill-host': (world, { member }) => {
@@ -112,12 +145,8 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
     member.signalAgent('SIGSTOP')
     return () => member.signalAgent('SIGCONT')
   },
-  'freeze-postmaster': (_, { member }) => {
-    const pid = signalPostmaster(member, 'SIGSTOP')
-    return () => {
-      if (pid !== null && member.postmasterPid() === pid) signalAll([pid], 'SIGCONT')
-    }
-  },
+  'freeze-postmaster': (_, { member }) => freezePostgres(member, 'postmaster'),
+  'freeze-postgres': (_, { member }) => freezePostgres(member, 'all processes'),
   'freeze-host': (world, { member }) => {
     signalHost(world.namespaceOf(member.name), 'SIGSTOP')
     return () => signalHost(world.namespaceOf(member.name), 'SIGCONT')
@@ -129,13 +158,24 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
     return () => setWallClock(member.folder, 0)
   },
   'full-disk': (world, { member }) => world.fillDisk(member),
-  switchover: async (world, { member, isPrimary }) => {
-    const leader = isPrimary ? member : await world.cluster.leader()
-    const candidate = isPrimary ? {} : { candidate: member.name }
-    // Its answer comes when the switchover is over; refusals are fine, the cluster may not be well.
-    void leader?.rest('POST', '/switchover', { leader: leader.name, ...candidate }, 1000)
-    return () => {}
-  },
+  'hang-disk': (world, { member }) => world.diskOf(member).freeze(),
+  'slow-disk': (world, { member }, { strength }) => stutterDisk(world, member, between(200, 2000, strength)),
+  'read-only-disk': (world, { member }) => readOnlyDisk(world, member),
+  'block-port': (world, { member }) => blockPort(world, member),
+  'crash-loop': (_, { member }) => crashLoop(member),
+  'full-connections': (_, { member }) => fillConnections(member.server),
+  'block-replay': async (world, { member }) => blockReplay(await world.cluster.writable(0), member),
+  'stuck-consumer': async (world, target) =>
+    endAll(await stallLogicalConsumer(world, await world.cluster.writable(0)), await switchOver(world, target)),
+  switchover: switchOver,
+}
+
+async function switchOver(world: World, { member, isPrimary }: Target): Promise<End> {
+  const leader = isPrimary ? member : await world.cluster.leader()
+  const candidate = isPrimary ? {} : { candidate: member.name }
+  // Its answer comes when the switchover is over; refusals are fine, the cluster may not be well.
+  void leader?.rest('POST', '/switchover', { leader: leader.name, ...candidate }, 1000)
+  return () => {}
 }
 
 function freezeStores(_: World, { stores }: Target): End {
@@ -143,12 +183,6 @@ function freezeStores(_: World, { stores }: Target): End {
   return () => {
     for (const store of stores) store.thaw()
   }
-}
-
-function signalPostmaster(member: Member, signal: NodeJS.Signals): number | null {
-  const pid = member.postmasterPid()
-  if (pid !== null) signalAll([pid], signal)
-  return pid
 }
 
 async function started(member: Member): Promise<void> {

@@ -1,3 +1,7 @@
+import { mkdtempSync, rmdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Disk, removeLeftOverDisks } from '../lab/disk.ts'
 import { filterScript } from '../lab/network.ts'
 import { command } from '../lab/shell.ts'
 import { libraryOfFaketime } from '../lab/wall-clock.ts'
@@ -11,15 +15,24 @@ export interface Machine {
   readonly delay: true | string
   /** `tc tbf`: a slow link. */
   readonly throttle: true | string
-  /** Mounting a file system in memory: a disk that can be full. */
+  /** Mounting ext4 on a loop device: a disk that can be full, hang or fail. */
   readonly disk: true | string
   /** The library of faketime; `null`: there is none. */
   readonly clock: true | string
   readonly faketime: string | null
 }
 
+export async function tryMachine(): Promise<Machine> {
+  const scratch = mkdtempSync(join(tmpdir(), 'matriarch-chaos-probe-'))
+  try {
+    return await lookAtMachine(scratch)
+  } finally {
+    rmdirSync(scratch)
+  }
+}
+
 /** Tries each of them in a namespace of its own. */
-export async function lookAtMachine(scratch: string): Promise<Machine> {
+async function lookAtMachine(scratch: string): Promise<Machine> {
   if (process.getuid?.() !== 0) return nothing('only root may make network namespaces')
   const name = `mc${process.pid}probe`
   try {
@@ -35,13 +48,22 @@ export async function lookAtMachine(scratch: string): Promise<Machine> {
       inside('tc', 'qdisc', 'replace', 'dev', 'lo', 'root', ...words)
     const delay = await permitted(onLoopback('netem', 'delay', '10ms'))
     const throttle = await permitted(onLoopback('tbf', 'rate', '1mbit', 'burst', '10k', 'latency', '50ms'))
-    const disk = await permitted(['mount', '-t', 'tmpfs', '-o', 'size=1m', 'none', scratch])
-    if (disk === true) await command(['umount', scratch])
+    const disk = await tryDisk(scratch)
     const faketime = libraryOfFaketime()
     const clock = faketime === null ? 'libfaketime is not installed' : (true as const)
     return { namespaces: true, filter, delay, throttle, disk, clock, faketime }
   } finally {
     await command(['ip', 'netns', 'del', name])
+  }
+}
+
+async function tryDisk(scratch: string): Promise<true | string> {
+  try {
+    await removeLeftOverDisks()
+    await (await Disk.mount(scratch, 16)).close()
+    return true
+  } catch (error) {
+    return reasonOf(error)
   }
 }
 

@@ -1,12 +1,10 @@
-import { mkdtempSync, rmdirSync } from 'node:fs'
-import { loadavg, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import type { Timing } from '../lab/member.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
 import { type Blow, type BlowResult, runCampaign } from './campaign.ts'
 import type { Mode } from './checker.ts'
-import { lookAtMachine, type Machine } from './machine.ts'
+import { tryMachine } from './machine.ts'
 import { FAULT_NAMES, permittedFaults } from './plan.ts'
 import { median, reportOf, seconds } from './report.ts'
 import { runChaos } from './run.ts'
@@ -124,15 +122,6 @@ function tellStress({ reigns, writes, gapMs }: StressResult): number {
 /** ttl has to be at least loop_wait + 2 * retry_timeout. */
 function timingFor(ttl: number): Timing {
   return { ttl, loopWait: Math.max(1, Math.floor(ttl / 5)), retryTimeout: Math.max(1, Math.floor(ttl * 0.3)) }
-}
-
-async function tryMachine(): Promise<Machine> {
-  const scratch = mkdtempSync(join(tmpdir(), 'matriarch-chaos-probe-'))
-  try {
-    return await lookAtMachine(scratch)
-  } finally {
-    rmdirSync(scratch)
-  }
 }
 
 function repeat(blow: Blow, times: number): readonly Blow[] {

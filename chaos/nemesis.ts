@@ -1,7 +1,7 @@
 import type { Member } from '../lab/member.ts'
 import { sleep } from '../lab/wait.ts'
 import type { Clients } from './clients.ts'
-import { begin, effectOf, endsAgent, exclusiveHosts, type Target } from './faults.ts'
+import { begin, effectOf, endsAgent, exclusiveHosts, needsSql, type Target } from './faults.ts'
 import type { FaultRecord } from './history.ts'
 import { FAULTS, type PlannedFault } from './plan.ts'
 import type { World } from './world.ts'
@@ -68,6 +68,9 @@ export class Nemesis {
       const end = await begin(this.#world, target, fault)
       await pause(fault.forMs, signal)
       await end()
+    } catch (error) {
+      if (!needsSql(kind)) throw error
+      this.#say(`fault ${number} ${kind} could not be set up: ${String(error)}`)
     } finally {
       this.records[at] = { ...record, to: this.#clients.now() }
       for (const host of hosts) this.#occupied.delete(host)
@@ -81,7 +84,7 @@ export class Nemesis {
     const { members, stores } = this.#world.cluster
     const primary = members.find(({ name }) => name === this.#clients.lastWriter) ?? members[0]
     const replicas = members.filter((member) => member !== primary)
-    const member = on === 'primary' ? primary : replicas[index % replicas.length]
+    const member = on === 'primary' && kind !== 'block-replay' ? primary : replicas[index % replicas.length]
     if (!member) throw new Error('a cluster without members')
     const befallen = FAULTS[kind].target === 'member' ? [] : stores.filter((_, i) => isChosen(i, kind, index))
     return { member, isPrimary: member === primary, stores: befallen }

@@ -39,6 +39,15 @@ export const FAULTS = {
   'freeze-store-majority': { needs: 'nothing', target: 'stores', lasts: [3, 25], weight: 1 },
   'clock-step': { needs: 'clock', target: 'member', lasts: [5, 30], weight: 1 },
   'full-disk': { needs: 'disk', target: 'member', lasts: [5, 25], weight: 1 },
+  'hang-disk': { needs: 'disk', target: 'member', lasts: [5, 40], weight: 2 },
+  'slow-disk': { needs: 'disk', target: 'member', lasts: [5, 30], weight: 1 },
+  'read-only-disk': { needs: 'disk', target: 'member', lasts: [5, 25], weight: 1 },
+  'freeze-postgres': { needs: 'nothing', target: 'member', lasts: [5, 40], weight: 1 },
+  'block-port': { needs: 'filter', target: 'member', lasts: [5, 40], weight: 1 },
+  'crash-loop': { needs: 'nothing', target: 'member', lasts: [5, 20], weight: 1 },
+  'full-connections': { needs: 'nothing', target: 'member', lasts: [5, 30], weight: 1 },
+  'block-replay': { needs: 'nothing', target: 'member', lasts: [5, 30], weight: 1 },
+  'stuck-consumer': { needs: 'nothing', target: 'member', lasts: [5, 20], weight: 1 },
   switchover: { needs: 'nothing', target: 'member', lasts: [3, 3], weight: 2 },
 } as const satisfies Readonly<Record<string, FaultKind>>
 

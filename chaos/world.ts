@@ -2,6 +2,7 @@ import { chmodSync, mkdirSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Cluster } from '../lab/cluster.ts'
+import { Disk } from '../lab/disk.ts'
 import type { Host } from '../lab/host.ts'
 import { signalHost } from '../lab/host-processes.ts'
 import type { ConfigDocument, Member, Timing } from '../lab/member.ts'
@@ -18,7 +19,7 @@ export const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
 /** What a failover may lose in asynchronous mode, bytes. */
 export const MAXIMUM_LAG = 1_048_576
 /**
- * Of the file system in memory on which a member has its data: what PostgreSQL needs, and what an hour of WAL on dozens of
+ * Of the file system on which a member has its data: what PostgreSQL needs, and what an hour of WAL on dozens of
  * timelines may take that is kept for a member which is away.
  */
 const DISK_MB = 640
@@ -30,24 +31,29 @@ export interface WorldOptions {
   readonly machine: Machine
   /** How long it will be used, as far as that is known. */
   readonly lengthMs?: number
+  /** The dynamic configuration, in place of the one for `mode`. */
+  readonly dcs?: ConfigDocument
+  /** Default: all three. */
+  readonly stores?: readonly (typeof STORES)[number][]
 }
 
 /** Three members and three store servers, each on a host of its own, and what can be done to the hosts. */
 export class World {
   readonly cluster: Cluster
   readonly network: Network
-  readonly #disks: string[] = []
+  readonly #disks = new Map<Member, Disk>()
 
   private constructor(cluster: Cluster, network: Network) {
     this.cluster = cluster
     this.network = network
   }
 
-  static async create({ mode, timing, machine, lengthMs = 0 }: WorldOptions): Promise<World> {
+  static async create({ mode, timing, machine, lengthMs = 0, dcs, stores = STORES }: WorldOptions): Promise<World> {
     const network = await Network.open()
     const hosts = new Map<string, Host>()
+    let world: World | null = null
     try {
-      for (const name of [...STORES, ...MEMBERS]) hosts.set(name, await network.addHost(name))
+      for (const name of [...stores, ...MEMBERS]) hosts.set(name, await network.addHost(name))
       const host = (name: string): Host => hosts.get(name) as Host
       const cluster = await Cluster.create({
         checkout: process.cwd(),
@@ -56,19 +62,20 @@ export class World {
         store: 'etcd3',
         timing,
         purpose: 'chaos',
-        dcs: dynamicConfig(mode, timing),
-        storeHosts: STORES.map(host),
+        dcs: { maximum_lag_on_failover: MAXIMUM_LAG, ...(dcs ?? dynamicConfig(mode, timing)) },
+        parameters: machine.disk === true ? { fsync: 'on' } : {},
+        storeHosts: stores.map(host),
         placeOf: (name, folder) => ({
           host: host(name),
-          dataDir: join(diskOf(folder), 'data'),
+          dataDir: join(mountPointOf(folder), 'data'),
           ...(machine.faketime === null ? {} : { env: fakeTime(machine.faketime, folder) }),
         }),
       })
-      const world = new World(cluster, network)
+      world = new World(cluster, network)
       for (const member of cluster.members) await world.#prepare(member, machine, lengthMs)
       return world
     } catch (error) {
-      await network.close()
+      await (world ? world.close({ keep: false }) : network.close())
       throw error
     }
   }
@@ -77,9 +84,15 @@ export class World {
     return this.network.namespaceOf(name)
   }
 
+  diskOf(member: Member): Disk {
+    const disk = this.#disks.get(member)
+    if (!disk) throw new Error(`${member.name} has no disk of its own`)
+    return disk
+  }
+
   /** Leaves not a single block free on a member's disk. @returns what frees them */
   async fillDisk(member: Member): Promise<() => Promise<void>> {
-    const disk = diskOf(member.folder)
+    const disk = mountPointOf(member.folder)
     const ballast = join(disk, 'ballast')
     // Nearly all of it is only reserved, for speed; then what is left.
     const { bavail, bsize } = await statfs(disk)
@@ -93,21 +106,22 @@ export class World {
 
   /** Ends everything; `keep` leaves the folder with logs and journals. */
   async close({ keep }: { readonly keep: boolean }): Promise<void> {
-    for (const name of [...MEMBERS, ...STORES]) signalHost(this.namespaceOf(name), 'SIGKILL')
+    for (const { name } of [...this.cluster.members, ...this.cluster.stores])
+      signalHost(this.namespaceOf(name), 'SIGKILL')
+    // First, because a process that waits for a frozen disk does not end.
+    for (const disk of this.#disks.values()) await disk.close()
     await this.cluster.kill()
-    for (const disk of this.#disks) await command(['umount', '-l', disk])
     await this.network.close()
     if (!keep) await this.cluster.destroy()
   }
 
   async #prepare(member: Member, machine: Machine, lengthMs: number): Promise<void> {
-    const disk = diskOf(member.folder)
+    const disk = mountPointOf(member.folder)
     mkdirSync(disk, { recursive: true })
     chmodSync(member.folder, 0o755)
     if (machine.disk === true) {
       const sizeMb = DISK_MB + Math.ceil((lengthMs / 60_000) * DISK_MB_A_MINUTE)
-      await command(['mount', '-t', 'tmpfs', '-o', `size=${sizeMb}m,mode=0755`, 'none', disk])
-      this.#disks.push(disk)
+      this.#disks.set(member, await Disk.mount(disk, sizeMb))
     }
     const user = serverUser()
     giveTo(user, disk, member.folder)
@@ -117,18 +131,18 @@ export class World {
   }
 }
 
-function diskOf(memberFolder: string): string {
+function mountPointOf(memberFolder: string): string {
   return join(memberFolder, 'disk')
 }
 
 function dynamicConfig(mode: Mode, timing: Timing): ConfigDocument {
   return {
-    maximum_lag_on_failover: MAXIMUM_LAG,
     ...(mode === 'async' ? {} : { synchronous_mode: mode === 'quorum' ? 'quorum' : true }),
     postgresql: {
       use_pg_rewind: true,
       parameters: {
         wal_log_hints: 'on',
+        wal_level: 'logical',
         shared_buffers: '16MB',
         // Commits that wait for a standby keep their connections, and clients come anew.
         max_connections: 500,

@@ -8,9 +8,12 @@ const ADDRESSES = Array.from({ length: 200 }, (_, i) => 11 + i)
 
 /** Packets from one host to another are dropped: all (`share` 1) or by chance. One direction only. */
 export interface Drop {
-  readonly from: string
+  /** `null`: from anywhere outside the host, clients included. */
+  readonly from: string | null
   readonly to: string
   readonly share: number
+  /** Only packets to this TCP port. */
+  readonly port?: number
 }
 
 /** How the packets that a host sends are slowed down. */
@@ -125,7 +128,11 @@ export class Network {
 
   /** Ends the network; the processes in it have ended. */
   async close(): Promise<void> {
-    for (const { namespace } of this.#hosts.values()) await command(['ip', 'netns', 'del', `${namespace}`])
+    for (const { namespace } of this.#hosts.values()) {
+      // A namespace outlives its name while sockets linger in it, and the next network needs the name of its link.
+      await command(['ip', 'link', 'del', `${namespace}`]).catch(() => {})
+      await command(['ip', 'netns', 'del', `${namespace}`])
+    }
     await command(['ip', 'link', 'del', this.#bridge])
   }
 
@@ -166,9 +173,10 @@ async function removeLeftOvers(): Promise<void> {
 
 /** What a host does with the packets that reach it: nftables replaces the whole table at once. */
 export function filterScript(drops: readonly Drop[], addressOf: (host: string) => string): string {
-  const rules = drops.map(({ from, share }) => {
+  const rules = drops.map(({ from, share, port }) => {
     const chance = share >= 1 ? '' : ` numgen random mod 1000 < ${Math.round(share * 1000)}`
-    return `    ip saddr ${addressOf(from)}${chance} drop`
+    const source = from === null ? 'iifname eth0' : `ip saddr ${addressOf(from)}`
+    return `    ${source}${port === undefined ? '' : ` tcp dport ${port}`}${chance} drop`
   })
   return [
     'table inet chaos',
