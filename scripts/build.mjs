@@ -32,6 +32,7 @@ const PROGRAMS = [
   { entry: 'bench/upgrades/main.ts', file: '.build/tools/upgrades.cjs' },
   { entry: 'bench/requests/main.ts', file: '.build/tools/store-requests.cjs' },
   { entry: 'bench/operator/main.ts', file: '.build/tools/operator-campaign.cjs' },
+  { entry: 'bench/gray/main.ts', file: '.build/tools/gray-failures.cjs' },
   { entry: 'chaos/main.ts', file: '.build/tools/chaos.cjs' },
   { entry: 'siege/main.ts', file: '.build/tools/siege.cjs' },
   { entry: 'packaging/manual/main.ts', file: '.build/tools/manual.cjs' },

@@ -21,7 +21,7 @@ export function findPatroni(version = VERSION) {
     rmSync(making, { recursive: true, force: true })
     const python = PYTHONS.find((path) => path === 'python3' || existsSync(path))
     run(python, ['-m', 'venv', making], '.')
-    const packages = [`patroni[etcd3,consul,zookeeper]==${version}`, 'psycopg[binary]']
+    const packages = [`patroni[etcd3,consul,zookeeper,raft]==${version}`, 'psycopg[binary]']
     run(
       join(making, 'bin/python3'),
       ['-m', 'pip', 'install', '--quiet', '--retries=1', '--timeout=20', ...packages],

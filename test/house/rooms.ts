@@ -103,6 +103,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   chaos: { rooms: ['lab', 'sim', 'system'], packages: ['node:'] },
   siege: { rooms: ['lab', 'sim', 'fence'], packages: ['node:'] },
   packaging: { rooms: ['cluster', 'ctl', 'agent'], packages: ['node:'] },
+  'bench/gray': { rooms: ['lab', 'chaos', 'system'], packages: ['node:'] },
   bench: { rooms: ['lab', ...BORDER, 'system', 'api', 'ha'], packages: ['node:'] },
 }
 

@@ -1,0 +1,119 @@
+import { parseArgs } from 'node:util'
+import { tryMachine } from '../../chaos/machine.ts'
+import type { Kind } from '../../lab/patroni.ts'
+import { exitAfterOutput } from '../../src/system/exit.ts'
+import { gapsText } from './gaps.ts'
+import { type Measurement, measure } from './measure.ts'
+import { SCENARIOS, type Scenario } from './scenarios.ts'
+import type { RunOptions } from './scene.ts'
+import { soak } from './soak.ts'
+
+const USAGE = `Measures gray failures: servers that are sick, not dead. Each scenario gets a new cluster of three members, in network
+namespaces and on loop-mounted ext4 with fsync on. Needs root. Several runs can share a machine.
+
+  npm run gray-failures -- [OPTION]... [SCENARIO]...      default: all scenarios
+      --agent NAME     matriarch (default) or patroni
+      --soak MINUTES   instead of scenarios: trouble that must not cause a failover
+      --verbose        print what status, why and the other commands said
+      --keep           keep the logs; --verbose says where
+
+Scenarios: ${Object.keys(SCENARIOS).join(', ')}
+
+Exit code: 0 all targets met, 1 a target missed or a run failed, 2 wrong usage, 3 this machine does not permit it.`
+
+const HEAD = `| Scenario | Agent | s without writes: new connections | open sessions | Rows lost | Two writers | New primary | Cause named after, s | Load | Missed |
+|---|---|---|---|---|---|---|---|---|---|`
+const AGENTS: readonly Kind[] = ['matriarch', 'patroni']
+
+async function main(): Promise<number> {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: {
+      agent: { type: 'string', default: 'matriarch' },
+      soak: { type: 'string' },
+      verbose: { type: 'boolean', default: false },
+      keep: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false },
+    },
+  })
+  if (values.help) return exitWith(0, USAGE)
+  const agent = AGENTS.find((name) => name === values.agent)
+  if (!agent) return exitWith(2, `--agent ${values.agent}: expected ${AGENTS.join(' or ')}`)
+  const unknown = positionals.find((name) => !Object.hasOwn(SCENARIOS, name))
+  if (unknown !== undefined) return exitWith(2, `${unknown}: no such scenario, see --help`)
+  if (!(Number(values.soak ?? 1) > 0)) return exitWith(2, `--soak ${values.soak}: expected minutes above 0`)
+  const machine = await tryMachine()
+  const obstacle = [machine.namespaces, machine.filter, machine.disk].find((one) => one !== true)
+  if (obstacle !== undefined) return exitWith(3, `this machine does not permit it: ${obstacle}`)
+  const stop = new AbortController()
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, () => stop.abort())
+  // A closed pipe must not leave a frozen file system behind.
+  process.stdout.on('error', () => stop.abort())
+  const trace = (text: string): void => {
+    if (values.verbose) say(`${new Date().toISOString().slice(11, 21)} ${text}`)
+  }
+  const options = { agent, machine, keep: values.keep, signal: stop.signal, trace }
+  if (values.soak !== undefined) return (await soak(Number(values.soak), options, say)) ? 0 : 1
+  return (await measureAll(positionals.length > 0 ? positionals : Object.keys(SCENARIOS), options)) ? 0 : 1
+}
+
+async function measureAll(names: readonly string[], options: RunOptions): Promise<boolean> {
+  let isMet = true
+  say(HEAD)
+  for (const name of names) {
+    const scenario = SCENARIOS[name]
+    if (!scenario || options.signal.aborted) return false
+    try {
+      const result = await measure(scenario, options)
+      const missed = options.agent === 'matriarch' ? missedTargets(scenario, result) : []
+      say(`| ${[name, options.agent, ...cells(result), missed.join(', ')].join(' | ')} |`)
+      isMet &&= missed.length === 0
+    } catch (error) {
+      say(`| ${name} | ${options.agent} | failed: ${messageOf(error)} |`)
+      isMet = false
+    }
+  }
+  return isMet
+}
+
+function cells(result: Measurement): readonly string[] {
+  return [
+    gapsText(result.newConnections),
+    gapsText(result.openSessions),
+    String(result.lost),
+    result.hadTwoWriters ? 'YES' : 'no',
+    result.hasNewPrimary ? 'yes' : 'no',
+    result.namedAfterMs === null ? '-' : (result.namedAfterMs / 1000).toFixed(1),
+    result.load.toFixed(1),
+  ]
+}
+
+function missedTargets({ target, settings, isPlanned, atMost }: Scenario, result: Measurement): readonly string[] {
+  const gapMs = Math.max(result.newConnections.longestMs, result.openSessions.longestMs)
+  const missed = {
+    [`at most ${target} s`]: target !== undefined && gapMs > target * 1000,
+    'no row lost': result.lost > 0 && Boolean(isPlanned ?? settings?.['synchronous_mode']),
+    'one writer': result.hadTwoWriters,
+    'no failover': atMost !== undefined && result.hasNewPrimary,
+    'cause named': result.namedAfterMs === null,
+  }
+  return Object.keys(missed).filter((name) => missed[name])
+}
+
+function exitWith(code: number, text: string): number {
+  say(text)
+  return code
+}
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`)
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}
+
+main().then(exitAfterOutput, (error: unknown) => {
+  process.stderr.write(`gray-failures: ${messageOf(error)}\n`)
+  exitAfterOutput(1)
+})

@@ -1,0 +1,99 @@
+import { loadavg } from 'node:os'
+import { repeat } from '../../chaos/gray-faults.ts'
+import { dualWrites, reignsOf } from '../../chaos/reigns.ts'
+import { sleep } from '../../lab/wait.ts'
+import { type Gaps, gapsOf } from './gaps.ts'
+import type { Scenario } from './scenarios.ts'
+import { type RunOptions, type Scene, slowly, withScene } from './scene.ts'
+import type { Writers } from './writers.ts'
+
+const WATCH_SECONDS = { atLeast: 8, atMost: 75, forCause: 40 } as const
+const STATUS_PAUSE_MS = 3000
+/** Writes are back when they have gone on for so long. */
+const STEADY_MS = 3000
+/** After the fault has ended: time for a thawed old primary to acknowledge what it should not. */
+const AFTERMATH_MS = 4000
+
+export interface Measurement {
+  readonly newConnections: Gaps
+  readonly openSessions: Gaps
+  readonly lost: number
+  readonly hadTwoWriters: boolean
+  readonly hasNewPrimary: boolean
+  /** `null`: `status` did not name the cause, or the agent is Patroni. */
+  readonly namedAfterMs: number | null
+  readonly load: number
+}
+
+/** One scenario on a new cluster. */
+export function measure(scenario: Scenario, options: RunOptions): Promise<Measurement> {
+  return withScene(scenario, options, async (scene) => {
+    const { writers, world, primary } = scene
+    const isOurs = options.agent === 'matriarch'
+    const undo = await scenario.prepare?.(scene)
+    options.trace('the clock starts')
+    const from = performance.now()
+    const end = await scenario.begin(scene)
+    const { to, namedAfterMs } = await watch(scene, scenario, from, isOurs)
+    const load = loadavg()[0] ?? 0
+    options.trace('the fault ends')
+    await Promise.all([undo?.(), end()])
+    await sleep(AFTERMATH_MS)
+    await slowly('writes after the fault', async () => isSteady(writers))
+    await writers.stop()
+    if (isOurs) await scene.ctl('why')
+    const last = await slowly('a primary after the fault', () => world.cluster.writable(0))
+    return {
+      newConnections: gapsOf(writers.times('new connection'), from, to),
+      openSessions: gapsOf(writers.times('open session'), from, to),
+      lost: await writers.missingOn(last),
+      hadTwoWriters: dualWrites(reignsOf(writers.writes)).length > 0,
+      hasNewPrimary: writers.writes.some(({ node, at }) => at < to && node !== primary.name),
+      namedAfterMs,
+      load,
+    }
+  })
+}
+
+async function watch(
+  scene: Scene,
+  scenario: Scenario,
+  from: number,
+  asksStatus: boolean,
+): Promise<{ readonly to: number; readonly namedAfterMs: number | null }> {
+  const { atLeast, atMost, forCause } = { ...WATCH_SECONDS, ...scenario }
+  const victim = scenario.victim === null ? '' : scene[scenario.victim ?? 'primary'].name
+  let namedAfterMs: number | null = null
+  const lacksCause = (): boolean => asksStatus && namedAfterMs === null
+  await sleep(STATUS_PAUSE_MS / 2)
+  const stopAsking = repeat(STATUS_PAUSE_MS, async () => {
+    if (!lacksCause()) return
+    const items = statements((await scene.ctl('status')).stdout)
+    if (items.some((item) => item.includes(victim) && scenario.cause.test(item)))
+      namedAfterMs = performance.now() - from
+  })
+  for (;;) {
+    await sleep(250)
+    const seconds = (performance.now() - from) / 1000
+    if (seconds >= atMost || (seconds >= atLeast && isSteady(scene.writers) && (!lacksCause() || seconds >= forCause)))
+      break
+  }
+  const to = performance.now()
+  await stopAsking()
+  if (asksStatus) await scene.ctl('status')
+  return { to, namedAfterMs }
+}
+
+/** The verdict, each problem without its advice, and the last event, on one line each. */
+function statements(screen: string): readonly string[] {
+  return screen
+    .replace(/^ {5}\S.*\n/gm, '')
+    .split(/\n\n|\n [!-] /)
+    .filter((part) => !part.startsWith('Member '))
+    .map((part) => part.replace(/\s+/g, ' '))
+}
+
+function isSteady(writers: Writers): boolean {
+  const now = performance.now()
+  return gapsOf(writers.times('new connection'), now - STEADY_MS, now).totalMs === 0
+}

@@ -1,0 +1,260 @@
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  blockPort,
+  blockReplay,
+  crashLoop,
+  type End,
+  endAll,
+  fillConnections,
+  freezePostgres,
+  lockAgentOut,
+  repeat,
+  stallLogicalConsumer,
+} from '../../chaos/gray-faults.ts'
+import { signalHost } from '../../lab/host-processes.ts'
+import type { Member } from '../../lab/member.ts'
+import { sleep } from '../../lab/wait.ts'
+import type { Scene, Setup } from './scene.ts'
+import { applicationAt } from './writers.ts'
+
+type Step = (scene: Scene) => Promise<End> | End
+
+export interface Scenario extends Setup {
+  /** Before the clock starts. */
+  readonly prepare?: Step
+  /** The fault, or the operator's command. The clock starts with it. */
+  readonly begin: Step
+  /** What `status` has to say, in an item that names the victim. */
+  readonly cause: RegExp
+  /** Default: the primary. `null`: the cause is not a member. */
+  readonly victim?: 'standby' | null
+  /** Matriarch's target for the longest gap, in seconds. */
+  readonly target?: number
+  /** Watched for at least so many seconds, even while writes succeed. */
+  readonly atLeast?: number
+  /** Watched for at most so many seconds, where no failover is wanted. */
+  readonly atMost?: number
+  /** No row may be lost, although replication is asynchronous. */
+  readonly isPlanned?: boolean
+}
+
+const NOTHING: End = () => {}
+/** The clients cannot tell a shorter gap from none. */
+const NO_GAP = 1
+
+const DISK_HANGS = /disk[^.]* (hangs|hung|stall)|reached its disk|(write|fdatasync)[^.]* disk/i
+const SUSPENDED = /suspended|stopped by a signal|SIGSTOP|PostgreSQL (does|did) not answer/
+const HOST_LOST = /has not answered/
+const NO_DCS = /heard nothing from the (store|DCS)/
+const SLOTS_FULL = /too many clients|connection slots/
+const REPLAY_STUCK =
+  /replay[^.]*(stuck|stands still|stood still|blocked|not (moved|advanced)|waits)|block\w* (WAL )?replay/i
+
+/** Power is lost: no connection is closed. */
+async function loseHost({ world }: Scene, member: Member): Promise<End> {
+  const others = [...world.cluster.members, ...world.cluster.stores].filter((one) => one !== member)
+  const reconnect = await world.network.drop([
+    { from: null, to: member.name, share: 1 },
+    ...others.map(({ name }) => ({ from: member.name, to: name, share: 1 })),
+  ])
+  signalHost(world.namespaceOf(member.name), 'SIGKILL')
+  return reconnect
+}
+
+/** The replicas lose their replication connections and cannot open new ones; clients and agents are not hit. */
+async function cutReplication({ world, primary }: Scene, replicas: readonly Member[], forMs: number): Promise<End> {
+  const names = replicas.map(({ name }) => name)
+  const end = await world.network.drop(
+    names.map((from) => ({ from, to: primary.name, share: 1, port: primary.pgPort })),
+  )
+  await primary.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = ANY($1)', [
+    names,
+  ])
+  await sleep(forMs)
+  return end
+}
+
+/** The command runs beside the watch: it may hang. */
+function order({ ctl, world }: Scene, verb: string, ...args: string[]): End {
+  const done = ctl(verb, world.cluster.scope, ...args, '--force')
+  return async () => void (await done)
+}
+
+const switchover: Step = (scene) =>
+  order(scene, 'switchover', '--leader', scene.primary.name, '--candidate', scene.standby.name)
+
+const HUNG = {
+  disk_hang: { begin: ({ world, primary }) => world.diskOf(primary).freeze(), cause: DISK_HANGS, target: 30 },
+  postgres_stopped: { begin: ({ primary }) => freezePostgres(primary, 'all processes'), cause: SUSPENDED, target: 30 },
+  postmaster_stopped: { begin: ({ primary }) => freezePostgres(primary, 'postmaster'), cause: SUSPENDED, target: 30 },
+  port_unreachable: {
+    begin: ({ world, primary }) => blockPort(world, primary),
+    cause: /(cannot|could not|can|could) (reach|connect)|unreachable/,
+    target: 30,
+  },
+} as const satisfies Record<string, Scenario>
+
+const SICK_STANDBY = {
+  disk_hang: { begin: ({ world, standby }) => world.diskOf(standby).freeze(), cause: DISK_HANGS },
+  stopped: { begin: ({ standby }) => freezePostgres(standby, 'all processes'), cause: SUSPENDED },
+  host_lost: { begin: (scene) => loseHost(scene, scene.standby), cause: HOST_LOST },
+} as const satisfies Record<string, Scenario>
+
+function variants(
+  prefix: string,
+  of: Readonly<Record<string, Scenario>>,
+  change: (scenario: Scenario) => Partial<Scenario>,
+): Record<string, Scenario> {
+  return Object.fromEntries(Object.entries(of).map(([name, one]) => [`${prefix}_${name}`, { ...one, ...change(one) }]))
+}
+
+function lasting(ms: number, step: Step): Step {
+  return async (scene) => {
+    const end = await step(scene)
+    await sleep(ms)
+    return end
+  }
+}
+
+function dcsStall(seconds: number, isFailsafe: boolean): Scenario {
+  return {
+    settings: isFailsafe ? { failsafe_mode: true } : {},
+    begin: ({ world: { cluster } }) => {
+      cluster.store.freeze()
+      const thawed = sleep(seconds * 1000).then(() => cluster.store.thaw())
+      return () => thawed
+    },
+    cause: NO_DCS,
+    victim: null,
+    atLeast: seconds + 5,
+  }
+}
+
+const STUCK_CONSUMER = {
+  parameters: { wal_level: 'logical' },
+  prepare: lasting(3000, ({ world, primary }) => stallLogicalConsumer(world, primary)),
+  cause: /\bcdc\b|logical/,
+  target: 6,
+  atLeast: 12,
+  isPlanned: true,
+} as const
+
+const STUCK_REPLAY = {
+  parameters: { max_standby_streaming_delay: -1 },
+  cause: REPLAY_STUCK,
+  victim: 'standby',
+} as const
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...HUNG,
+  disk_hang_raft: { ...HUNG.disk_hang, isRaft: true },
+  disk_hang_sync: { ...HUNG.disk_hang, settings: { synchronous_mode: true } },
+  ...variants('failover', HUNG, ({ begin }) => ({
+    prepare: lasting(3000, begin),
+    begin: (scene) => order(scene, 'failover', '--candidate', scene.standby.name),
+    target: 8,
+  })),
+  disk_read_only: {
+    begin: ({ world, primary }) =>
+      world
+        .diskOf(primary)
+        .turnReadOnly()
+        .then(() => NOTHING),
+    cause: /read-only file system|EROFS/i,
+  },
+  disk_io_errors: {
+    begin: ({ world, primary }) =>
+      world
+        .diskOf(primary)
+        .fail()
+        .then(() => NOTHING),
+    // ext4 turns read-only at the first failed journal write.
+    cause: /I\/O error|input\/output error|\bEIO\b|read-only file system/i,
+  },
+  wal_full: {
+    begin: async ({ world, primary }) =>
+      endAll(
+        await world.fillDisk(primary),
+        // Uses up the recycled segments; fails once the server is down.
+        repeat(500, () => primary.sql('SELECT pg_switch_wal()').catch(() => {})),
+      ),
+    cause: /disk[^.]* (free|full)|No space left/i,
+  },
+  crash_loop: {
+    begin: ({ primary }) => crashLoop(primary),
+    cause: /crashed \d+ times|\d+ crashes/,
+    atLeast: 30,
+    atMost: 30,
+  },
+  ...variants('sync', SICK_STANDBY, () => ({ settings: { synchronous_mode: true }, victim: 'standby', target: 8 })),
+  ...variants('quorum', SICK_STANDBY, () => ({
+    settings: { synchronous_mode: 'quorum' },
+    victim: 'standby',
+    target: NO_GAP,
+  })),
+  replay_stuck_replica: { ...STUCK_REPLAY, begin: ({ primary, standby }) => blockReplay(primary, standby) },
+  replay_stuck: {
+    ...STUCK_REPLAY,
+    // The stuck replica receives more WAL than its peer, so it wins the race.
+    prepare: async (scene) =>
+      endAll(await blockReplay(scene.primary, scene.standby), await cutReplication(scene, [scene.other], 1000)),
+    begin: (scene) => loseHost(scene, scene.primary),
+    target: 30,
+  },
+  switchover_archive_hangs: {
+    parameters: { archive_mode: 'on', archive_command: 'while test -e ../archive-hangs; do sleep 1; done' },
+    prepare: lasting(1000, async ({ primary }) => {
+      const marker = join(primary.dataDir, '../archive-hangs')
+      writeFileSync(marker, '', { flag: 'wx' })
+      await primary.sql('SELECT pg_switch_wal()')
+      return () => rmSync(marker)
+    }),
+    begin: switchover,
+    cause: /archive(r|_command)/,
+    target: 6,
+    atLeast: 12,
+    isPlanned: true,
+  },
+  switchover_logical_stuck: { ...STUCK_CONSUMER, begin: switchover },
+  restart_logical_stuck: { ...STUCK_CONSUMER, begin: (scene) => order(scene, 'restart', scene.primary.name) },
+  switchover_not_streaming: {
+    prepare: (scene) => cutReplication(scene, [scene.standby, scene.other], 5000),
+    begin: switchover,
+    cause: /no WAL from|not stream/,
+    victim: 'standby',
+    atLeast: 15,
+    isPlanned: true,
+  },
+  store_8: { ...dcsStall(8, false), target: NO_GAP },
+  store_30: dcsStall(30, false),
+  store_8_failsafe: { ...dcsStall(8, true), target: NO_GAP },
+  store_30_failsafe: { ...dcsStall(30, true), target: NO_GAP },
+  store_30_failsafe_replica_down: { ...dcsStall(30, true), prepare: (scene) => loseHost(scene, scene.other) },
+  diverged: {
+    prepare: (scene) => cutReplication(scene, [scene.standby, scene.other], 5000),
+    begin: async (scene) => {
+      const { primary, writers } = scene
+      const reconnect = await loseHost(scene, primary)
+      return repeat(1000, async () => {
+        if (primary.isRunning || writers.writes.at(-1)?.node === primary.name) return
+        await reconnect()
+        await primary.start()
+      })
+    },
+    cause: /\d+ (commit|transaction)/,
+    atLeast: 45,
+  },
+  connections_full: {
+    begin: ({ primary }) => fillConnections(applicationAt(primary)),
+    cause: SLOTS_FULL,
+    atLeast: 40,
+    atMost: 40,
+  },
+  connections_full_agent_too: {
+    begin: ({ primary }) => lockAgentOut(primary),
+    cause: SLOTS_FULL,
+    atLeast: 40,
+    atMost: 40,
+  },
+}

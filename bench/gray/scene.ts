@@ -1,0 +1,111 @@
+import { randomBytes } from 'node:crypto'
+import { dirname, join } from 'node:path'
+import type { Machine } from '../../chaos/machine.ts'
+import { World } from '../../chaos/world.ts'
+import { type CtlResult, ctl } from '../../lab/ctl.ts'
+import type { ConfigDocument, Member } from '../../lab/member.ts'
+import { type Kind, Patroni } from '../../lab/patroni.ts'
+import { sleep, until } from '../../lab/wait.ts'
+import { Writers } from './writers.ts'
+
+const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 } as const
+const START_LIMIT_MS = 240_000
+const RAFT_PORT = 2222
+
+/** What a scenario needs beyond the defaults. */
+export interface Setup {
+  readonly settings?: ConfigDocument
+  readonly parameters?: ConfigDocument
+  /** The members are the DCS, with their Raft logs on their data disks. */
+  readonly isRaft?: boolean
+}
+
+export interface RunOptions {
+  readonly agent: Kind
+  readonly machine: Machine
+  /** Leave the logs. */
+  readonly keep: boolean
+  readonly signal: AbortSignal
+  readonly trace: (text: string) => void
+}
+
+/** A healthy cluster with clients that write. The roles are those before the fault. */
+export interface Scene {
+  readonly world: World
+  readonly writers: Writers
+  readonly primary: Member
+  /** In synchronous mode, the synchronous standby. */
+  readonly standby: Member
+  readonly other: Member
+  /** Runs matriarchctl or patronictl. */
+  readonly ctl: (...args: string[]) => Promise<CtlResult>
+}
+
+export async function withScene<T>(setup: Setup, options: RunOptions, use: (scene: Scene) => Promise<T>): Promise<T> {
+  const parameters = { shared_buffers: '16MB', max_wal_size: '160MB', ...setup.parameters }
+  const dcs = { ...setup.settings, postgresql: { use_pg_rewind: true, parameters } }
+  const machine = { ...options.machine, faketime: null }
+  const world = await World.create({ mode: 'async', timing: TIMING, machine, dcs, stores: ['etcd1'] })
+  const writers = new Writers()
+  const over = new AbortController()
+  const interrupted = new Promise<never>((_, reject) =>
+    options.signal.addEventListener('abort', () => reject(new Error('interrupted')), { signal: over.signal }),
+  )
+  try {
+    options.signal.throwIfAborted()
+    options.trace(`logs are in ${world.cluster.folder}`)
+    return await Promise.race([start(world, writers, setup, options).then(use), interrupted])
+  } finally {
+    over.abort()
+    await Promise.all([writers.stop(), world.close(options)])
+  }
+}
+
+async function start(world: World, writers: Writers, setup: Setup, { agent, trace }: RunOptions): Promise<Scene> {
+  const { cluster } = world
+  const patroni = agent === 'patroni' ? new Patroni(cluster) : null
+  if (setup.isRaft) useRaft(cluster.members)
+  for (const member of cluster.members) {
+    patroni?.assign(member, 'patroni')
+    // The default place, where a fault of the disk hits the journal too.
+    delete member.config['journal']
+  }
+  const first = cluster.members.slice(0, setup.isRaft ? undefined : 1)
+  for (const member of first) await member.start()
+  const primary = await slowly('a primary', () => cluster.writable(0))
+  for (const member of cluster.members.slice(first.length)) await member.start()
+  await slowly('a healthy cluster', () => cluster.healthy(0))
+  await writers.start(primary, cluster.members)
+  const role = setup.settings?.['synchronous_mode'] ? /^(sync|quorum)_standby$/ : /^replica$/
+  const { name } = await slowly('a standby', async () => (await cluster.rows()).find((row) => role.test(row.role)))
+  const other = cluster.members.find((member) => member !== primary && member.name !== name)
+  if (!other) throw new Error('the benchmark needs three members')
+  // Every member publishes its state once more.
+  await sleep(2 * TIMING.loopWait * 1000)
+  await slowly('acknowledged writes', async () => writers.times('new connection').length > 0)
+  const run = async (...args: string[]): Promise<CtlResult> => {
+    const result = await (patroni ? patroni.ctl(args) : ctl(cluster, args))
+    trace(`$ ${args.join(' ')} (exit code ${result.code})\n${result.stdout}${result.stderr}`)
+    return result
+  }
+  return { world, writers, primary, standby: cluster.member(name), other, ctl: run }
+}
+
+/** Polls twice a second: each probe opens connections. */
+export function slowly<T>(what: string, probe: () => Promise<T | undefined | false>): Promise<T> {
+  return until(what, START_LIMIT_MS, () => sleep(500).then(probe))
+}
+
+function useRaft(members: readonly Member[]): void {
+  const password = randomBytes(12).toString('hex')
+  const addressOf = ({ server }: Member): string => `${server.host}:${RAFT_PORT}`
+  for (const member of members) {
+    delete member.config['etcd3']
+    member.config['raft'] = {
+      self_addr: addressOf(member),
+      partner_addrs: members.filter((one) => one !== member).map(addressOf),
+      data_dir: join(dirname(member.dataDir), 'raft'),
+      password,
+    }
+  }
+}
