@@ -37,6 +37,10 @@ export const PROBLEM_CODES = [
   'upgrade_stuck',
   /** The other side of an upgrade does not follow, and its slots keep WAL here. */
   'upgrade_unfollowed',
+  /** A shutdown of PostgreSQL takes long: the text says what it waits for. */
+  'shutdown_waits',
+  /** Killed processes of PostgreSQL hang in I/O. */
+  'processes_hang',
   /** From a newer agent. */
   'other',
 ] as const

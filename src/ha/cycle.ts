@@ -2,6 +2,7 @@ import { EMPTY_VIEW, isLocked, isSystemIdentifier, memberNamed } from '../cluste
 import { continueBootstrap } from './bootstrap.ts'
 import { foreignData, missingData } from './directory.ts'
 import { forgetFailsafe } from './failsafe.ts'
+import { waitForKilledProcesses } from './killed-server.ts'
 import { locked } from './leader.ts'
 import { forgetFreeLock } from './leadership/free-lock.ts'
 import { isLeader } from './lease.ts'
@@ -80,6 +81,7 @@ async function decideAndAct(c: Cycle): Promise<CycleResult> {
 /** The branches, in order (spec ha.md 3.3 to 3.10); the first that has something to say ends the decision. */
 async function decide(c: Cycle): Promise<CycleResult> {
   const { actions, memory, postgres } = c
+  if (postgres.hasKilledProcesses) return waitForKilledProcesses(c)
   if (actions.running) return whileBusy(c, actions.running)
   const unusable =
     (await stillStarting(c)) ??

@@ -251,3 +251,20 @@ test('20 and 10.3 an agent that ends beside a server that is not there lets the 
   assert.ok(s.did('release'))
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /xlog_location/, 'its last word is of now')
 })
+
+test('killed processes that hang in I/O: the lock is released, and the data directory is left alone until they exit', async () => {
+  const s = await demoted('immediate', (scene) => {
+    scene.config({ synchronous_mode: true })
+    Object.assign(scene.ha.lifecycle, {
+      stop: async () => {
+        Object.assign(scene.stopped('in production').ha.postgres, { hasKilledProcesses: true })
+        return 'stopped'
+      },
+    })
+  })
+  assert.equal((await s.cycle()).rule, 'killed-processes-remain')
+  assert.deepEqual(s.calls, ['release'])
+  Object.assign(s.ha.postgres, { hasKilledProcesses: false })
+  await s.cycle()
+  assert.ok(s.did('single user recovery'))
+})

@@ -46,7 +46,6 @@ export async function demote(c: Cycle, mode: DemotionMode, signal: AbortSignal):
   const manner = MANNERS[mode]
   log.info(`Demoting self (${mode})`)
   did(c, 'demote', { mode })
-  await requestDivergenceCheck(c, signal)
   // Who follows by the archive alone needs all of it, and the server may take its time to hand it over.
   const archives = mode === 'demote-cluster' && (await recovery.isArchiving(signal))
   const wholeCluster = mode === 'demote-cluster'
@@ -60,6 +59,7 @@ export async function demote(c: Cycle, mode: DemotionMode, signal: AbortSignal):
         mode: manner.stop,
         checkpoint: manner.checkpoint,
         limitMs: archives ? null : primaryStopLimitMs(settings),
+        untilFenced: true,
         onSafePoint: () => fence.disable(),
         ...(mayReleaseEarly
           ? { onShutdownCheckpoint: (positions: ShutdownPositions) => release.tryNow(positions, signal) }
@@ -83,7 +83,10 @@ export async function demote(c: Cycle, mode: DemotionMode, signal: AbortSignal):
   if (wholeCluster && !release.done) await keepLock(c, positions)
   else forgetLease(c.memory)
   if (manner.releases && !release.done) await release.now(positions?.previous ?? null, signal)
+  // The rest needs the data disk. The cycle recovers the server when its processes are gone.
+  if (postgres.hasKilledProcesses) return true
   if (release.done) await deadlineEvent(c, SUCCESSION_MS, signal, ['leader'])
+  await requestDivergenceCheck(c, signal)
   if (archives) did(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
   else if (wholeCluster) log.info('Not archiving latest checkpoint WAL file. Archiving is not configured.')
   if (syncMode(settings) !== 'off') await setNames(c, null)

@@ -19,7 +19,10 @@ export async function missingData(c: Cycle): Promise<CycleResult | null> {
   problems.report('data_unusable', isClosed ? `its data directory cannot be read: ${directory.reason}` : null)
   postgres.becomes('uninitialized')
   if (postgres.isAlive())
-    await lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: c.settings.retryTimeoutMs }, c.signal)
+    await lifecycle.stop(
+      { mode: 'immediate', checkpoint: false, limitMs: c.settings.retryTimeoutMs, untilFenced: true },
+      c.signal,
+    )
   else if (postgres.state === 'running') postgres.settle('stopped')
   await fence.disable()
   logLockOwner(c)

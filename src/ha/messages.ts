@@ -35,6 +35,7 @@ const TEXTS = {
   'join-aborted': () => 'No initialize key in DCS and PostgreSQL is running as replica, aborting start',
   // 3.9 not running
   'paused-lock-removed-not-running': () => 'removed leader lock because postgres is not running',
+  'killed-processes-remain': () => 'waiting for killed PostgreSQL processes to exit',
   'paused-not-running': () => 'postgres is not running',
   'copying-slots': (slots: readonly string[]) => `Copying logical slots ${printNames(slots)} from the primary`,
   // 3.12 errors

@@ -53,6 +53,8 @@ export interface LocalServer {
   settle(ended: 'stopped' | 'crashed'): void
   /** Whether a postmaster of this data directory lives. Watched, not guessed: also right within a cycle. */
   isAlive(): boolean
+  /** It was killed, and some of its processes still hang in I/O. They serve no client; the data directory must be left alone. */
+  readonly hasKilledProcesses?: boolean
   /** Calls back when a server ended that nobody here was stopping. @returns what ends that */
   onEnded(listener: () => void): () => void
 }
@@ -93,7 +95,7 @@ export interface LaunchRequest {
 /** Asked at the last moment before there is a process: a primary must not come up when its lease has ended meanwhile. */
 export type MayLaunch = () => boolean
 
-export type RestartRequest = LaunchRequest & Pick<StopRequest, 'beforeSignal'>
+export type RestartRequest = LaunchRequest & Pick<StopRequest, 'beforeSignal' | 'stallLimitMs'>
 
 /** `starting`: the time was over before it was decided, the server is still coming up. */
 export type StartOutcome = 'running' | 'starting' | 'failed'
@@ -114,6 +116,16 @@ export interface StopRequest {
   readonly checkpoint: boolean
   /** `null`: wait as long as it takes. After the limit the stop is made harder, up to SIGKILL. */
   readonly limitMs: number | null
+  /** A stop that makes no progress for so long kills the server. */
+  readonly stallLimitMs?: number | null
+  /** For an urgent stop: the most that the CHECKPOINT may take, and `before_stop` too. */
+  readonly checkpointLimitMs?: number
+  /** It has just failed to answer: no CHECKPOINT, and it is killed unless its postmaster reacts at once. */
+  readonly seemsHung?: boolean
+  /** It counts as stopped as soon as no process can run again, even if some still exist: see `hasKilledProcesses`. */
+  readonly untilFenced?: boolean
+  /** Whether the cluster takes no writes until this stop ends: then the archiver gets little time. Default: `forRestart`. */
+  readonly blocksWrites?: () => boolean
   /** Awaited just before the server is told to stop; it must end by itself. */
   readonly beforeSignal?: (signal: AbortSignal) => Promise<void>
   /** Called once, as soon as no client can write any more. */

@@ -5,6 +5,7 @@ import { isStarting } from '../cluster/instance.ts'
 import { ServerStatus } from '../cluster/server-status.ts'
 import type { LocalServer } from '../ports/postgres.ts'
 import type { Context } from './context.ts'
+import { isFenced, KilledProcesses } from './killed-processes.ts'
 import { type PostmasterFile, readPostmasterFile } from './postmaster-file.ts'
 import { judgePostmaster } from './postmaster-identity.ts'
 import {
@@ -12,6 +13,7 @@ import {
   executableOf,
   identityText,
   isSameProcessAlive,
+  killTree,
   type ProcessIdentity,
   processIds,
   processStat,
@@ -34,6 +36,8 @@ const LOOK_MS = 1000
 const BACKSTOP_MS = 10_000
 /** A killed process ends at once unless it waits for its disk. */
 const ORPHAN_LIMIT_MS = 5000
+/** The same where a failover waits. */
+const KILL_LIMIT_MS = 200
 /** Backends and sockets may end some milliseconds before the postmaster that dies with them. */
 const SUSPICION_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
 
@@ -55,15 +59,18 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   readonly #context: Pick<Context, 'config' | 'commands' | 'clock' | 'log'>
   readonly #life = new AbortController()
   readonly #endListeners = new Set<() => void>()
+  readonly killed: KilledProcesses
+  #resolved: { readonly dataDir: string; readonly real: string } | null = null
   #known: Known | null = null
   #warnedOf: number | null = null
   #isSuspicious = false
   /** Called once for each postmaster that was seen alive and is not any more, whoever ended it. */
   onGone: () => void = () => {}
 
-  constructor(context: Pick<Context, 'config' | 'commands' | 'clock' | 'log'>) {
+  constructor(context: Pick<Context, 'config' | 'commands' | 'clock' | 'log' | 'problems'>) {
     super(() => context.clock.now())
     this.#context = context
+    this.killed = new KilledProcesses(context)
   }
 
   /** Aborts when nobody looks after the server any more. */
@@ -75,12 +82,16 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return this.current() !== null
   }
 
+  get hasKilledProcesses(): boolean {
+    return this.killed.remain
+  }
+
   /** Looks now. Costs some microseconds. */
   current(): Postmaster | null {
     const known = this.#known
     if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
     if (known) this.#forget()
-    const found = this.#find()
+    const found = this.killed.remain ? null : this.#find()
     if (found) this.#know(found, null)
     return found
   }
@@ -157,15 +168,43 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   /** Kills the processes that a killed postmaster left behind, and waits a moment for their end. */
   async endOrphans(): Promise<void> {
-    const { clock, commands, log } = this.#context
-    const found = orphans(this.#realDataDir(), basename(commands.path('postgres')))
+    const { commands, config, log } = this.#context
+    const { dataDir } = config().postgresql
+    const real = this.#resolved?.dataDir === dataDir ? this.#resolved.real : this.#realDataDir()
+    const found = orphans(real, basename(commands.path('postgres')))
     for (const { pid } of found) {
       log.warning(`Killing process ${pid} that the ended postmaster left behind: ${titleOf(pid)}`)
       signalProcess(pid, 'SIGKILL')
     }
+    if (found.length > 0) await this.#awaitKilled(found, this.killed.remain ? 0 : ORPHAN_LIMIT_MS)
+  }
+
+  /** Kills the whole server and touches none of its files. @returns whether each process is gone, a zombie, or has SIGKILL pending */
+  async kill(postmaster: Postmaster): Promise<boolean> {
+    if (!isSameProcessAlive(postmaster)) return true
+    this.#context.log.warning('Sending SIGKILL to Postmaster and its children')
+    signalProcess(postmaster.pid, 'SIGSTOP')
+    const all = [postmaster, ...children(postmaster.pid)]
+    killTree(postmaster)
+    if (!(await this.#awaitKilled(all, KILL_LIMIT_MS))) return false
+    if (this.#known?.postmaster === postmaster) this.#forget()
+    return true
+  }
+
+  /** @returns whether none of them can run again */
+  async #awaitKilled(processes: readonly ProcessIdentity[], limitMs: number): Promise<boolean> {
+    const { clock } = this.#context
     const since = clock.now()
-    while (found.some((one) => isSameProcessAlive(one)) && clock.now() - since < ORPHAN_LIMIT_MS)
+    while (processes.some(isSameProcessAlive) && clock.now() - since < limitMs)
       await clock.sleep(10, new AbortController().signal)
+    if (!processes.every(isFenced)) return false
+    if (processes.some(isSameProcessAlive)) void this.#watchKilled(processes)
+    return true
+  }
+
+  async #watchKilled(processes: readonly ProcessIdentity[]): Promise<void> {
+    await this.killed.watch(processes, this.life)
+    for (const listener of this.#endListeners) listener()
   }
 
   /**
@@ -187,6 +226,8 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   #know(postmaster: Postmaster, child: ChildProcess | null): void {
     this.#known?.watched.close()
+    // Now, while the disk answers: a stop needs it when the disk may hang.
+    this.#resolved = { dataDir: this.#context.config().postgresql.dataDir, real: this.#realDataDir() }
     this.#known = { postmaster, child, watched: new WatchedProcess(postmaster) }
   }
 

@@ -61,7 +61,13 @@ export function configFor(cluster: TestCluster, changes: Partial<Config['postgre
     beforeStop: null,
     ...changes,
   }
-  return { name: 'node1', scope: 'demo', postgresql } as unknown as Config
+  return {
+    name: 'node1',
+    scope: 'demo',
+    postgresql,
+    dynamic: {},
+    timing: { ttl: 30, loopWait: 10, retryTimeout: 2 },
+  } as unknown as Config
 }
 
 /** Leaves the files of the test cluster as they are. */

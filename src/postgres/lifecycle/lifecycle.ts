@@ -46,6 +46,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async start(request: ServerStart, signal: AbortSignal): Promise<StartOutcome> {
+    if (this.#parts.server.hasKilledProcesses) return 'failed'
     return this.#launching((launch) => startServer(this.#parts, this.#startup, request, launch, signal))
   }
 
@@ -66,7 +67,7 @@ export class Lifecycle implements ServerLifecycle {
 
   /** @param request its `callback` is `on_restart` */
   async #restart(
-    { beforeSignal, ...request }: ServerStart & RestartRequest,
+    { beforeSignal, stallLimitMs = null, ...request }: ServerStart & RestartRequest,
     signal: AbortSignal,
   ): Promise<StartOutcome> {
     const { server } = this.#parts
@@ -75,7 +76,7 @@ export class Lifecycle implements ServerLifecycle {
       if (request.callback) this.#startup.pending = 'on_restart'
       const hook = beforeSignal ? { beforeSignal } : {}
       const stopped = await this.stop(
-        { mode: 'fast', checkpoint: true, limitMs: null, forRestart: true, ...hook },
+        { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook },
         signal,
       )
       const outcome =

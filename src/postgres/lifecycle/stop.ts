@@ -2,24 +2,23 @@ import { isStarting } from '../../cluster/instance.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { StopMode, StopRequest } from '../../ports/postgres.ts'
 import { peekClusterState, readControlData } from '../control-data.ts'
-import { killTree, signalProcess } from '../process-table.ts'
+import { signalProcess } from '../process-table.ts'
 import { shutdownPositions } from '../shutdown-positions.ts'
 import { dataDirectoryVersion } from '../version.ts'
 import { type Postmaster, userBackends } from '../watched-server.ts'
 import { type LifecycleParts, runHook } from './start.ts'
+import { askSenders } from './stop-progress.ts'
+import { type WatchedStop, watchCheckpoint, watchStop } from './stop-watch.ts'
 
 const SIGNALS: Readonly<Record<StopMode, NodeJS.Signals>> = { smart: 'SIGTERM', fast: 'SIGINT', immediate: 'SIGQUIT' }
 /** PostgreSQL offers no event for the steps of its shutdown. */
 const POLL_MS = 10
 /** Between two questions to a shutdown hook that answered "not yet". */
 const HOOK_PAUSE_MS = 100
-/**
- * PostgreSQL itself kills what is left of an immediate shutdown after 5 seconds. A postmaster that is still there after
- * this hangs, and would serve clients again when it wakes up.
- */
-const IMMEDIATE_LIMIT_MS = 7000
-/** A postmaster takes note of a signal within microseconds. One that does not is suspended or stuck. */
-const NOTICE_LIMIT_MS = 1000
+/** Sessions go on writing while a postmaster does not react to SIGQUIT, and SIGKILL does the data no more harm than that signal. */
+const IMMEDIATE_LIMIT_MS = 1000
+/** For each hook before the signal, where the server seems to hang: the hook may wait for that very server. */
+const SUSPECT_HOOK_MS = 1000
 
 /** Stops PostgreSQL by signals, never by pg_ctl (spec postgres.md 1.7, ha.md 10.3). */
 export async function stopServer(
@@ -28,8 +27,18 @@ export async function stopServer(
   signal: AbortSignal,
 ): Promise<'stopped' | 'failed'> {
   const { server, callbacks, log, sql } = parts
-  const end = await shutDown(parts, { ...request, onSafePoint: once(parts, request.onSafePoint) }, signal)
-  if (end === 'failed') {
+  const { onShutdownCheckpoint: offer } = request
+  let offered: Promise<boolean> = Promise.resolve(false)
+  const hooked: Hooked = {
+    ...request,
+    onSafePoint: once(parts, request.onSafePoint),
+    ...(offer ? { onShutdownCheckpoint: (positions) => (offered = offer(positions)) } : {}),
+  }
+  const end = await shutDown(parts, hooked, signal)
+  // The hook may be releasing the lock: the caller must not decide about it meanwhile.
+  await Promise.allSettled([offered])
+  parts.problems.report('shutdown_waits', null)
+  if (end === 'failed' || !(request.untilFenced || (await server.killed.waitForEnd(signal)))) {
     log.warning('pg_ctl stop failed')
     if (!request.forRestart) server.enters('stop failed')
     return 'failed'
@@ -45,65 +54,101 @@ type Hooked = StopRequest & { readonly onSafePoint: () => Promise<void> }
 type ShutDown = 'was-not-running' | 'signalled' | 'failed'
 
 async function shutDown(parts: LifecycleParts, request: Hooked, signal: AbortSignal): Promise<ShutDown> {
-  const { server, sql, config, log } = parts
+  const { server, config, log } = parts
   const postmaster = server.current()
   if (!postmaster) {
     await request.onSafePoint()
     return 'was-not-running'
   }
-  if (request.checkpoint && !isStarting(server.state)) await sql.checkpoint(signal, request.limitMs)
+  const isSuspect = request.seemsHung === true || (await checkpointHangs(parts, postmaster, request, signal))
   if (!request.forRestart) server.enters('stopping')
   const { beforeStop } = config().postgresql
-  if (beforeStop) await runHook(parts, beforeStop, signal)
+  const usualMs = request.mode === 'immediate' ? parts.settings().retryTimeoutMs : (request.checkpointLimitMs ?? null)
+  const hookMs = isSuspect ? SUSPECT_HOOK_MS : usualMs
+  if (beforeStop) await firstOf(parts, hookMs, signal, (limited) => [runHook(parts, beforeStop, limited)])
   if (postmaster.singleUser) {
     log.warning(`Cannot stop server; single-user server is running (PID: ${postmaster.pid})`)
     return 'failed'
   }
-  await request.beforeSignal?.(signal)
+  const senders = request.mode === 'immediate' || isSuspect ? [] : await askSenders(parts, signal)
+  const { beforeSignal } = request
+  if (beforeSignal) await firstOf(parts, isSuspect ? hookMs : null, signal, (limited) => [beforeSignal(limited)])
   const sent = signalProcess(postmaster.pid, SIGNALS[request.mode])
   if (sent === 'forbidden') {
     log.warning(`Cannot stop server; the agent may not signal its process ${postmaster.pid}`)
     return 'failed'
   }
-  if (sent === 'sent' && !(await follow(parts, postmaster, request, signal))) return 'failed'
+  if (sent === 'sent' && !(await follow({ parts, postmaster, request, signal }, { senders, isSuspect })))
+    return 'failed'
   await server.endOrphans()
   await request.onSafePoint()
   return sent === 'sent' ? 'signalled' : 'was-not-running'
 }
 
-/** Watches the shutdown to its end. @returns false: we were told to wait no longer, or it cannot be ended */
-async function follow(
+/** The result of the task that ends first; `null`: the time is over. The others are aborted and not waited for: they may hang on the disk. */
+function firstOf<T>(
+  { clock }: Pick<LifecycleParts, 'clock'>,
+  limitMs: number | null,
+  parent: AbortSignal,
+  tasks: (signal: AbortSignal) => readonly Promise<T>[],
+): Promise<T | null> {
+  return withBudget(clock, limitMs, parent, async ({ signal }) => {
+    if (signal.aborted) return null
+    const over = new AbortController()
+    const late = new Promise<null>((resolve) =>
+      signal.addEventListener('abort', () => resolve(null), { once: true, signal: over.signal }),
+    )
+    try {
+      return await Promise.race([late, ...tasks(over.signal)])
+    } finally {
+      over.abort()
+    }
+  })
+}
+
+/** Runs the CHECKPOINT that keeps the shutdown itself short. @returns whether it was given up */
+async function checkpointHangs(
   parts: LifecycleParts,
   postmaster: Postmaster,
-  request: Hooked,
+  request: StopRequest,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { clock, sql, server } = parts
-  const { mode } = request
-  const limitMs =
-    mode === 'immediate' ? Math.min(request.limitMs ?? IMMEDIATE_LIMIT_MS, IMMEDIATE_LIMIT_MS) : request.limitMs
+  if (!request.checkpoint || isStarting(parts.server.state)) return false
+  const outcome = await firstOf<string>(parts, request.checkpointLimitMs ?? null, signal, (limited) => [
+    parts.sql.checkpoint(limited, request.limitMs),
+    watchCheckpoint(parts, postmaster, request.stallLimitMs ?? null, limited),
+  ])
+  return outcome === null || outcome === 'stalled'
+}
+
+/** Watches the shutdown to its end. @returns false: we were told to wait no longer, or it cannot be ended */
+async function follow(step: Step, before: Pick<WatchedStop, 'senders' | 'isSuspect'>): Promise<boolean> {
+  const { parts, postmaster, request, signal } = step
+  const { sql, server, log } = parts
+  if (request.mode === 'immediate') return endsOrIsKilled(step)
   // A smart shutdown waits for every client: also for us.
-  if (mode === 'smart') sql.close()
-  const outcome = await withBudget(clock, limitMs, signal, async (budget): Promise<'ended' | 'runs' | 'frozen'> => {
-    const step: Step = { parts, postmaster, request, signal: budget.signal }
-    if (mode === 'immediate') {
-      // Its sessions may go on writing while it does not react: do not wait for what it would have done to them.
-      const noticed = await withBudget(clock, NOTICE_LIMIT_MS, budget.signal, ({ signal: notice }) =>
-        shutdownBegins({ ...step, signal: notice }),
-      )
-      if (!noticed && isRunning(parts, postmaster)) return 'frozen'
-    } else if (await shutdownBegins(step)) {
+  if (request.mode === 'smart') sql.close()
+  let hasBegun = false
+  const toTheEnd = async (limited: Step): Promise<'ended' | 'wait'> => {
+    hasBegun = await shutdownBegins(limited)
+    if (hasBegun) {
       // PostgreSQL, started with the supervisor's socket by somebody else, may have told it that it stops.
       parts.notify('READY=1')
-      await clientsLeave(step)
-      await shutdownCheckpoint(step)
+      await clientsLeave(limited)
+      await shutdownCheckpoint(limited)
     }
-    return (await server.waitForEnd(postmaster, budget.signal)) ? 'ended' : 'runs'
-  })
-  if (outcome === 'ended' || signal.aborted) return outcome === 'ended'
-  return outcome === 'frozen'
-    ? kill(parts, postmaster, signal)
-    : escalate(parts, postmaster, mode, limitMs ?? IMMEDIATE_LIMIT_MS, signal)
+    return (await server.waitForEnd(postmaster, limited.signal)) ? 'ended' : 'wait'
+  }
+  const outcome = await firstOf<'ended' | 'wait' | 'skip-rest' | 'kill'>(parts, request.limitMs, signal, (limited) => [
+    toTheEnd({ ...step, signal: limited }),
+    watchStop(parts, { postmaster, request, ...before, hasBegun: () => hasBegun }, limited),
+  ])
+  if (outcome === 'ended' || !isRunning(parts, postmaster)) return true
+  if (signal.aborted) return false
+  if (outcome === 'kill') return server.kill(postmaster)
+  if (outcome !== 'skip-rest') log.warning('Timeout during postmaster stop, aborting Postgres.')
+  signalProcess(postmaster.pid, 'SIGQUIT')
+  return endsOrIsKilled(step)
 }
 
 interface Step {
@@ -153,6 +198,7 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
     if (state === 'shut down' || state === null) {
       const control = await readControlData(commands, dataDir, signal)
       const positions = await shutdownPositions(commands, dataDir, control, signal)
+      if (signal.aborted) return
       if (positions) {
         try {
           if (await hook(positions)) return
@@ -166,30 +212,12 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
   }
 }
 
-/** Harder and harder (spec postgres.md 1.7 step 10). */
-async function escalate(
-  parts: LifecycleParts,
-  postmaster: Postmaster,
-  mode: StopMode,
-  limitMs: number,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const { clock, log, server } = parts
-  log.warning('Timeout during postmaster stop, aborting Postgres.')
-  if (mode !== 'immediate') {
-    signalProcess(postmaster.pid, 'SIGQUIT')
-    const ended = await withBudget(clock, limitMs, signal, (budget) => server.waitForEnd(postmaster, budget.signal))
-    if (ended) return true
-    if (signal.aborted) return false
-  }
-  return kill(parts, postmaster, signal)
-}
-
-/** @returns false: not even that ends it, which is so while it waits for its disk */
-async function kill({ log, server }: LifecycleParts, postmaster: Postmaster, signal: AbortSignal): Promise<boolean> {
-  log.warning('Sending SIGKILL to Postmaster and its children')
-  killTree(postmaster)
-  return server.waitForEnd(postmaster, signal)
+/** After SIGQUIT (spec postgres.md 1.7 step 10). Reads only /proc: the data disk may hang. */
+async function endsOrIsKilled({ parts: { clock, server }, postmaster, signal }: Step): Promise<boolean> {
+  const ended = await withBudget(clock, IMMEDIATE_LIMIT_MS, signal, (budget) =>
+    server.waitForEnd(postmaster, budget.signal),
+  )
+  return ended || (!signal.aborted && server.kill(postmaster))
 }
 
 function isRunning(parts: LifecycleParts, postmaster: Postmaster): boolean {
@@ -198,14 +226,9 @@ function isRunning(parts: LifecycleParts, postmaster: Postmaster): boolean {
 
 /** The safe point comes once, whoever reaches it first; a hook that fails does not keep the server from stopping. */
 function once({ log }: LifecycleParts, hook: (() => Promise<void>) | undefined): () => Promise<void> {
-  let called = false
+  let called: Promise<void> | undefined
   return async () => {
-    if (called || !hook) return
-    called = true
-    try {
-      await hook()
-    } catch (error) {
-      log.error('The hook at the safe point of the shutdown failed', error)
-    }
+    called ??= hook?.().catch((error: unknown) => log.error('The hook at the safe point of the shutdown failed', error))
+    await called
   }
 }

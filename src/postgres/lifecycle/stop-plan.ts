@@ -1,0 +1,99 @@
+/** A WAL sender of a server that shuts down. */
+export interface Sender {
+  readonly pid: number
+  /** For people: "logical replication slot orders", "standby n2". */
+  readonly name: string
+  readonly isLogical: boolean
+  /** What it had not confirmed when the shutdown began. */
+  readonly lagBytes: number
+}
+
+/**
+ * The steps of a fast shutdown, in PostgreSQL's order. `senders` comes before the shutdown checkpoint: PostgreSQL waits there until
+ * each logical consumer has confirmed everything, and each physical sender has emptied its buffer. In `last-wal` the checkpoint is
+ * written, and goes to the standbys and the archive.
+ */
+export type StopPhase = 'signal' | 'sessions' | 'senders' | 'checkpoint' | 'last-wal'
+
+export interface StopFacts {
+  readonly phase: StopPhase
+  readonly phaseMs: number
+  /** For how long the shutdown has made no progress. */
+  readonly stalledMs: number
+  readonly senders: readonly Sender[]
+  /** What the archiver says that it does; `null`: there is none. */
+  readonly archiver: string | null
+  /** The cluster takes no writes until this stop has ended. */
+  readonly blocksWrites: boolean
+}
+
+export interface StopLimits {
+  readonly retryTimeoutMs: number
+  readonly ttlMs: number
+  /** Without progress for so long the server is killed; `null`: never. */
+  readonly stallMs: number | null
+  /** The CHECKPOINT before the signal has run out of time already. */
+  readonly isSuspect: boolean
+}
+
+/** `skip-rest`: the data directory is shut down cleanly, and what remains of the server is ended. */
+export type StopStep =
+  | { readonly kind: 'wait' | 'skip-rest' | 'kill' }
+  | { readonly kind: 'end-senders'; readonly senders: readonly Sender[] }
+
+/** A postmaster reacts to a signal within microseconds. One that does not is suspended or stuck. */
+const NOTICE_MS = 1000
+/** After a switchover only the old primary can archive its last WAL. While no client waits, one file may take so long. */
+const ARCHIVE_FILE_MS = 60_000
+/** Less than this fits into any socket buffer. */
+const BLOCKING_LAG_BYTES = 64 * 1024
+
+/** What to do about a shutdown that has not ended yet. */
+export function planStop(facts: StopFacts, limits: StopLimits): StopStep {
+  const { phase, stalledMs } = facts
+  if (phase === 'last-wal') return afterCheckpoint(facts, limits)
+  const senders = phase === 'senders' ? blockingSenders(facts, limits) : []
+  if (senders.length > 0) return { kind: 'end-senders', senders }
+  const limitMs = phase === 'signal' && limits.isSuspect ? NOTICE_MS : limits.stallMs
+  return { kind: limitMs !== null && stalledMs >= limitMs ? 'kill' : 'wait' }
+}
+
+function blockingSenders({ senders, phaseMs, stalledMs }: StopFacts, limits: StopLimits): readonly Sender[] {
+  const logical = senders.filter(({ isLogical }) => isLogical)
+  if (logical.length > 0) return phaseMs >= limits.retryTimeoutMs ? logical : []
+  if (stalledMs < limits.retryTimeoutMs) return []
+  // One at a time, the worst first: the successor needs its sender for the shutdown checkpoint.
+  return senders
+    .filter(({ lagBytes }) => lagBytes >= BLOCKING_LAG_BYTES)
+    .toSorted((a, b) => b.lagBytes - a.lagBytes)
+    .slice(0, 1)
+}
+
+function afterCheckpoint(facts: StopFacts, { retryTimeoutMs, ttlMs }: StopLimits): StopStep {
+  const { senders, stalledMs, phaseMs, blocksWrites } = facts
+  if (blocksWrites) return { kind: stalledMs >= retryTimeoutMs || phaseMs >= ttlMs ? 'skip-rest' : 'wait' }
+  if (senders.length > 0 && stalledMs >= retryTimeoutMs) return { kind: 'end-senders', senders }
+  return { kind: stalledMs >= ARCHIVE_FILE_MS ? 'skip-rest' : 'wait' }
+}
+
+/** Completes "the shutdown waits for". */
+export function waitsFor({ phase, senders, archiver }: StopFacts): string {
+  const names = (some: readonly Sender[]): readonly string[] => some.map(({ name }) => name)
+  switch (phase) {
+    case 'signal':
+      return 'the postmaster, which does not react to the signal'
+    case 'sessions':
+      return 'client sessions to end'
+    case 'senders': {
+      const logical = senders.filter(({ isLogical }) => isLogical)
+      const lagging = senders.filter(({ lagBytes }) => lagBytes >= BLOCKING_LAG_BYTES)
+      return names(logical.length > 0 ? logical : lagging).join(', ') || 'the checkpointer'
+    }
+    case 'checkpoint':
+      return 'the shutdown checkpoint'
+    case 'last-wal':
+      return (
+        [...names(senders), ...(archiver === null ? [] : [`the ${archiver}`])].join(', ') || 'the postmaster to exit'
+      )
+  }
+}

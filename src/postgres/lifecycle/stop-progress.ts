@@ -1,0 +1,98 @@
+import { readFileSync } from 'node:fs'
+import { withBudget } from '../../ports/clock.ts'
+import type { ClusterState } from '../control-data.ts'
+import { children, processUse, titleOf } from '../process-table.ts'
+import { isUserBackend, type Postmaster } from '../watched-server.ts'
+import type { LifecycleParts } from './start.ts'
+import type { Sender, StopFacts, StopPhase } from './stop-plan.ts'
+
+const SENDERS = `SELECT r.pid, r.application_name, s.slot_name, a.datid IS NOT NULL AS logical,
+    CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - r.flush_lsn AS lag
+  FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid) LEFT JOIN pg_replication_slots s ON s.active_pid = r.pid`
+const SENDERS_LIMIT_MS = 300
+/** Keepalives move a process's counters too, but not by a page. */
+const PAGE_BYTES = 8192
+
+/** Asked before the signal: a server that shuts down answers no query. None where it does not answer at once. */
+export async function askSenders(
+  { clock, sql }: Pick<LifecycleParts, 'clock' | 'sql'>,
+  signal: AbortSignal,
+): Promise<readonly Sender[]> {
+  if (!sql.heartbeat.isOpen) return []
+  const rows = await withBudget(clock, SENDERS_LIMIT_MS, signal, (budget) => sql.rows(SENDERS, [], budget.signal))
+  return (rows ?? []).map((row) => {
+    const isLogical = row['logical'] === true
+    const slot = row['slot_name']
+    const client = `${isLogical ? 'logical consumer' : 'standby'} ${String(row['application_name'])}`
+    const name = isLogical && typeof slot === 'string' ? `the consumer of logical slot ${slot}` : client
+    return { pid: Number(row['pid']), name, isLogical, lagBytes: Number(row['lag'] ?? Number.MAX_SAFE_INTEGER) }
+  })
+}
+
+interface Child {
+  readonly pid: number
+  readonly title: string
+}
+
+function processesOf(postmaster: Postmaster): readonly Child[] {
+  return children(postmaster.pid).map(({ pid }) => ({ pid, title: titleOf(pid) }))
+}
+
+function called(kind: 'checkpointer' | 'archiver' | 'walsender', all: readonly Child[]): readonly Child[] {
+  const pattern = new RegExp(`^postgres:(?: .+:)? ${kind}(?: |$)`)
+  return all.filter(({ title }) => pattern.test(title))
+}
+
+function counter(pid: number, file: 'io' | 'status', name: string): number {
+  try {
+    return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(readFileSync(`/proc/${pid}/${file}`, 'utf8'))?.[1] ?? 0)
+  } catch {
+    return 0 // It has ended, or the kernel does not count.
+  }
+}
+
+const pages = (pid: number, name: 'rchar' | 'wchar'): number => Math.floor(counter(pid, 'io', name) / PAGE_BYTES)
+
+/** A text that changes while the checkpointer works. Context switches count because fsync uses almost no CPU. */
+export function checkpointProgress(postmaster: Postmaster): string {
+  return called('checkpointer', processesOf(postmaster))
+    .map(({ pid }) => `${counter(pid, 'status', 'voluntary_ctxt_switches')} ${processUse(pid)?.cpuMs}`)
+    .join()
+}
+
+export interface StopSample extends Pick<StopFacts, 'phase' | 'senders' | 'archiver'> {
+  /** Changes whenever the shutdown makes progress. */
+  readonly progress: string
+}
+
+/** How far a shutdown is. Reads /proc only. */
+export function sampleStop(
+  postmaster: Postmaster,
+  known: { readonly hasBegun: boolean; readonly state: ClusterState | null; readonly senders: readonly Sender[] },
+): StopSample {
+  const all = processesOf(postmaster)
+  const sending = called('walsender', all)
+  const senders = sending.map((one) => known.senders.find(({ pid }) => pid === one.pid) ?? unknownSender(one))
+  const archiver = called('archiver', all)[0]?.title.replace(/^.*: (?=archiver)/, '') ?? null
+  const sample = (phase: StopPhase, ...marks: readonly unknown[]): StopSample => ({
+    phase,
+    senders,
+    archiver,
+    progress: JSON.stringify([phase, marks]),
+  })
+  if (!known.hasBegun) return sample('signal')
+  const sent = sending.map(({ pid, title }) => [title, pages(pid, 'rchar')])
+  if (known.state?.startsWith('shut down')) return sample('last-wal', sent, archiver, checkpointProgress(postmaster))
+  if (all.some(({ title }) => isUserBackend(title))) return sample('sessions', all.length)
+  if (known.state === 'shutting down' || senders.length === 0)
+    return sample('checkpoint', checkpointProgress(postmaster))
+  // The checkpointer polls while it waits for the senders: only its writes are progress.
+  const written = called('checkpointer', all).map(({ pid }) => pages(pid, 'wchar'))
+  return sample('senders', sent, written)
+}
+
+/** It connected at the last moment, or the server did not answer. Only physical senders show a position in their title. */
+function unknownSender({ pid, title }: Child): Sender {
+  const isLogical = !/ streaming [0-9A-F]+\//.test(title)
+  return { pid, name: `WAL sender ${pid}`, isLogical, lagBytes: Number.MAX_SAFE_INTEGER }
+}

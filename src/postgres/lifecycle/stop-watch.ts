@@ -1,0 +1,119 @@
+import { elapsedMs } from '../../cluster/time.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { StopRequest } from '../../ports/postgres.ts'
+import { type ClusterState, peekClusterState } from '../control-data.ts'
+import { isSameProcessAlive, signalProcess } from '../process-table.ts'
+import type { Postmaster } from '../watched-server.ts'
+import type { LifecycleParts } from './start.ts'
+import { planStop, type Sender, type StopFacts, waitsFor } from './stop-plan.ts'
+import { checkpointProgress, sampleStop } from './stop-progress.ts'
+
+/** A healthy stop is mostly over before the first look. */
+const LOOK_MS = 200
+const REPORT_AFTER_MS = 600
+
+type Parts = Pick<LifecycleParts, 'clock' | 'config' | 'log' | 'problems' | 'settings'>
+
+export interface WatchedStop {
+  readonly postmaster: Postmaster
+  readonly request: StopRequest
+  readonly senders: readonly Sender[]
+  readonly isSuspect: boolean
+  /** The postmaster has reacted to the signal. */
+  readonly hasBegun: () => boolean
+}
+
+/** Reports what a shutdown waits for, and ends WAL senders that hold it up. Returns when the rest must be ended by force. */
+export async function watchStop(
+  parts: Parts,
+  { postmaster, request, senders, isSuspect, hasBegun }: WatchedStop,
+  signal: AbortSignal,
+): Promise<'skip-rest' | 'kill' | 'wait'> {
+  const { clock, log, config } = parts
+  const limits = { ...parts.settings(), stallMs: request.stallLimitMs ?? null, isSuspect }
+  const [phaseAge, progressAge] = [ageOf(clock), ageOf(clock)]
+  const state = lastClusterState(config().postgresql.dataDir)
+  const ended = new Set<number>()
+  while (await nextLook(clock, signal)) {
+    if (!isSameProcessAlive(postmaster)) continue
+    const sample = sampleStop(postmaster, { hasBegun: hasBegun(), state: state(), senders })
+    const facts: StopFacts = {
+      ...sample,
+      senders: sample.senders.filter(({ pid }) => !ended.has(pid)),
+      phaseMs: phaseAge(sample.phase),
+      stalledMs: progressAge(`${ended.size} ${sample.progress}`),
+      blocksWrites: request.blocksWrites?.() ?? request.forRestart === true,
+    }
+    if (facts.phaseMs >= REPORT_AFTER_MS) report(parts, waitsFor({ ...facts, senders: sample.senders }))
+    const step = planStop(facts, limits)
+    if (step.kind === 'end-senders')
+      for (const { pid, name } of step.senders) {
+        log.warning(`Disconnecting ${name}: it holds up the shutdown`)
+        ended.add(pid)
+      }
+    else if (step.kind !== 'wait') {
+      const archive = step.kind === 'skip-rest' && facts.archiver !== null ? '. The archive lacks the last WAL' : ''
+      log.warning(`The shutdown waits no longer for ${waitsFor(facts)}${archive}`)
+      return step.kind
+    }
+    // At each look: a sender with a full socket blocks again while it sends its error message.
+    for (const { pid } of sample.senders) if (ended.has(pid)) signalProcess(pid, 'SIGTERM')
+  }
+  return 'wait'
+}
+
+/** Returns when the CHECKPOINT before a stop has made no progress for `stallMs`. */
+export async function watchCheckpoint(
+  parts: Parts,
+  postmaster: Postmaster,
+  stallMs: number | null,
+  signal: AbortSignal,
+): Promise<'stalled'> {
+  const { clock } = parts
+  const since = clock.now()
+  const progressAge = ageOf(clock)
+  while (await nextLook(clock, signal)) {
+    if (elapsedMs(since, clock.now()) >= REPORT_AFTER_MS) report(parts, 'a CHECKPOINT')
+    if (stallMs !== null && progressAge(checkpointProgress(postmaster)) >= stallMs) break
+  }
+  return 'stalled'
+}
+
+function report({ log, problems }: Parts, what: string): void {
+  const text = `the shutdown of PostgreSQL waits for ${what}`
+  if (problems.report('shutdown_waits', text)) log.info(text)
+}
+
+async function nextLook(clock: Clock, signal: AbortSignal): Promise<boolean> {
+  await clock.sleep(LOOK_MS, signal)
+  return !signal.aborted
+}
+
+/** For how long a value has been the same. Time in which the agent itself did not run is not counted. */
+function ageOf(clock: Clock): (value: string) => number {
+  let last: string | null = null
+  let lookedAt = clock.now()
+  let ageMs = 0
+  return (value) => {
+    const now = clock.now()
+    ageMs = value === (last ?? value) ? ageMs + Math.min(elapsedMs(lookedAt, now), 3 * LOOK_MS) : 0
+    last = value
+    lookedAt = now
+    return ageMs
+  }
+}
+
+/** The control file is on a disk that may hang: one read at a time, and the caller never waits for it. */
+function lastClusterState(dataDir: string): () => ClusterState | null {
+  let state: ClusterState | null = null
+  let isReading = false
+  const read = async (): Promise<void> => {
+    isReading = true
+    state = await peekClusterState(dataDir)
+    isReading = false
+  }
+  return () => {
+    if (!isReading) void read()
+    return state
+  }
+}

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { before, type TestContext, test } from 'node:test'
+import { until } from '../../../lab/wait.ts'
+import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
+import { serverOf, type TestServer } from '../../../test/support/server.ts'
+
+const never = new AbortController().signal
+const STOP = { mode: 'fast', checkpoint: true, limitMs: null } as const
+const LIMIT_MS = 30_000
+/** More than the socket buffers hold. */
+const MUCH_WAL = "SELECT count(pg_logical_emit_message(true, 'test', repeat('x', 10000))) FROM generate_series(1, 300)"
+
+before(leaveRoot)
+
+async function running(t: TestContext, lines = ''): Promise<TestServer & { readonly cluster: TestCluster }> {
+  const cluster = await newCluster()
+  await cluster.configure(`wal_level = logical\nwal_sender_timeout = 0\n${lines}\n`)
+  const server = serverOf(cluster)
+  t.after(() => {
+    server.close()
+    return cluster.remove()
+  })
+  await server.lifecycle.start({ timeoutMs: null, callback: false }, never)
+  await server.sql.observe(never)
+  return { ...server, cluster }
+}
+
+async function frozenClient(
+  t: TestContext,
+  cluster: TestCluster,
+  program: string,
+  args: readonly string[],
+): Promise<void> {
+  const address = ['-h', cluster.socketDir, '-p', String(cluster.port), '-U', 'postgres']
+  const client = spawn(join(cluster.binDir, program), [...address, ...args], { stdio: 'ignore' })
+  t.after(() => client.kill('SIGKILL'))
+  await until(
+    'it streams',
+    LIMIT_MS,
+    async () => (await cluster.sql('SELECT state FROM pg_stat_replication')) === 'streaming',
+  )
+  client.kill('SIGSTOP')
+}
+
+async function assertStopsCleanly(server: TestServer, waitsFor: RegExp): Promise<void> {
+  const request = { ...STOP, blocksWrites: () => true }
+  assert.equal(await server.lifecycle.stop(request, AbortSignal.timeout(LIMIT_MS)), 'stopped')
+  assert.ok(await server.dataDirectory.shutdownPositions(never), 'the shutdown checkpoint is written')
+  assert.match(server.log.lines.join('\n'), waitsFor)
+  assert.deepEqual(server.problems.list, [])
+}
+
+for (const [buffer, statement] of [
+  ['an empty', 'CREATE TABLE t (n int)'],
+  ['a full', MUCH_WAL],
+] as const) {
+  test(`a frozen logical consumer with ${buffer} socket is named and disconnected`, async (t) => {
+    const server = await running(t)
+    await server.cluster.sql("SELECT pg_create_logical_replication_slot('orders', 'test_decoding')")
+    await frozenClient(t, server.cluster, 'pg_recvlogical', ['-d', 'postgres', '-S', 'orders', '--start', '-f', '-'])
+    await server.cluster.sql(statement)
+    await assertStopsCleanly(server, /waits for the consumer of logical slot orders/)
+  })
+
+  test(`a frozen standby with ${buffer} socket is named and disconnected`, async (t) => {
+    const server = await running(t)
+    await frozenClient(t, server.cluster, 'pg_receivewal', ['-D', server.cluster.root])
+    await server.cluster.sql(statement)
+    await assertStopsCleanly(server, /waits for standby pg_receivewal/)
+  })
+}
+
+test('a hanging archive_command is named and ended', async (t) => {
+  const server = await running(t, "archive_mode = on\narchive_command = 'sleep 100'")
+  await assertStopsCleanly(server, /waits for the archiver archiving 0000/)
+})
+
+test('a stop with a stall limit kills a suspended postmaster', async (t) => {
+  const { postgres, lifecycle } = await running(t)
+  const postmaster = postgres.current()
+  assert.ok(postmaster)
+  process.kill(postmaster.pid, 'SIGSTOP')
+  assert.equal(await lifecycle.stop({ ...STOP, stallLimitMs: 500 }, AbortSignal.timeout(LIMIT_MS)), 'stopped')
+  assert.equal(postgres.isAlive(), false)
+})
