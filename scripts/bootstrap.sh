@@ -17,7 +17,7 @@ need_node() {
 need_packages() {
   if ! node scripts/installed.mjs; then
     say "Installing the npm packages of package-lock.json ..."
-    npm ci --no-audit --no-fund --loglevel=error >&2 || die "npm ci failed"
+    npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >&2 || die "npm ci failed"
   fi
 }
 

@@ -40,8 +40,8 @@ test('the programs depend on the four packages that earn their place, and on not
 
 test('nothing that the programs contain needs a script at installation or comes with a licence that binds users', () => {
   for (const [path, { license, dev, hasInstallScript }] of locked) {
-    if (dev) continue
     assert.ok(!hasInstallScript || path.endsWith('/koffi'), `${path} has an install script`)
+    if (dev) continue
     assert.ok(PERMISSIVE.includes(license ?? ''), `${path} has the licence ${license}`)
   }
 })
