@@ -11,6 +11,7 @@ import { Watchdog } from '../fence/watchdog.ts'
 import { type OpenWatchdog, openTestingWatchdog } from '../fence/watchdog-device.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
+import { systemClock } from '../system/clock.ts'
 
 /** Whether a lease guard will watch over this member's server. */
 export function hasGuard(config: Config): boolean {
@@ -64,6 +65,7 @@ export function watchdogFor(config: () => Config, log: Log): Watchdog {
       return process.platform === 'linux' ? openLinuxWatchdog : null
     },
     log,
+    now: () => systemClock.now(),
   })
 }
 

@@ -1,21 +1,25 @@
 import type { Instant } from '../cluster/time.ts'
 import type { Fence } from '../ports/fence.ts'
 
+type WatchdogLayer = Fence & { readonly isRequired: boolean }
+
 /**
- * A watchdog where there is one, else the lease guard. Where the watchdog runs the guard stands aside: the machine
- * resets before the guard would strike, and two who wait for the same lease are one more thing that can go wrong.
+ * The watchdog and the lease guard, both armed. The watchdog normally fires first. The guard is the last resort for a device
+ * that does not reset the host (`soft_noboot`, a hypervisor that ignores it).
  */
 export class FenceLayers implements Fence {
-  readonly #watchdog: Fence
+  readonly #watchdog: WatchdogLayer
   readonly #guard: Fence
+  #isActivated = false
 
-  constructor(watchdog: Fence, guard: Fence) {
+  constructor(watchdog: WatchdogLayer, guard: Fence) {
     this.#watchdog = watchdog
     this.#guard = guard
   }
 
+  /** The guard does not replace a required watchdog: the next cycle activates the watchdog, or demotes. */
   get isRunning(): boolean {
-    return this.#watchdog.isRunning || this.#guard.isRunning
+    return this.#watchdog.isRunning || (this.#guard.isRunning && !this.#watchdog.isRequired)
   }
 
   get isHealthy(): boolean {
@@ -24,22 +28,21 @@ export class FenceLayers implements Fence {
 
   async activate(leaseEnd: Instant, termMs: number): Promise<boolean> {
     if (!(await this.#watchdog.activate(leaseEnd, termMs))) return false
-    if (!this.#watchdog.isRunning) return this.#guard.activate(leaseEnd, termMs)
-    await this.#guard.disable()
-    return true
+    this.#isActivated = true
+    return this.#guard.activate(leaseEnd, termMs)
   }
 
-  /** A watchdog that was lost on the way is followed by the guard at once. */
+  /** Also replaces a guard that has died: beside a watchdog, during a long action or in failsafe mode no cycle calls `activate`. */
   async keepAlive(leaseEnd: Instant, termMs: number): Promise<void> {
-    const ran = this.#watchdog.isRunning
-    await this.#watchdog.keepAlive(leaseEnd, termMs)
-    if (this.#watchdog.isRunning) return
-    if (!ran) await this.#guard.keepAlive(leaseEnd, termMs)
-    // Where a watchdog is required nothing takes its place: this server must not stay a primary.
-    else if (await this.#watchdog.activate(leaseEnd, termMs)) await this.#guard.activate(leaseEnd, termMs)
+    const isGuardMissing = this.#isActivated && !this.#guard.isRunning
+    await Promise.all([
+      this.#watchdog.keepAlive(leaseEnd, termMs),
+      isGuardMissing ? this.#guard.activate(leaseEnd, termMs) : this.#guard.keepAlive(leaseEnd, termMs),
+    ])
   }
 
   async disable(): Promise<void> {
+    this.#isActivated = false
     await this.#watchdog.disable()
     await this.#guard.disable()
   }

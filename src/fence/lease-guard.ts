@@ -137,6 +137,8 @@ export class LeaseGuard implements Fence {
 
   /** Also of a guard that an earlier agent left behind. */
   async disable(): Promise<void> {
+    // A guard that is still starting would stay armed.
+    if (this.#activating) await this.#activating
     const child = this.#child
     this.#child = null
     if (this.#isDisabled) return

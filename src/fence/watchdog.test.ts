@@ -13,7 +13,8 @@ import { linuxWatchdog } from './linux-watchdog.ts'
 import { Watchdog, type WatchdogSettings, watchdogTiming } from './watchdog.ts'
 import { type OpenWatchdog, openTestingWatchdog } from './watchdog-device.ts'
 
-const LEASE_END = 0 as Instant
+const LEASE_END = 30_000 as Instant
+const now = (): Instant => 0 as Instant
 
 const SETTINGS: WatchdogSettings = {
   mode: 'automatic',
@@ -72,6 +73,7 @@ function setUp(
   let settings = { ...SETTINGS, ...changes }
   const log = recorded()
   const watchdog = new Watchdog({
+    now,
     settings: () => settings,
     driver: () => device.open,
     log,
@@ -202,7 +204,7 @@ test('19 health: always good unless required; then slack must not be negative an
 test('19 where there are no watchdogs, required is never healthy and automatic does without', async () => {
   const log = recorded()
   const on = (mode: WatchdogSettings['mode']): Watchdog =>
-    new Watchdog({ settings: () => ({ ...SETTINGS, mode }), driver: () => null, log, isWritable: () => true })
+    new Watchdog({ now, settings: () => ({ ...SETTINGS, mode }), driver: () => null, log, isWritable: () => true })
   assert.equal(on('required').isSupported, false)
   assert.equal(on('required').isHealthy, false)
   assert.equal(await on('required').activate(), false)
@@ -262,6 +264,7 @@ test('without system calls a device whose timeout the kernel does not show is no
   writeFileSync(path, '')
   const log = recorded()
   const watchdog = new Watchdog({
+    now,
     settings: () => ({ ...SETTINGS, mode: 'required', device: path }),
     driver: () => linuxWatchdog(null),
     log,
@@ -310,20 +313,22 @@ function fakeGuard(): { readonly guard: Fence; readonly told: string[] } {
   }
 }
 
-test('19 the lease guard stands aside while a watchdog runs, and takes over when it does not', async () => {
+test('19 the lease guard is armed beside a watchdog, is replaced when it dies, and stays when the watchdog is lost', async () => {
   const { guard, told } = fakeGuard()
   const { watchdog, change } = setUp()
   const fence = new FenceLayers(watchdog, guard)
   await fence.activate(LEASE_END, 30_000)
   await fence.keepAlive(LEASE_END, 30_000)
-  assert.deepEqual(told.splice(0), ['disable'])
+  assert.deepEqual(told.splice(0), ['activate', 'alive'])
+  await guard.disable()
+  await fence.keepAlive(LEASE_END, 30_000)
+  assert.deepEqual(told.splice(0), ['disable', 'activate'])
   change({ ttl: 10, safetyMargin: 5 })
   await fence.keepAlive(LEASE_END, 30_000)
   assert.equal(watchdog.isRunning, false, 'its timeout is too short now')
-  assert.deepEqual(told.splice(0), ['activate'])
-  await fence.keepAlive(LEASE_END, 30_000)
   assert.deepEqual(told.splice(0), ['alive'])
   await fence.disable()
+  await fence.keepAlive(LEASE_END, 30_000)
   assert.equal(fence.isRunning, false)
 })
 
@@ -334,7 +339,28 @@ test('19 nothing takes the place of a watchdog that is required', async () => {
   assert.equal(await fence.activate(LEASE_END, 30_000), true)
   change({ ttl: 10, safetyMargin: 5 })
   await fence.keepAlive(LEASE_END, 30_000)
-  assert.deepEqual(told, ['disable'])
+  assert.deepEqual(told, ['activate', 'alive'], 'the guard stays armed until the demotion')
   assert.equal(fence.isRunning, false, 'so the next cycle tries, and gives up')
   assert.equal(await fence.activate(LEASE_END, 30_000), false)
+})
+
+test('a watchdog that a reload makes required is activated although the lease guard runs', async () => {
+  const { watchdog, change } = setUp({ mode: 'off' })
+  const fence = new FenceLayers(watchdog, fakeGuard().guard)
+  await fence.activate(LEASE_END, 30_000)
+  change({ mode: 'required' })
+  assert.equal(fence.isRunning, false, 'so the next cycle activates it')
+  await fence.activate(LEASE_END, 30_000)
+  assert.equal(watchdog.isRunning, true)
+})
+
+test('after a slow DCS answer the watchdog fires before the lease ends, and the next renewal restores its timeout', async () => {
+  const { watchdog, told } = setUp()
+  await watchdog.activate(22_400 as Instant, 30_000)
+  assert.deepEqual(told.splice(0), ['open /dev/watchdog', 'timeout 25', 'timeout 22'])
+  await watchdog.keepAlive(20_900 as Instant, 30_000)
+  assert.deepEqual(told.splice(0), ['alive', 'timeout 20'])
+  await watchdog.keepAlive(LEASE_END, 30_000)
+  await watchdog.keepAlive(LEASE_END, 30_000)
+  assert.deepEqual(told, ['alive', 'timeout 25', 'alive'])
 })

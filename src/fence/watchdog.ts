@@ -1,5 +1,5 @@
 import { accessSync, constants } from 'node:fs'
-import type { Instant } from '../cluster/time.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { WatchdogConfig } from '../config/types.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
@@ -18,6 +18,7 @@ export interface WatchdogDeps {
   /** `null`: there are no watchdogs of this kind on this platform. */
   readonly driver: (driver: WatchdogConfig['driver']) => OpenWatchdog | null
   readonly log: Log
+  readonly now: () => Instant
   /** Whether a device may be written to; given in tests. */
   readonly isWritable?: (path: string) => boolean
 }
@@ -44,6 +45,8 @@ interface Open {
   readonly driver: WatchdogConfig['driver']
   /** What was asked for, seconds. */
   wanted: number
+  /** The timeout is below `wanted` until the next renewal. */
+  isShortened?: boolean
 }
 
 /**
@@ -73,6 +76,10 @@ export class Watchdog implements Fence {
     return this.#open !== null
   }
 
+  get isRequired(): boolean {
+    return this.#deps.settings().mode === 'required'
+  }
+
   get isHealthy(): boolean {
     const settings = this.#deps.settings()
     if (settings.mode !== 'required') return true
@@ -81,7 +88,7 @@ export class Watchdog implements Fence {
   }
 
   /** @returns false only where the configuration requires a watchdog */
-  activate(_leaseEnd?: Instant, termMs = Infinity): Promise<boolean> {
+  activate(leaseEnd?: Instant, termMs = Infinity): Promise<boolean> {
     return this.#inOrder(async () => {
       this.#termMs = termMs
       if (this.#open) return true
@@ -90,6 +97,7 @@ export class Watchdog implements Fence {
       const reason = await this.#start(settings)
       if (reason === null) {
         this.#told = null
+        await this.#fireBy(leaseEnd)
         return true
       }
       this.#tell(`Could not activate watchdog ${settings.device}: ${reason}`, settings.mode)
@@ -97,7 +105,7 @@ export class Watchdog implements Fence {
     })
   }
 
-  keepAlive(_leaseEnd?: Instant, termMs = this.#termMs): Promise<void> {
+  keepAlive(leaseEnd?: Instant, termMs = this.#termMs): Promise<void> {
     return this.#inOrder(async () => {
       this.#termMs = termMs
       if (!this.#open) return
@@ -108,6 +116,7 @@ export class Watchdog implements Fence {
         this.#tell(`Error while sending keepalive: ${wordsOf(error)}`, 'required')
       }
       await this.#applyChanges()
+      await this.#fireBy(leaseEnd)
     })
   }
 
@@ -157,6 +166,26 @@ export class Watchdog implements Fence {
     if (slack < 0) return `its timeout of ${actual} seconds is less than loop_wait ${settings.loopWait}`
     this.#deps.log.info(`${device.description} ${verb} with ${actual} second timeout, timing slack ${slack} seconds`)
     return null
+  }
+
+  /**
+   * The device counts from now, the lease from when its renewal was sent. After a DCS answer that took longer than `safety_margin`
+   * the usual timeout would outlast the lease.
+   */
+  async #fireBy(leaseEnd: Instant | undefined): Promise<void> {
+    const open = this.#open
+    if (!open || leaseEnd === undefined) return
+    const left = Math.max(1, Math.floor(elapsedMs(this.#deps.now(), leaseEnd) / 1000))
+    if (left >= open.wanted && !open.isShortened) return
+    const timeout = Math.min(left, open.wanted)
+    const failure = `Could not set the timeout of ${open.device.description} to ${timeout} seconds to match the lease`
+    try {
+      const actual = await open.device.setTimeout(timeout)
+      open.isShortened = timeout < open.wanted
+      if (actual > timeout) this.#deps.log.warning(`${failure}: it is ${actual} seconds`)
+    } catch (error) {
+      this.#deps.log.warning(`${failure}: ${wordsOf(error)}`)
+    }
   }
 
   /** Another device or driver, or another timeout, while it runs. */

@@ -51,7 +51,6 @@ told('19 the primary feeds its watchdog at each renewal, the replica leaves its 
   await until('it is told', LIMIT_MS, () =>
     /INFO: .*activated with 15 second timeout, timing slack 14 seconds/.test(leader.logSince()),
   )
-  assert.doesNotMatch(leader.logSince(), /Lease guard started/, 'the lease guard stands aside')
 })
 
 told('19 another ttl is another timeout, at the next renewal', async () => {
@@ -115,6 +114,19 @@ told('7.3 a primary whose watchdog cannot be switched on any more gives up', asy
     /Demoting self because watchdog could not be activated/.test(leader.logSince()),
   )
   renameSync(`${device(leader)}.away`, device(leader))
+  assert.equal(await cluster.healthy(LIMIT_MS), next)
+})
+
+told('a frozen agent and a watchdog that does not reset the host: the lease guard kills the primary', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const next = other(leader)
+  leader.signalAgent('SIGSTOP')
+  try {
+    await until('the other leads', LIMIT_MS, async () => (await next.rest('GET', '/primary'))?.status === 200)
+    assert.equal(leader.postmasterPid(), null, 'the old primary still runs')
+  } finally {
+    leader.signalAgent('SIGCONT')
+  }
   assert.equal(await cluster.healthy(LIMIT_MS), next)
 })
 
