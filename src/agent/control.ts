@@ -1,3 +1,4 @@
+import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import type { Tags } from '../cluster/tags.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { isOnDeadTimeline } from '../ha/dead-timeline.ts'
@@ -27,6 +28,7 @@ export interface ControlParts {
   /** Clients belong to the other side of an upgrade. */
   readonly isClosed: () => boolean
   readonly cloneProgress: () => CloneProgress | null
+  readonly divergedWal?: () => readonly DivergedWal[]
   readonly logQueue: () => { readonly size: number; readonly lost: number }
   readonly cycles: NonNullable<MemberStatus['cycles']>
   readonly routing: AgentControl['routing']
@@ -116,6 +118,7 @@ function memberStatus({
   configuredTags,
   isClosed,
   cloneProgress,
+  divergedWal,
   logQueue,
   cycles,
   backups,
@@ -154,6 +157,9 @@ function memberStatus({
     nextRunAt: loop.nextRunAt,
     longAction: actions.running?.text ?? null,
     cloneProgress: cloneProgress(),
+    get divergedWal() {
+      return divergedWal?.() ?? []
+    },
     // Looked up in the process table, and only by those who want to know: a health check must not cost a file.
     get postmasterAlive() {
       return postgres.isAlive()

@@ -1,3 +1,4 @@
+import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import { INSTANCE_STATES } from '../cluster/instance.ts'
 import { isObject } from '../cluster/json.ts'
 import { syncMode } from '../cluster/settings.ts'
@@ -40,6 +41,13 @@ const STATE_VALUES =
 
 function gauge(name: string, help: string, value: Metric['value']): Metric {
   return { name, type: 'gauge', help, value }
+}
+
+/** One sample for each report of diverged WAL within its retention. */
+function divergedGauge(name: string, help: string, value: (report: DivergedWal) => Value): Metric {
+  return gauge(name, help, ({ status }) =>
+    (status.divergedWal ?? []).map((one) => ({ label: ['directory', one.directory], value: value(one) })),
+  )
 }
 
 function counter(name: string, help: string, value: Metric['value']): Metric {
@@ -207,6 +215,20 @@ const METRICS: readonly Metric[] = [
   ),
   counter('matriarch_cycle_seconds_total', 'How long these cycles took together.', ({ status }) =>
     status.cycles ? status.cycles.tookMs / 1000 : null,
+  ),
+  divergedGauge(
+    'matriarch_diverged_commits',
+    'Commits of this member that are missing on the leader.',
+    (one) => one.commits,
+  ),
+  divergedGauge('matriarch_diverged_wal_bytes', 'Diverged WAL that this member has saved.', (one) => one.saved_bytes),
+  divergedGauge(
+    'matriarch_diverged_wal_incomplete',
+    'Value is 1 if diverged WAL could not be read or saved in full, 0 otherwise.',
+    (one) => one.read_error !== null || one.save_error !== null,
+  ),
+  divergedGauge('matriarch_diverged_wal_timestamp_seconds', 'Epoch seconds when the diverged WAL was found.', (one) =>
+    Math.floor(one.found_at / 1000),
   ),
   gauge('matriarch_slot_held_bytes', 'WAL that this server keeps for a replication slot.', ({ observation }) =>
     (observation?.slots ?? []).flatMap((slot) => {

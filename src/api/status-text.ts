@@ -37,6 +37,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   cloneProgress: true,
   logQueue: true,
   cycles: false,
+  divergedWal: false,
 }
 const SHOWN = (Object.keys(IS_SHOWN) as (keyof MemberStatus)[]).filter((key) => IS_SHOWN[key])
 

@@ -1,3 +1,4 @@
+import type { DivergedWal } from './diverged-wal.ts'
 import type { LongActionKind } from './long-action.ts'
 import type { FailoverBlocker, StallCause } from './progress.ts'
 import type { HandoverReason } from './routing.ts'
@@ -127,6 +128,7 @@ export type Done = {
   readonly 'open new cluster': { readonly systemIdentifier: string; readonly leader: string }
   readonly clone: { readonly source: string; readonly cloned: boolean }
   readonly pg_rewind: { readonly source: string; readonly outcome: string; readonly reason?: string }
+  readonly 'save diverged WAL': DivergedWal
   readonly 'throw away WAL': {
     readonly timeline: number
     readonly from: number | null

@@ -1,4 +1,5 @@
 import type { Archiving } from '../cluster/archiving.ts'
+import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import type { FailoverRequest } from '../cluster/failover-request.ts'
 import type { InstanceState, Role } from '../cluster/instance.ts'
 import type { Seen } from '../cluster/journal-event.ts'
@@ -84,6 +85,8 @@ export interface MemberStatus {
   readonly postmasterAlive?: boolean
   /** The `failsafe` key as last read, kept while the store is away; where it is not said, that of `view`. */
   readonly failsafeTopology?: Json | null
+  /** Commits that a rewind or a new copy discarded here, within their retention; the newest first. */
+  readonly divergedWal?: readonly DivergedWal[]
   /** Of a base backup under way; missing or `null`: none is. */
   readonly cloneProgress?: CloneProgress | null
   /** How many cycles the agent has gone through since it began, and how long they took together. */

@@ -6,6 +6,8 @@ import type { Stuck } from './commit-watch.ts'
 
 /** Longer a member lets nobody wait: who asks wants to hear of the others too. */
 const PATIENCE_MS = 1_000
+/** The newest reports of diverged WAL: the document has to stay small. */
+const DIVERGED_MAX = 10
 /** Between two looks that tell whether commits are stuck. */
 const SECOND_LOOK_MS = 600
 
@@ -36,6 +38,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(stuck ? { stuck_ms: Math.round(stuck.forMs), stuck_on: stuck.on } : {}),
       ...(insight.isServerSuspended() ? { suspended: true } : {}),
       ...(now.isClosed ? { closed: true } : {}),
+      ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
         of,

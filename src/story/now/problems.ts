@@ -4,6 +4,7 @@ import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import { verdictWords } from '../past/step-words.ts'
 import { commandLine } from './command-line.ts'
+import { divergedCommits } from './diverged-commits.ts'
 import { type ClusterFacts, type HeardMember, hearsStore, leaderOf, successors } from './facts.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 
@@ -122,6 +123,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   (member, facts) => withoutStore(member, facts),
   (member, facts) => notStreaming(member, facts),
   (member, facts) => tooFarBehind(member, facts),
+  divergedCommits,
   ({ report }) =>
     report.replayPaused
       ? {

@@ -1,3 +1,4 @@
+import { type DivergedWal, parseDivergedWalList } from '../../cluster/diverged-wal.ts'
 import type { Json } from '../../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/member-problem.ts'
 import { textForm } from '../../cluster/values.ts'
@@ -45,6 +46,7 @@ export interface MemberReport {
   readonly scheduledRestart: string | null
   readonly slots: readonly SlotReport[]
   readonly disks: readonly DiskReport[]
+  readonly divergedWal: readonly DivergedWal[]
   /** Its clock, in milliseconds since 1970. */
   readonly wallMs: number | null
 }
@@ -117,6 +119,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       if (of === null || freeBytes === null || totalBytes === null) return null
       return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms') }
     }),
+    divergedWal: parseDivergedWalList(own.json('diverged_wal')),
     wallMs: own.number('now'),
   }
 }

@@ -1,6 +1,7 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { printSeconds } from '../../cluster/timestamp.ts'
 import { consideredIn } from './considered.ts'
+import { divergedWalIn, lostCommitLines } from './diverged-commits.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
 import { decidingRule, isTakenOverRunning, reasonWords, storyTimes } from './reasons.ts'
 import { duration, stepWords } from './step-words.ts'
@@ -66,6 +67,7 @@ export function storyText(story: Story): string {
   const lines = [
     storyTitle(story),
     `  Why: ${reasonWords(story)}`,
+    ...lostCommitLines(story),
     ...(askedBy === null ? [] : [`  Asked by: ${askedBy}`]),
     ...(rule ? [`  Rule: ${rule.rule} at ${rule.member} ("${rule.text}")`] : []),
     ...(considered.length > 0 ? ['  Considered:'] : []),
@@ -90,6 +92,7 @@ export function storyDocument(story: Story): JsonObject {
     leader_before: story.leaders?.before ?? null,
     leader_after: story.leaders?.after ?? null,
     why: reasonWords(story),
+    diverged_wal: divergedWalIn(story),
     asked_by: story.askedBy,
     rule: decidingRule(story),
     considered: consideredIn(story).map((one) => ({ ...one })),

@@ -106,6 +106,8 @@ const WORDS: StepWords = {
         : `failed to copy the data ${plain(source)} (its log says why)`,
     pg_rewind: ({ source, outcome, reason }) =>
       `pg_rewind from ${textOf(source) ?? '?'}: ${plain(outcome)}${because(reason)}`,
+    'save diverged WAL': ({ commits, save_error: error }) =>
+      `${error ? 'could not save all of' : 'saved'} its diverged WAL (commits: ${plain(commits)})`,
     'throw away WAL': ({ timeline, from, to, by }) =>
       `gives up what only it has: WAL of timeline ${plain(timeline)} from ${position(numberOf(from))} to ${position(numberOf(to))}, by ${plain(by)}`,
     'upgrade in place': ({ phase, from, to, because: reason }) => {

@@ -1,5 +1,6 @@
 import type { Decided, Done, Seen } from '../../cluster/journal-event.ts'
 import { askerIn } from './asker.ts'
+import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'
 import { isLoss, leaderChanges, loserOf } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
@@ -18,7 +19,8 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
     events.filter((event) => !isTold(event)),
     changes,
   )
-  return withPlannedWork([...changes, ...rest], events).toSorted((one, other) => one.from - other.from)
+  const stories = withPlannedWork([...changes, ...rest], events).toSorted((one, other) => one.from - other.from)
+  return withDivergedCommits(stories, events)
 }
 
 /** What the operator wants to know: the last story, but not that an agent ended or was started, as after an outage. */
