@@ -1,5 +1,6 @@
 import { KEYS } from '../../src/cluster/view.ts'
 import type { Exempted } from '../checks/exemptions.ts'
+import { illness } from '../checks/health.ts'
 import type { StoreTrouble } from '../store/service.ts'
 import type { Keys } from '../store/tree.ts'
 import type { Host } from '../world/host.ts'
@@ -90,15 +91,58 @@ export const storeWiped: Fault = ({ world }) => {
   return undefined
 }
 
-/** What was taken a minute ago comes back now. */
-export const storeRestored: Fault = ({ world }) => {
-  const backup: Keys = world.store.tree.past(60_000, 0)
-  world.trace.add('store', '!!! restored from a backup')
-  world.handsIn(STORE_LOST)
+/** A snapshot from up to two minutes ago comes back. */
+export const storeRestored: Fault = ({ world, rng }) => {
   const { tree } = world.store
+  const backup: Keys = tree.past(rng.between(5000, 120_000), 0)
+  world.trace.add('store', '!!! restored from a backup')
+  // The members may wait for an operator, and a timeline number that no member is on any more is forgotten.
+  world.handsIn(['healing alone', 'timeline twice'])
+  // With another configuration (a pause, a standby cluster, none yet) the operator has restored other promises.
+  const isSameCluster = [KEYS.config, KEYS.initialize].every(
+    (key) => backup.get(key)?.text === tree.keys.get(key)?.text,
+  )
+  if (isSameCluster) pardonBlindElection(world)
+  else world.handsIn(STORE_LOST)
   const identifier = tree.keys.get(KEYS.initialize)
   tree.restore(backup)
   if (identifier && tree.keys.get(KEYS.initialize)?.text === FOREIGN_IDENTIFIER)
     tree.put(KEYS.initialize, identifier.text, null, null)
   return undefined
+}
+
+/** How long before it gets the lock a member may have asked the others. */
+const ELECTION_MS = 5000
+
+/**
+ * After a restore only the members know what has happened since the snapshot. A member that is about to lead and cannot ask all
+ * others may have no sign of it. Ends when the cluster has been whole for one `ttl`.
+ */
+function pardonBlindElection(world: World): void {
+  const { scheduler, network, store } = world
+  const hosts = [...world.hosts.values()]
+  const ttlMs = Number(world.options.dynamicConfig['ttl']) * 1000
+  const blindAt = new Map<string, number>()
+  let illAt = scheduler.now
+  const look = (): void => {
+    const { now } = scheduler
+    if (illness(world) !== null) illAt = now
+    for (const asker of hosts) {
+      const hearsAll = hosts.every(
+        (host) => host === asker || (answers(host) && network.isSound(asker.name, host.name)),
+      )
+      if (!hearsAll) blindAt.set(asker.name, now)
+    }
+    const holder = world.hosts.get(store.tree.keys.get(KEYS.leader)?.text ?? '')
+    const isAboutToLead = holder?.agent && !holder.server.isWritable
+    if (isAboutToLead && now - (blindAt.get(holder.name) ?? Number.NEGATIVE_INFINITY) < ELECTION_MS)
+      world.handsIn(['two writers', 'lost rows', 'mixed histories'])
+    if (now - illAt < ttlMs) scheduler.after(20, look)
+  }
+  scheduler.after(0, look)
+}
+
+function answers({ agent, server }: Host): boolean {
+  if (!agent?.process.isRunning || agent.process.slowMs > 0) return false
+  return server.files !== null && server.postmaster?.process.isFrozen !== true
 }

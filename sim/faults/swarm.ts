@@ -26,7 +26,6 @@ const NAMES = ['a', 'b', 'c', 'd', 'e'] as const
 /** Rare by nature, or so strong that little else would be seen beside them. */
 const SELDOM: ReadonlySet<FaultKind> = new Set([
   'store wiped',
-  'store restored',
   'manual failover',
   'standby cluster promoted',
   'becomes a standby cluster',
@@ -42,7 +41,9 @@ export function swarm(
   { store, ...given }: Pick<WorldOptions, 'traceLines' | 'pardoned'> & { readonly store: RealStore | null },
 ): Swarm {
   const usual = FAULTS.filter((kind) => kind !== 'session lost')
-  const drawn = usual.filter((kind) => rng.chance(kind === 'paused' ? 0.25 : SELDOM.has(kind) ? 0.12 : 0.5))
+  const drawn = usual.filter((kind) =>
+    rng.chance(kind === 'paused' || kind === 'store restored' ? 0.25 : SELDOM.has(kind) ? 0.12 : 0.5),
+  )
   const style = storeStyle(rng, store)
   const kinds: FaultKind[] = [...drawn, ...(style.losesSessions ? (['session lost'] as const) : [])]
   const members = NAMES.slice(0, rng.pick([2, 3, 3, 3, 4, 5]))
@@ -74,7 +75,7 @@ function storeStyle(rng: Rng, given: RealStore | null): StoreStyle {
     usualDelayMs: rng.pick([0, 0, 0, 0, 20, 200]),
   }
   const drawn = rng.fork('real store')
-  const name = given ?? (drawn.chance(0.4) ? drawn.pick(Object.keys(REAL_STORES) as RealStore[]) : null)
+  const name = given ?? (drawn.chance(0.6) ? drawn.pick(Object.keys(REAL_STORES) as RealStore[]) : null)
   if (name !== null) return { ...REAL_STORES[name], ...surroundings }
   return {
     sessions: rng.fork('sessions').chance(0.7) ? 'shared' : 'per-key',

@@ -5,6 +5,7 @@ import * as leases from './leases.ts'
 import * as lost from './lost-sessions.ts'
 import * as pause from './pause.ts'
 import * as replication from './replication.ts'
+import * as snapshots from './snapshots.ts'
 import * as store from './store.ts'
 
 /** Every incident of the museum. */
@@ -16,4 +17,5 @@ export const MUSEUM: readonly Scenario[] = [
   ...Object.values(idle),
   ...Object.values(pause),
   ...Object.values(lost),
+  ...Object.values(snapshots),
 ]

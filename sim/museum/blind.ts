@@ -1,7 +1,7 @@
 import type { Peers } from '../../src/ports/peers.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Filters } from '../world/filters.ts'
-import { overriding } from '../world/filters.ts'
+import { misreading, overriding } from '../world/filters.ts'
 
 /** Whoever has these never learns how the others are. */
 export function deaf(peers: Peers): Peers {
@@ -26,3 +26,9 @@ export const ELECTION_AS_READ: Scenario['guard'] = {
   name: 'the lock is taken only while the store has what decided the election',
   out: { filters: { dcs: (dcs) => overriding(dcs, { acquire: (budget) => dcs.acquire(budget) }) } },
 }
+
+/** The `status` key does not name the last leader. */
+export const NO_LAST_LEADER = misreading((view) => {
+  const { leader: _, ...status } = view.status
+  return { ...view, status }
+})

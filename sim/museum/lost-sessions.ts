@@ -1,9 +1,11 @@
 import { KEYS } from '../../src/cluster/view.ts'
-import { killAgent } from '../faults/processes.ts'
+import { bootHost, crashHost, killAgent } from '../faults/processes.ts'
 import { sessionLost } from '../faults/store.ts'
+import { isolate } from '../faults/wires.ts'
 import type { Scenario } from '../scenario.ts'
+import { STORE } from '../store/service.ts'
 import { REAL_STORES } from '../store/styles.ts'
-import { DEAF_MEMBERS, MUTE_SERVERS } from './blind.ts'
+import { DEAF_MEMBERS, MUTE_SERVERS, NO_LAST_LEADER } from './blind.ts'
 
 export const lostWithoutAgent: Scenario = {
   name: 'the store ends the session of a leader whose agent was killed a moment ago',
@@ -45,6 +47,40 @@ export const lostByHealthyLeader: Scenario = {
       await stage.run(20_000)
       stage.expect(stage.primary === leader, 'there is no failover')
     }
+    await stage.settled()
+  },
+}
+
+export const lostBeforeAStart: Scenario = {
+  name: 'the store ends the session of the leader, and a member starts that has never seen its address',
+  members: ['a', 'b'],
+  options: { store: { ...REAL_STORES.consul, tellsAll: true, watchDelayMs: 5 } },
+  guard: { name: 'the address of the leader outlives its session', out: { filters: NO_LAST_LEADER } },
+  async play(stage) {
+    const { world, leader, standbys } = stage
+    await stage.run(10_000)
+    for (const host of standbys) crashHost(world, host)
+    const reconnect = world.network.cutBothWays(leader.name, STORE)
+    stage.fault(sessionLost)
+    for (const host of standbys) bootHost(world, host)
+    await stage.run(30_000)
+    reconnect()
+    await stage.settled()
+  },
+}
+
+export const lostWhileCutOff: Scenario = {
+  name: 'the store ends the session of a busy leader that is cut off from the store and all members',
+  options: { store: { ...REAL_STORES.zookeeper, tellsAll: false, watchDelayMs: 5 } },
+  guard: { name: 'a lease that has ended early is waited out', out: { filters: NO_LAST_LEADER } },
+  async play(stage) {
+    const { world, leader } = stage
+    await stage.run(15_000)
+    const reconnect = isolate(world, leader.name)
+    world.store.tree.revoke(world.store.tree.keys.get(KEYS.leader)?.session ?? '')
+    await stage.run(25_000)
+    stage.expect(stage.primary !== null && stage.primary !== leader, 'another member has taken over')
+    reconnect()
     await stage.settled()
   },
 }

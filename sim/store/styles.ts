@@ -35,8 +35,10 @@ const OBJECTS: Atomic = [
 
 type Weakness = Omit<StoreStyle, 'tellsAll' | 'watchDelayMs' | 'usualDelayMs'>
 
-/** What each real store is like where it is weaker than etcd 3 and the embedded Raft. */
+/** What each real store is like where it is weaker than a linearizable tree with leases. */
 export const REAL_STORES = {
+  etcd3: { sessions: 'shared' },
+  raft: { sessions: 'per-key' },
   /** By version 2 of its API. A clock of a server that is set ahead ends every key at once. */
   etcd: { sessions: 'per-key', atomic: [], losesSessions: true },
   /** A session ends with the node of the catalogue that it belongs to. */

@@ -41,6 +41,10 @@ export const PROBLEM_CODES = [
   'shutdown_waits',
   /** Killed processes of PostgreSQL hang in I/O. */
   'processes_hang',
+  /** The DCS is older than the data, and this member does not take the lock. */
+  'dcs_outdated',
+  /** The DCS answers reads, and writes fail. */
+  'dcs_write_fails',
   /** From a newer agent. */
   'other',
 ] as const

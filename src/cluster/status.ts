@@ -15,6 +15,20 @@ export interface Status {
    * promotions take the same number. Ours alone: others neither write nor read it.
    */
   readonly timeline?: Timeline
+  /** Ours alone too, and written before each promotion. */
+  readonly leader?: LastLeader
+}
+
+/** Where the last leader can be asked after its session, and with it its member key, has ended. */
+export interface LastLeader {
+  readonly name: string
+  readonly connUrl: string
+  readonly apiUrl: string
+  readonly agentVersion: string
+  /** In pause no lease guard stops its server. */
+  readonly paused: boolean
+  /** How long it counts on the lock after a renewal. */
+  readonly leaseMs: number
 }
 
 export interface StoredStatus extends Status {
@@ -32,12 +46,14 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
   if (typeof parsed === 'number') return { ...NO_STATUS, version, lastLsn: parseLsn(parsed) ?? ZERO_LSN }
   if (!isObject(parsed)) return { ...NO_STATUS, version }
   const timeline = parseTimeline(parsed['timeline'])
+  const leader = parseLastLeader(parsed['last_leader'])
   return {
     version,
     lastLsn: parseLsn(parsed['optime']) ?? ZERO_LSN,
     slots: parseSlots(parsed['slots']),
     retainSlots: parseNames(parsed['retain_slots']),
     ...(timeline === null ? {} : { timeline }),
+    ...(leader === null ? {} : { leader }),
   }
 }
 
@@ -62,11 +78,26 @@ function parseNames(value: Json | undefined): string[] {
   return Array.isArray(names) ? names.filter((name): name is string => typeof name === 'string') : []
 }
 
+function parseLastLeader(value: Json | undefined): LastLeader | null {
+  if (!isObject(value)) return null
+  const { name, conn_url: connUrl, api_url: apiUrl, version: agentVersion, lease_ms: leaseMs } = value
+  if (typeof name !== 'string' || name === '' || typeof connUrl !== 'string' || typeof apiUrl !== 'string') return null
+  if (typeof agentVersion !== 'string' || typeof leaseMs !== 'number') return null
+  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs }
+}
+
+/** With the field names of a member key. */
+export function printLastLeader({ name, connUrl, apiUrl, agentVersion, paused, leaseMs }: LastLeader): JsonObject {
+  const pause = paused ? { pause: true } : {}
+  return { name, conn_url: connUrl, api_url: apiUrl, version: agentVersion, lease_ms: leaseMs, ...pause }
+}
+
 export function printStatus(status: Status): JsonObject {
   return {
     optime: status.lastLsn,
     ...(status.slots && Object.keys(status.slots).length > 0 ? { slots: status.slots } : {}),
     ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
+    ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),
   }
 }

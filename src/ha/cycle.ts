@@ -5,6 +5,7 @@ import { forgetFailsafe } from './failsafe.ts'
 import { waitForKilledProcesses } from './killed-server.ts'
 import { locked } from './leader.ts'
 import { forgetFreeLock } from './leadership/free-lock.ts'
+import { reportOutdatedDcs } from './leadership/take-lock.ts'
 import { isLeader } from './lease.ts'
 import { beginCycle } from './local-server.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
@@ -60,7 +61,10 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   sql.forgetObservation()
   const view = await loadView(ha, signal)
   if (!view) return storeOutage(newCycle(ha, EMPTY_VIEW, signal))
-  if (isLocked(view)) forgetFreeLock(memory)
+  if (isLocked(view)) {
+    forgetFreeLock(memory)
+    reportOutdatedDcs(ha, null)
+  }
   const c = newCycle(ha, view, signal)
   // Whatever went wrong: a member whose key ends is gone for the others, and with it its slots and its vote.
   const hadLock = holdsLock(c)

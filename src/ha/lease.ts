@@ -33,6 +33,11 @@ export function noteLockTaken(memory: Known): void {
   memory.lease = { ...memory.lease, taken: true }
 }
 
+/** Another member may have led since the lease ran out, and a restored DCS would not show it. */
+export function noteLeaseLapsed(memory: Known): void {
+  memory.lease = { ...memory.lease, taken: false }
+}
+
 export function forgetLease(memory: Known): void {
   memory.lease = NO_LEASE
 }

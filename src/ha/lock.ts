@@ -4,7 +4,7 @@ import type { Status } from '../cluster/status.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import type { Lease, StoreOutcome } from '../ports/dcs.ts'
 import { noteGivenBack } from './leadership/free-lock.ts'
-import { extendLease, forgetLease, guardLease, isLeader, noteLockTaken } from './lease.ts'
+import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from './lease.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
 import { restartRetention } from './retention.ts'
 import { publishStatus, type StatusScope, statusForRenewal, writeLastLsn } from './status.ts'
@@ -69,6 +69,7 @@ export async function renewLock(
   status?: Status,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const mayCreate = isLeader(c)
+  if (!mayCreate) noteLeaseLapsed(c.memory)
   const answer = remember(c, 'renew lock', await inStore(c, (budget) => c.dcs.renew(c.view, budget, mayCreate, status)))
   if (answer === 'done') await guardLease(c)
   return answer

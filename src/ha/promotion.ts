@@ -7,6 +7,7 @@ import { beginOrBusy } from './long-action.ts'
 import type { Memory } from './memory.ts'
 import type { CycleResult } from './messages.ts'
 import { forgetDivergence, noteCheckpoint } from './recovery/divergence.ts'
+import { asLastLeader } from './status.ts'
 import { type Cycle, did, inStore } from './world.ts'
 
 /** The way from the lock to a primary. Written here only. */
@@ -106,7 +107,7 @@ async function promote(c: Promoting, begins: Timeline, signal: AbortSignal): Pro
  * @returns `null` when the number could not be taken: then nobody is promoted now
  */
 export async function reserveTimeline(
-  c: Pick<Cycle, 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal'>,
+  c: Pick<Cycle, 'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal'>,
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
   const { reserved, begun } = memory.promotion
@@ -117,7 +118,8 @@ export async function reserveTimeline(
   const told = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
   const used = highestCredible(own, [clusterTimeline(view.history), view.status.timeline, ...told])
   const next = timeline(used + 1)
-  const written = await inStore(c, (budget) => dcs.writeStatus({ ...view.status, timeline: next }, budget))
+  const status = { ...view.status, timeline: next, leader: asLastLeader(c) }
+  const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return null
   change(memory, { reserved: next, begun: false })

@@ -1,7 +1,7 @@
 import { type Lsn, ZERO_LSN } from '../cluster/lsn.ts'
 import { isVersionBelow } from '../cluster/member.ts'
 import { slotName } from '../cluster/slot-name.ts'
-import { NO_STATUS, type Status } from '../cluster/status.ts'
+import { type LastLeader, NO_STATUS, type Status } from '../cluster/status.ts'
 import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../cluster/timeline.ts'
 import { publishFailsafeRecord } from './failsafe.ts'
 import { type Look, observation, slotPositions, walPosition } from './local-server.ts'
@@ -34,7 +34,20 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...usedTimelines(c, c.view.status, seen.timeline),
+    ...lastLeader(c, !seen.inRecovery || c.postgres.role === 'promoted'),
   }
+}
+
+/** Only a primary names itself: the record also says that `timeline` is kept up to date, which it is not in a standby cluster. */
+function lastLeader(c: StatusScope, isPrimary: boolean): Pick<Status, 'leader'> {
+  const leader = isPrimary ? asLastLeader(c) : c.view.status.leader
+  return leader && !c.settings.standbyCluster ? { leader } : {}
+}
+
+export function asLastLeader({ name, identity, memory }: Pick<Ha, 'name' | 'identity' | 'memory'>): LastLeader {
+  const { connUrl, apiUrl, version: agentVersion } = identity()
+  const leaseMs = Math.round(memory.lease.termMs || memory.settings.ttlMs)
+  return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs }
 }
 
 /** Publishes `status`, and `failsafe` where it is on (spec ha.md 8.2). Failures are left to the next cycle. */
@@ -83,6 +96,7 @@ export async function writeLastLsn(
     slots: known?.slots ?? null,
     retainSlots: known?.retainSlots ?? [],
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
+    ...(known?.leader ? { leader: known.leader } : {}),
   }
   const outcome = await inStore(ha, (budget) => ha.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to publish the last WAL position: ${outcome.reason}`)

@@ -17,7 +17,8 @@ export function chooseUpstream(
   if (c.settings.standbyCluster && (holdsLock(c) || (!isLocked(c.view) && !c.settings.paused))) return remoteMember(c)
   const cascade = replicatefrom(tags)
   const named = cascade === c.name ? null : memberNamed(c.view, cascade)
-  const member = named ?? leaderMember(c.view) ?? lastLeader(c)
+  const ahead = isLocked(c.view) ? null : memberNamed(c.view, c.memory.freeLock.catchUpFrom)
+  const member = ahead ?? named ?? leaderMember(c.view) ?? lastLeader(c)
   if (!member || member.name === c.name) return null
   return withStandbyCommands(c, { kind: 'member', member })
 }

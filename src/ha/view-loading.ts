@@ -5,6 +5,7 @@ import type { Instant } from '../cluster/time.ts'
 import { LONG_AGO } from '../cluster/time.ts'
 import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import { withPromisedLeader } from './failsafe.ts'
+import { type DcsTrust, NO_TRUST, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
 import { forgetLease } from './lease.ts'
 import type { Memory } from './memory.ts'
 import { type Cycle, type Ha, inStore, type OneCycle, saw } from './world.ts'
@@ -25,11 +26,12 @@ export interface LastRead {
   readonly timing: Timing
   /** The cluster was paused, and is not any more; no cycle has seen to that yet. */
   readonly isResumed: boolean
+  readonly trust: DcsTrust
 }
 
 export function nothingRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
   const nothing = { view: null, viewAt: LONG_AGO, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }
-  return { ...nothing, dynamicConfig, timing }
+  return { ...nothing, dynamicConfig, timing, trust: NO_TRUST }
 }
 
 type Known = Pick<Memory, 'store'>
@@ -61,7 +63,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   const { memory, dcs, clock, name } = ha
   const outcome = await inStore({ ...ha, signal }, (budget) => dcs.load(budget))
   if (outcome.kind !== 'done') {
-    forgetView(memory)
+    change(memory, { view: null, trust: trustAfterFailedRead(memory.store.trust) })
     saw(ha, 'store unreachable', { reason: outcome.reason })
     return null
   }
@@ -75,6 +77,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     lastSeen: Math.floor(clock.wallMs() / 1000),
     lockedView: isLocked(read) ? withLeaderAddress(read, before.lockedView) : (before.lockedView ?? read),
     owner,
+    trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs),
   })
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)

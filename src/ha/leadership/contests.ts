@@ -1,5 +1,6 @@
 import { bestCopy, betterCopyStarts } from './best-copy.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
+import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {
   consentFromBeforeTheStart,
   currentTimeline,
@@ -43,22 +44,27 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     synchronousStandbyOrVotes,
     failsafeRecord,
     knownPosition,
+    outdatedDcs,
+    unconfirmedSyncKey,
     enoughWal,
     currentTimeline,
     betterCopyStarts,
     bestCopy,
   ],
-  'ordered-to-me': [primaryWithoutAgent, primaryWithLease, noSecondPrimary],
+  'ordered-to-me': [outdatedRequest, primaryWithoutAgent, primaryWithLease, noSecondPrimary],
   'ordered-to-another': [
+    outdatedRequest,
     primaryWithoutAgent,
     primaryWithLease,
     leaveToCandidate,
     knownPosition,
+    outdatedDcs,
     currentTimeline,
     bestCopyForRequest,
     noSecondPrimary,
   ],
   'switchover-to-me': [
+    outdatedRequest,
     consentFromBeforeTheStart,
     primaryWithoutAgent,
     primaryWithLease,
@@ -69,6 +75,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     noSecondPrimary,
   ],
   switchover: [
+    outdatedRequest,
     consentFromBeforeTheStart,
     primaryWithoutAgent,
     primaryWithLease,

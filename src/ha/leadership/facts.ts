@@ -6,6 +6,7 @@ import type { Timeline } from '../../cluster/timeline.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
+import type { DcsTrust } from './dcs-trust.ts'
 import type { WalPosition } from './lost-bytes.ts'
 
 /** The cluster as the store shows it in one cycle. */
@@ -24,6 +25,9 @@ export interface OwnFacts extends ClusterFacts {
   readonly request: FailoverRequest | null
   /** The last view in which the lock had an owner: members whose keys have expired since still count. */
   readonly lockedView: ClusterView | null
+  readonly trust: DcsTrust
+  /** Since when this member has known that the lock is free. */
+  readonly freeSince: Instant
   readonly agentStartedAt: Instant
   /** When this member last gave the lock back because its pre-promote script had failed, or its promotion; `null`: never. */
   readonly promotionFailedAt: Instant | null
@@ -67,6 +71,8 @@ export interface UnattendedServer {
   readonly silentMs: number
   /** For how long this member has known that the lock is free. */
   readonly suspectedMs: number
+  /** The DCS has ended its session early, and by its own clock the lease may still run. */
+  readonly hasLeaseLeft?: boolean
 }
 
 /**

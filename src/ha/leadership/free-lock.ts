@@ -12,6 +12,8 @@ export interface FreeLock {
   readonly startSeenAt: Instant | null
   /** A server that may be a primary without an agent. */
   readonly suspect: Suspect | null
+  /** A standby with more WAL, which this member streams from before it races. */
+  readonly catchUpFrom: string | null
   /** A member that answered, when a failover to us was ordered, that it still is a primary. */
   readonly primarySeen: { readonly name: string; readonly at: Instant } | null
   /** When this member gave the lock back because its pre-promote script or its promotion had failed. */
@@ -20,7 +22,7 @@ export interface FreeLock {
   readonly fenceFailedAt: Instant | null
 }
 
-const NOBODY_LEADS = { since: null, startSeenAt: null, suspect: null } as const
+const NOBODY_LEADS = { since: null, startSeenAt: null, suspect: null, catchUpFrom: null } as const
 
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
@@ -49,6 +51,10 @@ export function noteFreeLock(memory: Known, now: Instant): Instant {
 
 export function noteSuspect(memory: Known, suspect: Suspect | null): void {
   change(memory, { suspect })
+}
+
+export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
+  change(memory, { catchUpFrom })
 }
 
 /** What the others have answered in a race. */

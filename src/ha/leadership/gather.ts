@@ -9,8 +9,9 @@ import { askInRace, askMembers, askMembersUntil } from './ask-members.ts'
 import { areAnswersEnough } from './enough-answers.ts'
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
-import { livingPrimary, noteRaceAnswers } from './free-lock.ts'
+import { livingPrimary, noteFreeLock, noteRaceAnswers } from './free-lock.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'
+import { withLastLeader } from './last-leader.ts'
 import type { WalPosition } from './lost-bytes.ts'
 import { requestInForce } from './operator-request.ts'
 import type { SuccessorSearch } from './successors.ts'
@@ -30,7 +31,9 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
     now: clock.now(),
     server: await ownServer(c),
     request: requestInForce(c),
-    lockedView: memory.store.lockedView,
+    lockedView: withLastLeader(memory.store.lockedView, view),
+    trust: memory.store.trust,
+    freeSince: noteFreeLock(memory, clock.now()),
     agentStartedAt: memory.failsafe.agentStartedAt,
     promotionFailedAt: memory.freeLock.promotionFailedAt,
     fenceFailedAt: memory.freeLock.fenceFailedAt,
@@ -101,9 +104,11 @@ function askOthers(
   }
   const former = formerLeader(own)
   // A member with the tag nofailover says nothing that counts, unless it still is the primary or gives a vote.
-  const rivals = withEveryCommit(own, others)
-    .filter(({ name, isNofailover }) => !isNofailover || name === former || isQuorumVoter(own, name))
-    .flatMap(({ address }) => address ?? [])
+  const counting = withEveryCommit(own, others).filter(
+    ({ name, isNofailover }) => !isNofailover || name === former || isQuorumVoter(own, name),
+  )
+  // Keys that may come from a snapshot do not say which members have the commits.
+  const rivals = (own.trust.isConfirmed ? counting : others).flatMap(({ address }) => address ?? [])
   if (!asksFailsafeRecord(own)) return askInRace(c, rivals, former)
   const recorded = Object.entries(failsafeMembers(own.view) ?? {})
     .filter(([name]) => name !== own.name)

@@ -1,22 +1,21 @@
 import type { Timeline } from '../../cluster/timeline.ts'
-import type { PeerStatus } from '../../ports/peers.ts'
+import type { Look } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { askMembers } from './ask-members.ts'
-import type { ClusterFacts } from './facts.ts'
+import { ownPosition } from './gather.ts'
 import { otherMembers } from './known-members.ts'
+import { type AgeFacts, memberAhead, whyOutdated } from './outdated-dcs.ts'
 import { synchronousStandby } from './race-rules.ts'
 import { decide, type Rule } from './rule.ts'
 import type { SuccessorSearch } from './successors.ts'
 
-interface InheritedLockFacts extends ClusterFacts {
-  readonly name: string
+interface InheritedLockFacts extends AgeFacts {
   /** `null`: not known, or of no account in a standby cluster. */
   readonly timeline: Timeline | null
-  readonly answers: readonly PeerStatus[]
 }
 
-const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
-  synchronousStandby,
+/** Signs that another member has led since. */
+const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
   {
     name: 'an inherited lock is given back where another member is a primary',
     prevents: 'An old copy of the store makes a second primary.',
@@ -39,6 +38,30 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
       return newer ? { verdict: 'stand-back', because } : null
     },
   },
+  {
+    name: 'an inherited lock is given back where the DCS is older than the data',
+    prevents: 'A leader key from a snapshot promotes a member while the one with the last commits is down.',
+    judge(facts) {
+      const evidence = whyOutdated(facts)
+      return evidence === null
+        ? null
+        : { verdict: 'stand-back', because: `the DCS is older than the data (${evidence})` }
+    },
+  },
+]
+
+const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
+  synchronousStandby,
+  ...SUCCESSOR_RULES,
+  {
+    name: 'an inherited lock is given back where another member has more WAL',
+    prevents:
+      'A leader key from a snapshot promotes a member that lacks commits, and the member that has them is rewound.',
+    judge(facts) {
+      const ahead = memberAhead(facts)
+      return ahead && { verdict: 'stand-back', because: ahead.because }
+    },
+  },
 ]
 
 /**
@@ -47,16 +70,34 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
  * @returns `null`: nothing speaks against it
  */
 export async function whyNotPromoteOnInheritedLock(
-  c: SuccessorSearch & Pick<Cycle, 'memory' | 'sql'>,
+  c: SuccessorSearch & Look & Pick<Cycle, 'dataDirectory'>,
 ): Promise<string | null> {
-  const { view, settings, memory, name, log, sql } = c
-  const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
-  const answers = await askMembers(
-    c,
-    others.flatMap(({ address }) => address ?? []),
-  )
-  const timeline = settings.standbyCluster ? null : await sql.identifyTimeline(c.signal)
-  const { objection, notes } = decide(INHERITED_LOCK_RULES, { view, settings, name, answers, timeline })
+  const position = await ownPosition(c)
+  const timeline = c.settings.standbyCluster ? null : await c.sql.identifyTimeline(c.signal)
+  return objectionOf(c, INHERITED_LOCK_RULES, { position, timeline })
+}
+
+/**
+ * The same question before a crashed primary is started in place, which opens it for writes without a promotion.
+ * @param timeline of its last checkpoint
+ */
+export function whyNotStartOnInheritedLock(
+  c: SuccessorSearch & Pick<Cycle, 'memory'>,
+  timeline: Timeline | null,
+): Promise<string | null> {
+  return objectionOf(c, SUCCESSOR_RULES, { position: null, timeline })
+}
+
+async function objectionOf(
+  c: SuccessorSearch & Pick<Cycle, 'memory'>,
+  rules: readonly Rule<InheritedLockFacts>[],
+  own: Pick<InheritedLockFacts, 'position' | 'timeline'>,
+): Promise<string | null> {
+  const { view, settings, memory, name, log } = c
+  const { lockedView, trust } = memory.store
+  const others = otherMembers({ view, settings, name, lockedView }).flatMap(({ address }) => address ?? [])
+  const answers = await askMembers(c, others)
+  const { objection, notes } = decide(rules, { view, settings, name, trust, answers, ...own })
   for (const { level, text } of notes) log[level](text)
   return objection && objection.because
 }

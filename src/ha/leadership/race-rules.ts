@@ -74,7 +74,9 @@ export const primaryWithLease: RaceRule = {
   prevents: 'Two servers take writes, because the store has ended a lock before its time.',
   judge({ unattended, answers, settings, now }) {
     if (unattended?.sign !== 'lease-may-run') return null
-    const { name, role, isSlow, suspectedMs } = unattended
+    const { name, role, suspectedMs, hasLeaseLeft = false } = unattended
+    // A leader that is cut off has not heard that its session has ended.
+    const isSlow = unattended.isSlow || (role === 'unknown' && hasLeaseLeft)
     if (role !== 'primary' && !isSlow) return null
     // An agent that answers says itself what its server is; of one that is stopped or about to start it is no wonder that it is slow.
     const agent = answers.find((peer) => peer.name === name)

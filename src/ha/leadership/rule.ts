@@ -31,6 +31,8 @@ interface Remarks {
   readonly withdrawsRequest?: boolean
   /** When this may look different. */
   readonly lookAgainAt?: Instant
+  /** The standby that this member streams from meanwhile. */
+  readonly catchUpFrom?: string
 }
 
 /** A member that might take over, and how it stands, for the journal. */
@@ -51,6 +53,7 @@ export interface Verdict {
   readonly considered: readonly Considered[]
   readonly withdrawsRequest: boolean
   readonly lookAgainAt: Instant | null
+  readonly catchUpFrom: string | null
 }
 
 /** Asks the rules in their order, up to the first that decides. */
@@ -74,5 +77,6 @@ function verdictOf(rule: string | null, decisive: Ruling, heard: readonly Ruling
     considered: heard.flatMap(({ considered }) => considered ?? []),
     withdrawsRequest: heard.some(({ withdrawsRequest }) => withdrawsRequest === true),
     lookAgainAt: decisive.lookAgainAt ?? null,
+    catchUpFrom: decisive.catchUpFrom ?? null,
   }
 }

@@ -10,6 +10,7 @@ import { timeline } from '../../cluster/timeline.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { elect, RACE_RULES } from './contests.ts'
+import { NO_TRUST } from './dcs-trust.ts'
 import { areAnswersEnough } from './enough-answers.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
 import { OWN_RULES } from './own-rules.ts'
@@ -61,6 +62,8 @@ function situation({ keys = {}, config = {}, facts = {}, b, c }: Situation): Rac
     server: { kind: 'standby' },
     request: view.failover,
     lockedView: viewFromKeys(stored({ leader: 'b' })),
+    trust: { ...NO_TRUST, isConfirmed: true },
+    freeSince: NOW,
     agentStartedAt: LONG_AGO,
     promotionFailedAt: null,
     fenceFailedAt: null,
@@ -100,12 +103,37 @@ const LEASE_MAY_RUN = {
   suspectedMs: 0,
 } as const
 const JUST_NOW = (NOW - 1000) as Instant
+const JUST_STARTED = { trust: NO_TRUST }
+const LAST_LEADER = {
+  name: 'b',
+  conn_url: 'postgres://b/',
+  api_url: 'http://b:8008/',
+  version: '5.0.0',
+  lease_ms: 30_000,
+}
+const SNAPSHOT = { status: { optime: 1000, last_leader: LAST_LEADER }, sync: { leader: 'b', sync_standby: 'a' } }
+const ON_TIMELINE_2 = { lsn: lsn(1000), timeline: timeline(2), cameBy: null }
 
 /** Each rule by its name: where it decides, and the situation next to it where it does not. */
 const CASES: Readonly<Record<string, { readonly decides: Situation; readonly silent: Situation }>> = {
   'a member whose promotion has just failed leaves the lock to others': {
     decides: { facts: { promotionFailedAt: JUST_NOW } },
     silent: { facts: { promotionFailedAt: (NOW - 30_000) as Instant } },
+  },
+  'with a DCS that is older than the data a member leads only with the WAL of all members': {
+    decides: { config: SYNC, keys: SNAPSHOT, facts: { ...JUST_STARTED, position: ON_TIMELINE_2 }, c: null },
+    silent: { config: SYNC, keys: SNAPSHOT, facts: { ...JUST_STARTED, position: ON_TIMELINE_2 } },
+  },
+  'a synchronous standby that cannot vouch for the sync key first fetches the WAL that other members have': {
+    decides: { config: SYNC, keys: SNAPSHOT, facts: JUST_STARTED, c: { lsn: lsn(2000) } },
+    silent: { config: SYNC, keys: SNAPSHOT, c: { lsn: lsn(2000) } },
+  },
+  'a request in a DCS that is older than the data is withdrawn': {
+    decides: {
+      keys: { ...SNAPSHOT, ...ORDER },
+      facts: { trust: { ...NO_TRUST, foundRequest: version('1') }, position: ON_TIMELINE_2 },
+    },
+    silent: { keys: { ...SNAPSHOT, ...ORDER }, facts: { ...JUST_STARTED, position: ON_TIMELINE_2 } },
   },
   'in pause only the candidate of a request takes over': {
     decides: { config: { pause: true }, keys: { failover: { leader: 'b', member: 'c' } } },

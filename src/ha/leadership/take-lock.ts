@@ -1,14 +1,16 @@
 import { type Cycle, considered, decided } from '../world.ts'
 import { elect } from './contests.ts'
+import { noteCatchUp } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { cleanRequest } from './operator-request.ts'
+import { outdatedDcs } from './outdated-dcs.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { primaryWithoutAgent } from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
 /** Whether this member should try to take the lock that nobody has (spec ha.md 6.2). */
-export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm'>): Promise<boolean> {
+export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
   const early = decide(OWN_RULES, own)
   await carryOut(c, early)
@@ -24,8 +26,16 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
     return early.verdict === 'lead'
   }
   const verdict = elect(await gatherRaceFacts(c, own))
+  noteCatchUp(c.memory, verdict.catchUpFrom)
+  reportOutdatedDcs(c, verdict.objection)
   await carryOut(c, verdict)
   return verdict.verdict !== 'stand-back'
+}
+
+/** This wait may need an operator, so `status` shows it. */
+export function reportOutdatedDcs(c: Pick<Cycle, 'problems' | 'log'>, objection: Verdict['objection']): void {
+  const text = objection?.rule === outdatedDcs.name ? objection.because : null
+  if (c.problems.report('dcs_outdated', text)) c.log.error(`Not taking the lock: ${text}`)
 }
 
 async function carryOut(

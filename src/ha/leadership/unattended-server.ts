@@ -1,8 +1,9 @@
-import { isVersionBelow } from '../../cluster/member.ts'
+import { isVersionBelow, type Member } from '../../cluster/member.ts'
 import { memberAddress } from '../../cluster/member-rows.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { leaderMember } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
+import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { isReceiving, observation } from '../local-server.ts'
@@ -12,6 +13,7 @@ import type { Cycle } from '../world.ts'
 import { FORMER_LEADER_MS } from './ask-members.ts'
 import type { SignOfPrimary, UnattendedServer } from './facts.ts'
 import { noteSuspect } from './free-lock.ts'
+import { leaseOfLostSession, withLastLeader } from './last-leader.ts'
 
 /** How long a server that was left in pause may take to say what it is: its silence counts, so it is not cut short. */
 const LEFT_IN_PAUSE_MS = 3000
@@ -25,6 +27,8 @@ export interface Suspect {
   /** When it last answered, or was first asked. */
   readonly heardAt: Instant
   readonly since: Instant
+  /** The latest end of its lease, where the DCS has ended its session early. */
+  readonly leaseUntil?: Instant
 }
 
 /**
@@ -33,15 +37,15 @@ export interface Suspect {
  * @returns `null`: nothing suggests that there is one
  */
 export async function unattendedServer(
-  c: Pick<Cycle, 'name' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,
+  c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,
 ): Promise<UnattendedServer | null> {
   // Remembered: a member that stands back stops streaming, and with that the sign is gone.
   const seen = await observation(c)
-  const suspect = c.memory.freeLock.suspect ?? findSuspect(c, seen)
-  if (!suspect) return null
-  const { name, sign, server } = suspect
-  const limitMs = sign === 'left-in-pause' ? insideCycleMs(c, LEFT_IN_PAUSE_MS) : FORMER_LEADER_MS
-  const role = await withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery.roleOf(server, budget.signal))
+  const asked = await Promise.all(suspects(c, seen).map(async (one) => ({ suspect: one, role: await roleOf(c, one) })))
+  const found = asked.find((one) => one.role === 'primary') ?? asked.find((one) => one.role === 'unknown') ?? asked[0]
+  if (!found) return null
+  const { suspect, role } = found
+  const { name, sign, leaseUntil } = suspect
   const now = c.clock.now()
   // A server that has no connection left for the question still sends its WAL. Where no guard will stop it, that is its answer.
   const sendsWal =
@@ -50,30 +54,52 @@ export async function unattendedServer(
   const isPrimary = suspect.isPrimary || role === 'primary' || sendsWal
   noteSuspect(c.memory, role === 'primary' || role === 'unknown' ? { ...suspect, isPrimary, heardAt } : null)
   const isSlow = role === 'unknown' && (suspect.isPrimary || isReceiving(c.memory, seen))
-  return { name, sign, role, isSlow, silentMs: elapsedMs(heardAt, now), suspectedMs: elapsedMs(suspect.since, now) }
+  const times = { silentMs: elapsedMs(heardAt, now), suspectedMs: elapsedMs(suspect.since, now) }
+  return { name, sign, role, isSlow, ...times, hasLeaseLeft: leaseUntil !== undefined && now < leaseUntil }
 }
 
-function findSuspect(
-  { memory, settings, clock, name: self }: Pick<Cycle, 'name' | 'settings' | 'memory' | 'clock'>,
-  seen: Observation | null,
-): Suspect | null {
-  const { lockedView } = memory.store
-  const member = lockedView && leaderMember(lockedView)
+function roleOf(
+  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery'>,
+  { sign, server }: Suspect,
+): Promise<ServerRole> {
+  const limitMs = sign === 'left-in-pause' ? insideCycleMs(c, LEFT_IN_PAUSE_MS) : FORMER_LEADER_MS
+  return withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery.roleOf(server, budget.signal))
+}
+
+type Search = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock'>
+
+function suspects(c: Search, seen: Observation | null): readonly Suspect[] {
+  const { lockedView } = c.memory.store
+  const last = withLastLeader(lockedView, c.view)
+  const leader = lastLeader(c, last && leaderMember(last))
+  const witnessed = lockedView && leaderMember(lockedView)
+  // The record of a leader that this agent has not seen may be older than the server that sends WAL.
+  const isWitnessed = witnessed && (witnessed.name === c.name || memberAddress(witnessed).host !== null)
+  const first = c.memory.freeLock.suspect ?? (isWitnessed ? null : walSender(c, seen))
+  return [first, leader?.name === first?.name ? null : leader].filter((one) => one !== null)
+}
+
+function lastLeader({ name: self, view, memory, clock }: Search, member: Member | null): Suspect | null {
+  if (!member || member.name === self || memberAddress(member).host === null) return null
+  const { name, data } = member
   const now = clock.now()
-  const unheard = { isPrimary: false, heardAt: now, since: now }
-  if (member?.name === self) return null
-  if (member && memberAddress(member).host !== null) {
-    const { name, data } = member
-    const server: Upstream = { kind: 'member', member }
-    if (data.paused) return { name, sign: 'left-in-pause', server, ...unheard }
-    const hasGuard = !isVersionBelow(data.agentVersion, FIRST_WITH_GUARD)
-    return { name, sign: hasGuard ? 'lease-may-run' : 'no-lease-guard', server, ...unheard }
-  }
+  const suspect = { name, server: { kind: 'member', member }, ...unheard(now) } as const
+  if (data.paused) return { ...suspect, sign: 'left-in-pause' }
+  if (isVersionBelow(data.agentVersion, FIRST_WITH_GUARD)) return { ...suspect, sign: 'no-lease-guard' }
+  const leaseUntil = leaseOfLostSession(view, memory.store.trust, now)
+  return { ...suspect, sign: 'lease-may-run', ...(leaseUntil === null ? {} : { leaseUntil }) }
+}
+
+function walSender({ settings, clock }: Search, seen: Observation | null): Suspect | null {
   const receiver = seen?.walReceiver
   // The leader of a standby cluster streams from a primary that is not of this cluster.
   if (settings.standbyCluster || receiver?.status !== 'streaming' || !receiver.sender) return null
   const name = `${receiver.sender.host}:${receiver.sender.port}`
-  return { name, sign: 'sends-wal', server: serverAt(name, receiver.sender), ...unheard }
+  return { name, sign: 'sends-wal', server: serverAt(name, receiver.sender), ...unheard(clock.now()) }
+}
+
+function unheard(now: Instant): Pick<Suspect, 'isPrimary' | 'heardAt' | 'since'> {
+  return { isPrimary: false, heardAt: now, since: now }
 }
 
 const FIRST_WITH_GUARD = [5]

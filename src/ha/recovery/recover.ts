@@ -4,6 +4,7 @@ import { later } from '../../cluster/time.ts'
 import { isLocked } from '../../cluster/view.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
 import { demote } from '../demotion.ts'
+import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { isFailoverPossible, type SuccessorSearch } from '../leadership/successors.ts'
 import type { Look } from '../local-server.ts'
 import { deleteLock, renewLock, stepAside } from '../lock.ts'
@@ -99,13 +100,17 @@ async function recoveryFacts(
       'Skipping single-user crash recovery because backup_label exists; PostgreSQL will handle it during normal startup',
     )
   const wasPrimary = postgres.state === 'crashed' && postgres.role === 'primary'
+  // Where another member may have led since, it comes up as a standby, and the lock is judged before the promotion.
+  const isInherited = wasPrimary && hasLock && !hasSuccessor && !memory.lease.taken
+  const objection = isInherited ? await whyNotStartOnInheritedLock(c, control?.checkpointTimeline ?? null) : null
+  if (objection !== null) log.warning(`Not starting as a primary: ${objection}`)
   return {
     holdsLock: hasLock,
     primaryStartTimeoutMs,
     promotionFailed,
     hasSuccessor,
     control,
-    wasRunningPrimary: wasPrimary && !(await dataDirectory.hasRecoverySignal()),
+    wasRunningPrimary: wasPrimary && objection === null && !(await dataDirectory.hasRecoverySignal()),
     recoversBackupItself,
     crashRecoveryDone: memory.start.crashRecoveryDone,
     isLocked: isLocked(c.view),

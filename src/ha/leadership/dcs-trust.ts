@@ -1,0 +1,90 @@
+import type { Version } from '../../cluster/stored.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
+
+/**
+ * Whether the keys in the DCS are known to be current. A DCS that was restored from a snapshot does not say so. Only a running
+ * primary vouches for the keys, because it corrects them in every cycle.
+ */
+export interface DcsTrust {
+  /** This agent has seen a primary at work, and has read the DCS without a gap or a rollback since. */
+  readonly isConfirmed: boolean
+  /** The previous read; `null`: it failed, or there was none. */
+  readonly previous: Read | null
+  /** Since when the same running primary has had the lock in every read. */
+  readonly ledSince: Instant | null
+  /** The highest version of `sync` and the highest reserved timeline since a primary last vouched for the keys. */
+  readonly syncVersion: Version | null
+  readonly timeline: number
+  /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
+  readonly foundRequest: Version | null
+  /** The leader has published a higher position after this moment, and it renews its lease just before it does. */
+  readonly renewedAfter: Instant | null
+}
+
+interface Read {
+  readonly at: Instant
+  readonly owner: string | null
+  readonly lsn: number
+  readonly status: Version | null
+  readonly sync: Version | null
+}
+
+export const NO_TRUST: DcsTrust = {
+  isConfirmed: false,
+  previous: null,
+  ledSince: null,
+  syncVersion: null,
+  timeline: 0,
+  foundRequest: null,
+  renewedAfter: null,
+}
+
+/** An idle primary publishes nothing new. A restored lock that is not renewed lasts one `ttl`, so one that lasts two is live. */
+const LIVE_AFTER_TTLS = 2
+
+export function trustAfterFailedRead(trust: DcsTrust): DcsTrust {
+  return { ...trust, isConfirmed: false, previous: null }
+}
+
+export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant, ttlMs: number): DcsTrust {
+  const { status, sync } = view
+  const read: Read = {
+    at: now,
+    owner: lockOwner(view),
+    lsn: status.lastLsn,
+    status: status.version,
+    sync: sync.version,
+  }
+  const current = { syncVersion: sync.version, timeline: status.timeline ?? 0 }
+  const highest = {
+    syncVersion: isOlder(sync.version, trust.syncVersion) ? trust.syncVersion : sync.version,
+    timeline: Math.max(current.timeline, trust.timeline),
+  }
+  const { previous } = trust
+  if (previous === null || !continues(read, previous, ttlMs))
+    return { ...NO_TRUST, ...highest, previous: read, foundRequest: view.failover?.version ?? null }
+  const leader = leaderMember(view)?.data
+  const isLed = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
+  const ledSince = isLed ? (trust.ledSince ?? now) : null
+  const hasAdvanced = read.lsn > previous.lsn
+  const isVouchedFor = ledSince !== null && (hasAdvanced || elapsedMs(ledSince, now) >= LIVE_AFTER_TTLS * ttlMs)
+  return {
+    ...trust,
+    ...(isVouchedFor ? { ...current, isConfirmed: true } : highest),
+    previous: read,
+    ledSince,
+    renewedAfter: hasAdvanced ? previous.at : trust.renewedAfter,
+  }
+}
+
+function continues(read: Read, previous: Read, ttlMs: number): boolean {
+  const isRolledBack = isOlder(read.status, previous.status) || isOlder(read.sync, previous.sync)
+  return !isRolledBack && elapsedMs(previous.at, read.at) < ttlMs
+}
+
+/** In every DCS the versions of `sync` and `status` are decimal revisions that only grow. */
+export function isOlder(one: Version | null, than: Version | null): boolean {
+  if (one === null || than === null) return false
+  return one.length === than.length ? one < than : one.length < than.length
+}

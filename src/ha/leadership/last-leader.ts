@@ -1,0 +1,42 @@
+import { type Member, memberDataFrom } from '../../cluster/member.ts'
+import { printLastLeader } from '../../cluster/status.ts'
+import { type Instant, later } from '../../cluster/time.ts'
+import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../../cluster/view.ts'
+import type { DcsTrust } from './dcs-trust.ts'
+
+/**
+ * The last view that had a leader, completed by the record in `status`. That record outlives the leader's session, so it names a
+ * leader that this agent has never seen.
+ */
+export function withLastLeader(lockedView: ClusterView | null, view: ClusterView): ClusterView | null {
+  const { leader: record, version } = view.status
+  if (!record || version === null || !lockedView) return lockedView
+  const seen = lockOwner(lockedView)
+  if (
+    seen === record.name &&
+    leaderMember(lockedView)?.data.connUrl &&
+    lockedView.status.leader?.paused === record.paused
+  )
+    return lockedView
+  // Patroni writes no record, and on Kubernetes it leaves that of its predecessor in place.
+  const isNews = lockedView.status.leader?.name !== record.name || lockedView.status.timeline !== view.status.timeline
+  if (seen !== null && seen !== record.name && !isNews) return lockedView
+  const { name } = record
+  const member: Member = { name, version, session: null, data: memberDataFrom(printLastLeader(record)) }
+  const others = lockedView.members.filter((one) => one.name !== name)
+  return { ...lockedView, leader: { name, version: null, session: null }, members: [...others, member] }
+}
+
+/** The position is published a moment after the renewal: a lock that lasted this share of its term after that has expired on time. */
+const ON_TIME_SHARE = 0.75
+
+/**
+ * Until when the last leader may count on its lease, where the DCS has ended its session early. A leader that releases the lock
+ * keeps its member key.
+ * @returns `null`: nothing shows an early end
+ */
+export function leaseOfLostSession(view: ClusterView, { renewedAfter }: DcsTrust, now: Instant): Instant | null {
+  const { leader } = view.status
+  if (!leader || renewedAfter === null || memberNamed(view, leader.name)) return null
+  return now < later(renewedAfter, leader.leaseMs * ON_TIME_SHARE) ? later(now, leader.leaseMs) : null
+}

@@ -1,0 +1,158 @@
+import { clusterTimeline } from '../../cluster/history.ts'
+import { printLsn } from '../../cluster/lsn.ts'
+import { syncMode } from '../../cluster/settings.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { isSyncLeader } from '../../cluster/sync-state.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import { isSyncActive } from '../sync/active.ts'
+import { isAhead } from './comparison.ts'
+import { isOlder } from './dcs-trust.ts'
+import type { ClusterFacts, RaceFacts } from './facts.ts'
+import type { WalPosition } from './lost-bytes.ts'
+import type { Rule, Ruling } from './rule.ts'
+
+/** What shows whether the DCS is older than the members' data, as after a restore from a snapshot. */
+export type AgeFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 'trust' | 'position' | 'answers'>
+
+const LOOK_AGAIN_MS = 1000
+
+/** @returns the evidence that the DCS is older than the data; `null`: there is none */
+export function whyOutdated(facts: AgeFacts): string | null {
+  const { view, settings, name, trust, position, answers } = facts
+  if (trust.isConfirmed || settings.standbyCluster) return null
+  if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
+  const known = lastTimeline(facts)
+  if (known === null) return null
+  const timelines = answers.map((peer) => ({ name: peer.name, timeline: walOf(peer)?.timeline }))
+  const newer = [{ name, timeline: position?.timeline }, ...timelines].find(({ timeline }) => (timeline ?? 0) > known)
+  if (newer) return `it ends at timeline ${known}, ${newer.name} is on ${newer.timeline}`
+  return trust.timeline > known ? `it was rolled back from timeline ${trust.timeline} to ${known}` : null
+}
+
+/** `null`: the last leader may be Patroni, which records a timeline only after the promotion and can be lost in between. */
+function lastTimeline({ view: { status, sync, history } }: ClusterFacts): number | null {
+  if (!status.leader || (sync.leader !== null && !isSyncLeader(sync, status.leader.name))) return null
+  return Math.max(status.timeline ?? 1, clusterTimeline(history))
+}
+
+/** The WAL of a member that runs or is about to start, as far as it has told. */
+function walOf(peer: PeerStatus): Pick<WalPosition, 'lsn' | 'timeline'> | null {
+  return peer.kind === 'reachable' ? peer : (peer.startsFrom ?? null)
+}
+
+/** Of the members that have more WAL than this one, the one with the most. */
+export function memberAhead(facts: AgeFacts): { readonly peer: PeerStatus; readonly because: string } | null {
+  const { position, answers } = facts
+  if (position === null) return null
+  const known = lastTimeline(facts) ?? Number.POSITIVE_INFINITY
+  const [best] = answers
+    .flatMap((peer) => {
+      const wal = walOf(peer)
+      // A shorter timeline that the DCS knows is a failed promotion, and the usual comparison judges it.
+      const hasMore = wal && isAhead(wal, position) && (wal.lsn > position.lsn || (wal.timeline ?? 0) > known)
+      return hasMore ? [{ peer, wal }] : []
+    })
+    .sort((a, b) => Number(isAhead(b.wal, a.wal)) - Number(isAhead(a.wal, b.wal)))
+  if (best) {
+    const where = `${printLsn(best.wal.lsn)} on timeline ${best.wal.timeline ?? 'unknown'}`
+    return { peer: best.peer, because: `${best.peer.name} has more WAL (${where})` }
+  }
+  const unread = answers.find((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
+  return unread ? { peer: unread, because: `${unread.name} is about to start and may have more WAL` } : null
+}
+
+/** Member keys expire, so the lasting keys count too: `sync`, and the slots that are retained for members. */
+function silentMembers({ view, name, answers }: AgeFacts): readonly string[] {
+  const { sync, status } = view
+  const named = [...status.retainSlots, ...sync.voters, sync.leader ?? name, ...answers.map((peer) => peer.name)]
+  const silent = new Map(named.map((member) => [slotName(member), member]))
+  silent.delete(slotName(name))
+  for (const peer of answers)
+    if (peer.kind === 'reachable' && peer.timeline !== null) silent.delete(slotName(peer.name))
+  return [...silent.values()].sort()
+}
+
+function possibleLoss(facts: AgeFacts): string | null {
+  const silent = silentMembers(facts)
+  const unknown = silent.length > 0 ? `the WAL position of ${silent.join(', ')} is unknown` : null
+  return memberAhead(facts)?.because ?? unknown
+}
+
+/**
+ * The member ahead may not be allowed to lead, by the `sync` key or by its tags. Streaming its WAL first is safe whether or not
+ * the key is current.
+ */
+function waitAndCatchUp(facts: RaceFacts): Pick<Ruling, 'lookAgainAt' | 'catchUpFrom'> {
+  const peer = memberAhead(facts)?.peer
+  const hasJustBegun = elapsedMs(facts.freeSince, facts.now) < facts.settings.ttlMs
+  return {
+    ...(hasJustBegun ? { lookAgainAt: later(facts.now, LOOK_AGAIN_MS) } : {}),
+    ...(peer?.kind === 'reachable' && peer.inRecovery ? { catchUpFrom: peer.name } : {}),
+  }
+}
+
+function primaryAlive({ answers }: AgeFacts): string | null {
+  const alive = answers.find((peer) => peer.kind === 'reachable' && !peer.inRecovery)
+  return alive ? `${alive.name} is still a primary` : null
+}
+
+export const outdatedDcs: Rule<RaceFacts> = {
+  name: 'with a DCS that is older than the data a member leads only with the WAL of all members',
+  prevents: 'Keys from a snapshot elect a member that lacks commits, and the member that has them is rewound.',
+  judge(facts) {
+    const { settings, freeSince, now } = facts
+    const evidence = whyOutdated(facts)
+    if (evidence === null) return null
+    const outdated = `the DCS is older than the data (${evidence})`
+    const loss = possibleLoss(facts)
+    // Asynchronous mode prefers availability, as in any failover.
+    const isBounded = syncMode(settings) === 'off'
+    const obstacle = primaryAlive(facts) ?? (isBounded && elapsedMs(freeSince, now) >= settings.ttlMs ? null : loss)
+    if (obstacle === null) {
+      const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
+      return { verdict: 'undecided', notes: [{ level: 'warning', text }] }
+    }
+    const advice = isBounded
+      ? 'Waiting, at most ttl'
+      : 'Start all members, or promote the one with the most data: matriarchctl failover --candidate NAME'
+    const because = `${outdated}, and ${obstacle}. ${advice}`
+    return { verdict: 'stand-back', because, ...waitAndCatchUp(facts) }
+  },
+}
+
+export const unconfirmedSyncKey: Rule<RaceFacts> = {
+  name: 'a synchronous standby that cannot vouch for the sync key first fetches the WAL that other members have',
+  // The snapshot names B as synchronous. C has replaced B since, on the same timeline, and all agents were restarted.
+  prevents: 'A sync key from a snapshot elects a former synchronous standby that lacks commits.',
+  judge(facts) {
+    const { trust, settings, freeSince, now } = facts
+    if (trust.isConfirmed || !isSyncActive(facts) || elapsedMs(freeSince, now) >= settings.ttlMs) return null
+    const obstacle = primaryAlive(facts) ?? memberAhead(facts)?.because
+    if (obstacle === undefined) return null
+    const because = `${obstacle}, and the sync key may be outdated`
+    const notes = [{ level: 'info', text: `${because}: waiting, at most ttl` }] as const
+    return { verdict: 'stand-back', because, notes, ...waitAndCatchUp(facts) }
+  },
+}
+
+export const outdatedRequest: Rule<RaceFacts> = {
+  name: 'a request in a DCS that is older than the data is withdrawn',
+  prevents: 'A switchover or failover from a snapshot is carried out again, to a member that lacks commits by now.',
+  judge(facts) {
+    const { request, trust } = facts
+    const evidence = whyOutdated(facts)
+    // A failover that is ordered after the restore is how an operator ends the wait for a lost member.
+    const isNewOrder = request?.leader === null && request.version !== trust.foundRequest
+    if (evidence === null || isNewOrder) return null
+    const because = `the DCS is older than the data (${evidence}), and its failover key may come from a snapshot`
+    const notes = [{ level: 'warning', text: `Withdrawing the request: ${because}` }] as const
+    return {
+      verdict: 'stand-back',
+      because,
+      notes,
+      withdrawsRequest: true,
+      lookAgainAt: later(facts.now, LOOK_AGAIN_MS),
+    }
+  },
+}
