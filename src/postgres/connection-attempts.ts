@@ -1,9 +1,11 @@
-import { readFile } from 'node:fs/promises'
-import { homedir } from 'node:os'
-import { join } from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
+import { invalidKeyword, requiresTls, sslMode, unenforceableKeyword } from '../cluster/libpq-security.ts'
+import { authenticationPolicy } from '../pg-client/authentication.ts'
+import { type ClientOptions, LoginRefused } from '../pg-client/client.ts'
+import { protocolOptions, tlsOptions } from './connection-tls.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { errorText } from './files.ts'
+import { lookUpPassword } from './password-lookup.ts'
 
 /** One host of a connection string, and the ways to speak with it in their order: with these TLS options, or in clear. */
 export interface HostAttempts {
@@ -26,20 +28,22 @@ export async function connectionAttempts(
   keywords: ConnectionKeywords,
   refusesTls: ReadonlySet<string>,
 ): Promise<ConnectionAttempts> {
-  const mode = keywords['sslmode'] ?? 'prefer'
-  if (keywords['gssencmode'] === 'require')
-    return { kind: 'impossible', reason: 'gssencmode=require: encryption by GSSAPI is not available here' }
-  if (!['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'].includes(mode))
-    return { kind: 'impossible', reason: `sslmode=${mode}: not one of the modes of libpq` }
+  const refusal = invalidKeyword(keywords) ?? unenforceableKeyword(keywords)
+  if (refusal)
+    return { kind: 'impossible', reason: `${refusal.keyword}=${keywords[refusal.keyword]}: ${refusal.reason}` }
+  const mode = sslMode(keywords)
   let tls: ConnectionOptions | null = null
   try {
     if (mode !== 'disable') tls = await tlsOptions(mode, keywords)
   } catch (error) {
     // Optional encryption does not need the files; demanded encryption does.
-    if (mode !== 'allow' && mode !== 'prefer') return { kind: 'impossible', reason: errorText(error) }
+    if (requiresTls(keywords)) return { kind: 'impossible', reason: errorText(error) }
+    tls = { ...protocolOptions(keywords), rejectUnauthorized: false }
   }
   const ways = (host: string, port: string): HostAttempts['ways'] => {
     if (tls === null || host.startsWith('/')) return ['plain']
+    // Channel binding cannot succeed without TLS.
+    if (keywords['channel_binding'] === 'require') return [tls]
     if (mode === 'allow') return ['plain', tls]
     if (mode !== 'prefer') return [tls]
     return refusesTls.has(`${host}:${port}`) ? ['plain', tls] : [tls, 'plain']
@@ -60,35 +64,32 @@ function hosts(keywords: ConnectionKeywords): readonly { readonly host: string; 
   }))
 }
 
-async function tlsOptions(mode: string, keywords: ConnectionKeywords): Promise<ConnectionOptions> {
-  const read = async (keyword: string, fallback: string): Promise<string | undefined> => {
-    const given = keywords[keyword]
-    try {
-      return await readFile(given || join(homedir(), '.postgresql', fallback), 'utf8')
-    } catch (error) {
-      if (given) throw new Error(`${keyword}: ${errorText(error)}`, { cause: error })
-      return undefined
-    }
-  }
-  const system = keywords['sslrootcert'] === 'system'
-  const [ca, cert, key, crl] = await Promise.all([
-    system ? undefined : read('sslrootcert', 'root.crt'),
-    read('sslcert', 'postgresql.crt'),
-    read('sslkey', 'postgresql.key'),
-    read('sslcrl', 'root.crl'),
-  ])
-  const verifies = mode === 'verify-ca' || mode === 'verify-full'
-  if (verifies && ca === undefined && !system)
-    throw new Error(`sslmode=${mode} needs a file with root certificates: set sslrootcert`)
+/** What the client of one attempt is made with. @param noPassword the error where the server asks for a password and there is none */
+export function clientOptions(
+  keywords: ConnectionKeywords,
+  { host, port, way }: Pick<HostAttempts, 'host' | 'port'> & { readonly way: HostAttempts['ways'][number] },
+  { user, noPassword }: { readonly user: string; readonly noPassword: string },
+): ClientOptions {
+  const { password, passfile, options } = keywords
+  const database = keywords['dbname'] || user
+  const name = keywords['application_name'] || keywords['fallback_application_name']
   return {
-    // As libpq: with root certificates at hand, `require` checks the chain as well.
-    rejectUnauthorized: verifies || (mode === 'require' && ca !== undefined),
-    ...(mode === 'verify-full' || system ? {} : { checkServerIdentity: () => undefined }),
-    ...(ca === undefined ? {} : { ca }),
-    ...(cert === undefined || key === undefined ? {} : { cert, key }),
-    ...(crl === undefined || ca === undefined ? {} : { crl }),
-    ...(keywords['sslpassword'] ? { passphrase: keywords['sslpassword'] } : {}),
-    ...(keywords['sslsni'] === '0' ? { servername: '' } : {}),
+    host,
+    port: Number(port),
+    user,
+    database,
+    // Always a function: the driver must not look into the environment or into files by itself.
+    password: async () => {
+      const found = password || (await lookUpPassword(passfile, { host, port, database, user }))
+      if (!found) throw new LoginRefused(noPassword)
+      return found
+    },
+    ssl: way === 'plain' ? false : way,
+    isDirectTls: keywords['sslnegotiation'] === 'direct',
+    authentication: authenticationPolicy(keywords),
+    connectionTimeoutMillis: 0,
+    ...(name ? { application_name: name } : {}),
+    ...(options ? { options } : {}),
   }
 }
 

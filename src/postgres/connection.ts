@@ -1,11 +1,18 @@
 import { Socket } from 'node:net'
 import pg from 'pg'
+import { securityKeywords } from '../cluster/libpq-security.ts'
 import { isGivenUp } from '../http/failure.ts'
+import { createClient, LoginRefused } from '../pg-client/client.ts'
 import { type Budget, budgetOf, type Clock, within } from '../ports/clock.ts'
-import { connectionAttempts, type HostAttempts, mayTryNextWay, saysNoTls } from './connection-attempts.ts'
+import {
+  clientOptions,
+  connectionAttempts,
+  type HostAttempts,
+  mayTryNextWay,
+  saysNoTls,
+} from './connection-attempts.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { errorText } from './files.ts'
-import { lookUpPassword } from './password-lookup.ts'
 import type { SqlConnection, SqlConnector, SqlOutcome, SqlRow } from './sql.ts'
 import { parseVersion, type ServerVersion, UNKNOWN_VERSION } from './version.ts'
 
@@ -103,7 +110,7 @@ class PgConnection implements SqlConnection {
   async #connected(budget: Budget): Promise<Unreachable | null> {
     if (this.#session) return null
     this.#onOpening()
-    const keywords = this.#keywords()
+    const keywords = { ...securityKeywords(process.env), ...this.#keywords() }
     const limitMs = Number(keywords['connect_timeout']) * 1000
     const own = budgetOf(this.#clock, limitMs > 0 ? limitMs : null, budget.signal)
     const shorter = own.deadline < budget.deadline ? own : budget
@@ -195,17 +202,8 @@ async function cutAtAbort<T>(socket: Socket, signal: AbortSignal, work: () => Pr
 
 type Unreachable = Extract<SqlOutcome, { kind: 'unreachable' }>
 
-/** The server would refuse an empty one, with this code. */
-class NoPassword extends Error {
-  readonly code = '28P01'
-
-  constructor(user: string) {
-    super(`the server asks for the password of "${user}", and none is configured`)
-  }
-}
-
 function describe(error: unknown): Unreachable {
-  const code = error instanceof pg.DatabaseError || error instanceof NoPassword ? error.code : undefined
+  const code = error instanceof pg.DatabaseError || error instanceof LoginRefused ? error.code : undefined
   const reason = errorText(error) || (error as { code?: string }).code || 'connection failed'
   const noListener = isRefusal(error) ? { noListener: true as const } : {}
   return { kind: 'unreachable', reason, ...(code === undefined ? {} : { sqlState: code }), ...noListener }
@@ -248,32 +246,16 @@ async function connectOnce(
   if (signal.aborted) return { kind: 'failed', error: new Error('no connection in time') }
   const socket = new Socket()
   const user = keywords['user'] || process.env['USER'] || 'postgres'
-  const database = keywords['dbname'] || user
-  const { password, passfile, application_name: name, fallback_application_name: fallback } = keywords
+  const noPassword = `the server asks for the password of "${user}", and none is configured`
   const replication = keywords['replication']
-  const client = new pg.Client({
+  const client = createClient({
+    ...clientOptions(keywords, { host, port, way }, { user, noPassword }),
     stream: () => socket,
-    host,
-    port: Number(port),
-    user,
-    database,
-    // Always a function: the driver must not look into the environment or into files by itself.
-    password: async () => {
-      const found = password || (await lookUpPassword(passfile, { host, port, database, user }))
-      if (!found) throw new NoPassword(user)
-      return found
-    },
-    ssl: way === 'plain' ? false : way,
-    enableChannelBinding: keywords['channel_binding'] !== 'disable',
     keepAlive: true,
     keepAliveInitialDelayMillis: 3000,
-    connectionTimeoutMillis: 0,
     types: { getTypeParser: (oid: number) => (replication ? identity : (PARSERS[oid] ?? identity)) },
-    ...(name || fallback ? { application_name: name || fallback } : {}),
-    ...(keywords['options'] ? { options: keywords['options'] } : {}),
     ...(replication ? { replication } : {}),
   })
-  client.on('error', () => {}) // Losing an idle connection is told by `end`.
   let version: ServerVersion = UNKNOWN_VERSION
   client.connection.on('parameterStatus', (status: { parameterName?: string; parameterValue?: string }) => {
     if (status.parameterName === 'server_version') version = parseVersion(status.parameterValue ?? '')

@@ -1,3 +1,4 @@
+import { securityKeywords } from '../../cluster/libpq-security.ts'
 import type { Keywords } from './client.ts'
 
 /** Variables of libpq and the connection parameters they stand for. */
@@ -7,14 +8,6 @@ const VARIABLES: Readonly<Record<string, string>> = {
   PGDATABASE: 'dbname',
   PGPASSFILE: 'passfile',
   PGOPTIONS: 'options',
-  PGSSLMODE: 'sslmode',
-  PGSSLCERT: 'sslcert',
-  PGSSLKEY: 'sslkey',
-  PGSSLROOTCERT: 'sslrootcert',
-  PGSSLCRL: 'sslcrl',
-  PGSSLSNI: 'sslsni',
-  PGGSSENCMODE: 'gssencmode',
-  PGCHANNELBINDING: 'channel_binding',
   PGTARGETSESSIONATTRS: 'target_session_attrs',
   PGAPPNAME: 'application_name',
 }
@@ -25,7 +18,7 @@ export function environmentKeywords(env: Readonly<Record<string, string | undefi
     const value = env[variable]
     return value ? [[keyword, value] as const] : []
   })
-  return { ...Object.fromEntries(own), ...service }
+  return { ...securityKeywords(env), ...Object.fromEntries(own), ...service }
 }
 
 /** The parameters of one service in a connection service file (INI); `null` when the file does not know it. */

@@ -4,9 +4,14 @@ import { homedir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { later } from '../../cluster/time.ts'
+import { createClient } from '../../pg-client/client.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { connectionAttempts, type HostAttempts, mayTryNextWay } from '../../postgres/connection-attempts.ts'
-import { lookUpPassword } from '../../postgres/password-lookup.ts'
+import {
+  clientOptions,
+  connectionAttempts,
+  type HostAttempts,
+  mayTryNextWay,
+} from '../../postgres/connection-attempts.ts'
 import { messageOf } from '../errors.ts'
 import type { Keywords, SqlAnswer, SqlClient, SqlFailure, SqlSession } from './client.ts'
 import { environmentKeywords, serviceKeywords } from './keywords.ts'
@@ -70,30 +75,11 @@ async function open(
   signal: AbortSignal,
 ): Promise<Opened> {
   const user = keywords['user'] || userInfo().username
-  const database = keywords['dbname'] || user
-  const { password, passfile, options } = keywords
-  const name = keywords['application_name'] || keywords['fallback_application_name']
   const socket = new Socket()
-  let lacksPassword = false
-  const client = new pg.Client({
+  const client = createClient({
+    ...clientOptions(keywords, { host, port, way }, { user, noPassword: 'fe_sendauth: no password supplied' }),
     stream: () => socket,
-    host,
-    port: Number(port),
-    user,
-    database,
-    // A function, or the driver would look into the environment and into files by itself.
-    password: async () => {
-      const found = password || (await lookUpPassword(passfile, { host, port, database, user }))
-      lacksPassword = !found
-      return found ?? ''
-    },
-    ssl: way === 'plain' ? false : way,
-    enableChannelBinding: keywords['channel_binding'] !== 'disable',
-    connectionTimeoutMillis: 0,
-    ...(name ? { application_name: name } : {}),
-    ...(options ? { options } : {}),
   })
-  client.on('error', () => {})
   const cut = (): void => void socket.destroy(new Error('timeout expired'))
   signal.addEventListener('abort', cut, { once: true })
   try {
@@ -101,9 +87,7 @@ async function open(
     return { kind: 'connected', session: sessionOn(client) }
   } catch (error) {
     socket.destroy()
-    // In libpq's words: the driver speaks of the step of the protocol at which it noticed.
-    const isOurs = lacksPassword && !(error instanceof pg.DatabaseError)
-    return { kind: 'refused', error: isOurs ? new Error('fe_sendauth: no password supplied') : error }
+    return { kind: 'refused', error }
   } finally {
     signal.removeEventListener('abort', cut)
   }

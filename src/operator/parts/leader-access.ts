@@ -1,4 +1,5 @@
 import type { Client, ClientConfig } from 'pg'
+import type { ClientOptions } from '../../pg-client/client.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { certificateSecret } from '../core/names.ts'
 import type { ReachablePod } from '../observation.ts'
@@ -55,7 +56,7 @@ const NO_TLS = 'The server does not support SSL connections'
 
 /** Without a certificate to expect, the connection is encrypted where the server can. */
 async function connect({ login, expected, signal }: Access, database: string): Promise<Client> {
-  const attempt = async (ssl: NonNullable<ClientConfig['ssl']>): Promise<Client> => {
+  const attempt = async (ssl: ClientOptions['ssl']): Promise<Client> => {
     const client = guardedClient(signal, {
       ...login,
       ssl,
@@ -66,7 +67,6 @@ async function connect({ login, expected, signal }: Access, database: string): P
       connectionTimeoutMillis: CONNECT_MS,
       query_timeout: STATEMENT_MS,
     })
-    client.on('error', () => undefined)
     await client.connect().catch((error: unknown) => {
       client.connection.stream.destroy()
       throw error

@@ -1,5 +1,6 @@
 import { basename, dirname } from 'node:path'
-import { Client } from 'pg'
+import type { Client } from 'pg'
+import { createClient } from '../../pg-client/client.ts'
 
 /** One row of the console; every value is text there. */
 export type ConsoleRow = Readonly<Record<string, unknown>>
@@ -26,7 +27,7 @@ export class Console {
    * @param limitMs for the answer to each command
    */
   static async open(socket: string, limitMs = ANSWER_MS): Promise<Console> {
-    const client = new Client({
+    const client = createClient({
       host: dirname(socket),
       port: portOf(socket),
       user: 'pgbouncer',
@@ -35,8 +36,6 @@ export class Console {
       query_timeout: limitMs,
       ssl: false,
     })
-    // Else the end of the pooler would end this program.
-    client.on('error', () => undefined)
     await client.connect()
     return new Console(client)
   }

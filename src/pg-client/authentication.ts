@@ -1,0 +1,72 @@
+import { allowedMethods, type AuthenticationMethod as Method } from '../cluster/libpq-security.ts'
+
+/** libpq's `channel_binding` and `require_auth`. */
+export interface AuthenticationPolicy {
+  readonly channelBinding: 'disable' | 'prefer' | 'require'
+  /** `null`: any. */
+  readonly methods: readonly Method[] | null
+}
+
+export const ANY_AUTHENTICATION: AuthenticationPolicy = { channelBinding: 'prefer', methods: null }
+
+/** @param keywords they have passed `invalidKeyword` */
+export function authenticationPolicy(keywords: Readonly<Record<string, string>>): AuthenticationPolicy {
+  const { channel_binding: binding, require_auth: required } = keywords
+  return {
+    channelBinding: binding === 'disable' || binding === 'require' ? binding : 'prefer',
+    methods: required ? allowedMethods(required) : null,
+  }
+}
+
+/** A message of the server, by the driver's name for it. */
+export interface ServerMessage {
+  readonly name: string
+  readonly mechanisms?: readonly string[]
+}
+
+/** Follows one login. Each message is judged before the driver answers it, so a refused method never gets the password. */
+export class AuthenticationCheck {
+  readonly #policy: AuthenticationPolicy
+  readonly #isTls: boolean
+  #state: 'not asked' | 'in SCRAM' | 'answered' = 'not asked'
+
+  constructor(policy: AuthenticationPolicy, isTls: boolean) {
+    this.#policy = policy
+    this.#isTls = isTls
+  }
+
+  /** @returns why the connection must end here; `null`: it goes on */
+  refusal({ name, mechanisms = [] }: ServerMessage): string | null {
+    switch (name) {
+      case 'authenticationCleartextPassword':
+        this.#state = 'answered'
+        return this.#judge('password', 'the server asks for a cleartext password')
+      case 'authenticationMD5Password':
+        this.#state = 'answered'
+        return this.#judge('md5', 'the server asks for an MD5 password')
+      case 'authenticationSASL': {
+        this.#state = 'in SCRAM'
+        const isBound = this.#isTls && mechanisms.includes('SCRAM-SHA-256-PLUS')
+        const fact = `the server asks for SCRAM${isBound ? '' : this.#isTls ? ' without channel binding' : ' without TLS'}`
+        return this.#judge('scram-sha-256', fact, isBound)
+      }
+      case 'authenticationSASLFinal':
+        // The driver verifies the server's signature, and fails the login otherwise.
+        if (this.#state === 'in SCRAM') this.#state = 'answered'
+        return null
+      case 'authenticationOk':
+      case 'readyForQuery':
+        return this.#state === 'answered' ? null : this.#judge('none', 'the server did not complete authentication')
+      default:
+        return null
+    }
+  }
+
+  #judge(method: Method, fact: string, isBound = false): string | null {
+    const { channelBinding, methods } = this.#policy
+    if (channelBinding === 'require' && !isBound) return `channel_binding=require, but ${fact}`
+    return methods === null || methods.includes(method)
+      ? null
+      : `require_auth allows ${methods.join(', ')}, but ${fact}`
+  }
+}

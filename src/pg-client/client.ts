@@ -1,0 +1,83 @@
+import { type Duplex, PassThrough } from 'node:stream'
+import type { ConnectionOptions } from 'node:tls'
+import pg from 'pg'
+import {
+  ANY_AUTHENTICATION,
+  AuthenticationCheck,
+  type AuthenticationPolicy,
+  type ServerMessage,
+} from './authentication.ts'
+
+export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChannelBinding' | 'sslnegotiation'> {
+  /** Required: the driver would otherwise read PGSSLMODE, with other meanings than libpq's. */
+  readonly ssl: ConnectionOptions | false
+  readonly isDirectTls?: boolean
+  readonly authentication?: AuthenticationPolicy
+  /** The most that the server may send in the whole session. */
+  readonly maxBytes?: number
+}
+
+/** The client has refused to log in. It has the SQLSTATE with which a server would. */
+export class LoginRefused extends Error {
+  readonly code = '28P01'
+}
+
+/** What the driver has beyond its declared types. */
+type Connection = pg.Connection & {
+  attachListeners: (stream: Duplex) => void
+  upgradeToSSL: (host: string, onError: unknown) => void
+}
+
+/** Every PostgreSQL client of every program is made here: the driver alone enforces neither `channel_binding` nor `require_auth`. */
+export function createClient(options: ClientOptions): pg.Client {
+  const { authentication = ANY_AUTHENTICATION, isDirectTls, maxBytes = Infinity, ssl, ...config } = options
+  const client = new pg.Client({
+    ...config,
+    // A copy: the driver hides `key` in the object that it is given.
+    ssl: ssl && { host: config.host, ...ssl },
+    sslnegotiation: ssl && isDirectTls ? 'direct' : 'postgres',
+    enableChannelBinding: ssl !== false && authentication.channelBinding !== 'disable',
+  })
+  // An idle connection that is lost would otherwise end the program. `end` tells of it.
+  client.on('error', () => {})
+  const connection = client.connection as Connection
+  const check = new AuthenticationCheck(authentication, ssl !== false)
+  // The driver emits `message` before it acts on one.
+  connection.on('message', (message: ServerMessage) => {
+    const refusal = check.refusal(message)
+    if (refusal !== null) throw new LoginRefused(refusal)
+  })
+  endOnException(connection, maxBytes)
+  if (ssl && ssl.servername === '') omitServerName(connection)
+  return client
+}
+
+/** The driver throws out of its event handlers at a message that it does not know, such as a request for GSSAPI. */
+function endOnException(connection: Connection, maxBytes: number): void {
+  const attach = connection.attachListeners.bind(connection)
+  let bytes = 0
+  connection.attachListeners = (stream) => {
+    const checked = new PassThrough()
+    attach(checked)
+    stream.on('data', (chunk: Buffer) => {
+      if (stream.destroyed) return
+      try {
+        bytes += chunk.length
+        if (bytes > maxBytes) throw new Error('it is too large')
+        checked.emit('data', chunk)
+      } catch (error) {
+        const text = `the answer of the server cannot be read: ${error instanceof Error ? error.message : String(error)}`
+        const reason = error instanceof LoginRefused ? error : new Error(text)
+        stream.destroy()
+        // Under TLS the socket's close could otherwise be reported first.
+        connection.emit('error', reason)
+      }
+    })
+  }
+}
+
+/** `sslsni=0`. The driver sends SNI unless it is given an IP address; the certificate is checked against `ssl.host` either way. */
+function omitServerName(connection: Connection): void {
+  const upgrade = connection.upgradeToSSL.bind(connection)
+  connection.upgradeToSSL = (_, onError) => upgrade('0.0.0.0', onError)
+}

@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { createServer as createTlsServer } from 'node:tls'
+import { Authority, type Certificate } from '../../test/support/certificates.ts'
+import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
+import { systemClock as clock } from '../system/clock.ts'
+import { sqlConnector } from './connection.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import { askOnce, failureText } from './sql.ts'
+
+const PASSWORD = 'correct horse'
+let cluster: TestCluster
+let authority: Authority
+let server: Certificate
+
+before(async () => {
+  await leaveRoot()
+  authority = new Authority()
+  server = authority.signed('server', { extensions: 'subjectAltName=DNS:localhost' })
+  cluster = await newCluster()
+  const methods = { plain: 'password', hashed: 'md5', trusted: 'trust', certified: 'cert', scram: 'scram-sha-256' }
+  const rules = Object.entries(methods).map(
+    ([user, method]) => `${method === 'cert' ? 'hostssl' : 'host'} all ${user} samehost ${method}\n`,
+  )
+  writeFileSync(join(cluster.dataDir, 'pg_hba.conf'), `local all all trust\n${rules.join('')}`)
+  await cluster.configure(`ssl = on
+ssl_cert_file = '${server.certfile}'
+ssl_key_file = '${server.keyfile}'
+ssl_ca_file = '${authority.own.certfile}'
+ssl_max_protocol_version = 'TLSv1.2'
+`)
+  await cluster.start()
+  for (const user of Object.keys(methods)) {
+    const encryption = user === 'hashed' ? 'md5' : 'scram-sha-256'
+    await cluster.sql(`SET password_encryption = '${encryption}'; CREATE ROLE ${user} LOGIN PASSWORD '${PASSWORD}'`)
+  }
+})
+
+after(async () => {
+  await cluster?.remove()
+  authority?.remove()
+})
+
+/** @returns `tls`, `plain`, or why there is no session */
+async function login(keywords: ConnectionKeywords): Promise<string> {
+  const usual = { host: '127.0.0.1', port: String(cluster.port), user: 'scram', password: PASSWORD, dbname: 'postgres' }
+  const question = { sql: 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()', limitMs: 10_000 }
+  const { signal } = new AbortController()
+  const outcome = await askOnce({ connector: sqlConnector(clock), clock }, { ...usual, ...keywords }, question, signal)
+  if (outcome.kind !== 'rows') return failureText(outcome)
+  return outcome.rows[0]?.['ssl'] ? 'tls' : 'plain'
+}
+
+const CASES: readonly (readonly [ConnectionKeywords, RegExp])[] = [
+  [{ channel_binding: 'require' }, /^tls$/],
+  [{ channel_binding: 'require', sslmode: 'disable' }, /channel_binding=require.*without TLS/],
+  [{ channel_binding: 'require', user: 'plain' }, /channel_binding=require.*cleartext/],
+  [{ channel_binding: 'require', user: 'hashed' }, /channel_binding=require.*MD5/],
+  [{ channel_binding: 'require', user: 'trusted' }, /channel_binding=require.*did not complete/],
+  [{ channel_binding: 'required' }, /channel_binding=required: expected one of/],
+  [{ require_auth: 'scram-sha-256' }, /^tls$/],
+  [{ require_auth: 'md5,none', user: 'trusted' }, /^tls$/],
+  [{ require_auth: '!password', user: 'hashed' }, /^tls$/],
+  [{ require_auth: '!password', user: 'plain' }, /require_auth.*cleartext/],
+  [{ require_auth: 'scram-sha-256', user: 'trusted' }, /require_auth.*did not complete/],
+  [{ require_auth: 'md5,!none' }, /require_auth=md5,!none: expected/],
+  [{ sslmode: 'require', ssl_min_protocol_version: 'TLSv1.3' }, /protocol version/],
+  [{ sslmode: 'require', sslcrldir: '/none' }, /set sslrootcert/],
+  [{ sslrootcert: 'system' }, /certificate/],
+  [{ sslrootcert: 'system', sslmode: 'require' }, /needs sslmode verify-full/],
+  [{ sslrootcert: '/none' }, /^tls$/],
+  [{ sslnegotiation: 'direct' }, /needs sslmode require/],
+  [{ sslcertmode: 'require' }, /not supported/],
+  [{ gssencmode: 'required' }, /expected one of/],
+  [{ requirepeer: 'postgres', host: '/none' }, /requirepeer=postgres: not supported/],
+]
+for (const [keywords, expected] of CASES)
+  test(`${JSON.stringify(keywords)} ends in ${expected.source}`, async () =>
+    assert.match(await login(keywords), expected))
+
+test('variables of libpq count where the connection does not set the keyword', async (t) => {
+  process.env['PGCHANNELBINDING'] = 'require'
+  t.after(() => delete process.env['PGCHANNELBINDING'])
+  assert.match(await login({ user: 'plain' }), /channel_binding=require/)
+  assert.equal(await login({ user: 'plain', channel_binding: 'prefer' }), 'tls')
+})
+
+test('sslpassword opens the key of a client certificate; a certificate without a key is refused', async () => {
+  const client = authority.signed('certified')
+  const keywords = { user: 'certified', sslmode: 'require', sslcert: client.certfile }
+  const sslkey = authority.encryptedKey(client, 'sesame')
+  assert.equal(await login({ ...keywords, sslkey, sslpassword: 'sesame' }), 'tls')
+  assert.match(await login({ ...keywords, sslkey, sslpassword: 'sesame', sslcertmode: 'disable' }), /certificate/)
+  assert.match(await login({ ...keywords, user: 'scram' }), /set sslkey/)
+})
+
+test('a revoked certificate is refused by sslcrl and by sslcrldir', async () => {
+  const openssl = (...args: string[]): string => execFileSync('openssl', args, { encoding: 'utf8', stdio: 'pipe' })
+  const database = authority.write('index', '')
+  const config = authority.write('ca.cnf', `[ca]\ndefault_ca=own\n[own]\ndatabase=${database}\ndefault_md=sha256\n`)
+  const ca = (by: Certificate, ...args: string[]): string =>
+    openssl('ca', '-config', config, '-cert', by.certfile, '-keyfile', by.keyfile, ...args)
+  const sslcrldir = join(authority.dir, 'lists')
+  mkdirSync(sslcrldir)
+  const verifying = { sslmode: 'verify-ca', sslrootcert: authority.own.certfile }
+  assert.match(await login({ ...verifying, sslcrldir }), /has no CRL/)
+  const unrelated = ca(authority.selfSigned('other'), '-gencrl', '-crldays', '1')
+  for (const expected of [/^tls$/, /revoked/]) {
+    const list = ca(authority.own, '-gencrl', '-crldays', '1')
+    authority.write('lists/own.crl', list)
+    openssl('rehash', sslcrldir)
+    assert.match(await login({ ...verifying, sslcrldir }), expected)
+    assert.match(await login({ ...verifying, sslcrl: authority.write('both.crl', unrelated + list) }), expected)
+    if (expected.test('tls')) ca(authority.own, '-revoke', server.certfile)
+  }
+})
+
+test('sslnegotiation=direct begins with the handshake, and sslsni=0 sends no name but still verifies it', async (t) => {
+  const seen: unknown[] = []
+  const mock = createTlsServer({ ...server, ALPNProtocols: ['postgresql'] }, (socket) =>
+    socket.once('data', () => {
+      seen.push([socket.alpnProtocol, socket.servername])
+      socket.destroy()
+    }),
+  )
+  t.after(() => mock.close())
+  await once(mock.listen(0, 'localhost'), 'listening')
+  const port = String((mock.address() as AddressInfo).port)
+  const verifying = { sslmode: 'verify-full', sslrootcert: authority.own.certfile }
+  for (const sslsni of ['1', '0'])
+    await login({ ...verifying, host: 'localhost', port, sslnegotiation: 'direct', sslsni })
+  assert.deepEqual(seen, [
+    ['postgresql', 'localhost'],
+    ['postgresql', false],
+  ])
+  assert.match(await login({ ...verifying, sslsni: '0' }), /altnames/)
+})
+
+function request(code: number, text = ''): Buffer {
+  return Buffer.concat([Buffer.from([0x52, 0, 0, 0, 8 + text.length, 0, 0, 0, code]), Buffer.from(text)])
+}
+const READY = Buffer.from('Z\0\0\0\x05I')
+const SCRAM_ONLY = { require_auth: 'scram-sha-256' }
+
+const MOCKS: readonly (readonly [string, ConnectionKeywords, readonly Buffer[], RegExp])[] = [
+  ['asks for cleartext', { channel_binding: 'require' }, [request(3), request(0), READY], /cleartext/],
+  ['breaks SCRAM off', SCRAM_ONLY, [request(10, 'SCRAM-SHA-256\0\0'), request(0), READY], /did not complete/],
+  ['skips authentication', SCRAM_ONLY, [READY], /did not complete/],
+  ['asks for GSSAPI', {}, [request(7)], /cannot be read/],
+]
+for (const [title, keywords, messages, expected] of MOCKS) {
+  test(`a server that ${title} gets neither the password nor a query`, async (t) => {
+    let received = ''
+    let closed: Promise<unknown> = Promise.resolve()
+    const mock = createServer((socket) => {
+      closed = new Promise((resolve) => socket.on('close', resolve).on('error', resolve))
+      socket.once('data', () => socket.end(Buffer.concat(messages)))
+      socket.on('data', (chunk) => (received += chunk.toString()))
+    })
+    t.after(() => mock.close())
+    await once(mock.listen(0, '127.0.0.1'), 'listening')
+    const port = String((mock.address() as AddressInfo).port)
+    assert.match(await login({ ...keywords, port, sslmode: 'disable' }), expected)
+    await closed
+    assert.doesNotMatch(received, /horse|SELECT/)
+  })
+}
