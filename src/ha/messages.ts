@@ -96,6 +96,8 @@ const TEXTS = {
   'promotion-postponed-sync': () =>
     'Postponing promotion because synchronous replication state was updated by somebody else',
   'promotion-postponed-timeline': () => 'Postponing promotion because its timeline could not be reserved in DCS',
+  'stuck-promotion-handed-over': () =>
+    'stopped PostgreSQL because its promotion is stuck and another member has the same WAL',
   'lock-released-promotion': () => 'released leader key voluntarily as PostgreSQL ended while it was promoted',
   'lock-released-found': (reason: string) => `released the leader key, which was not of our taking: ${reason}`,
   'stopped-idle-primary': () => 'stopped PostgreSQL because it holds the lock and serves nobody',
