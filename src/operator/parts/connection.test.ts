@@ -16,6 +16,7 @@ for (const [name, answer] of Object.entries(ANSWERS))
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.after(() => server.close())
     const client = guardedClient(t.signal, {
+      ssl: false,
       host: '127.0.0.1',
       port: (server.address() as AddressInfo).port,
       user: 'postgres',
