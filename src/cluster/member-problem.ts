@@ -12,6 +12,8 @@ export const PROBLEM_CODES = [
   'access_file_refused',
   /** PostgreSQL refuses values of parameters. */
   'parameter_refused',
+  /** postgresql.auto.conf defeats synchronous mode or the configured access rules. */
+  'parameter_overridden',
   /** The agent cannot log in to its own PostgreSQL. */
   'cannot_log_in',
   /** The agent cannot log in to the leader's PostgreSQL. */
