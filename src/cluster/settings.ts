@@ -26,6 +26,10 @@ export interface ClusterSettings {
   readonly maximumLagOnSyncnode: number
   readonly checkTimeline: boolean
   readonly primaryStartTimeoutMs: number
+  /** How long a running primary may make no progress; 0: a stall is only reported. */
+  readonly primaryStallTimeoutMs: number
+  /** False where the stall timeout is taken from an explicit `primary_start_timeout`, which has no rate limit. */
+  readonly limitsStallFailovers: boolean
   /** As configured; in force only when positive and synchronous mode is on: see `primaryStopLimitMs`. */
   readonly primaryStopTimeoutMs: number
   readonly primaryRaceBackoffMs: number
@@ -146,6 +150,7 @@ export function clusterSettings(
     maximumLagOnSyncnode: integer('maximum_lag_on_syncnode', -1),
     checkTimeline: flag('check_timeline'),
     primaryStartTimeoutMs: renamed('primary_start_timeout', 'master_start_timeout', 300) * 1000,
+    ...stallSettings(document, timing),
     primaryStopTimeoutMs: renamed('primary_stop_timeout', 'master_stop_timeout', 0) * 1000,
     primaryRaceBackoffMs: integer('primary_race_backoff', 0) * 1000,
     synchronousMode: parseSyncMode(document['synchronous_mode']),
@@ -165,6 +170,29 @@ export function clusterSettings(
     routingMaxLagBytes: parseInteger(isObject(routing) ? routing['max_lag'] : undefined, 'B') ?? MAX_LAG_BYTES,
     routingRequired: requiredRouters(isObject(routing) ? routing['required'] : undefined),
     backup: parseBackupPlan(document['backup']),
+  }
+}
+
+/** Seconds. Storage snapshots and migrations of virtual machines stall a healthy primary for several seconds. */
+export const MINIMUM_STALL_TIMEOUT = 20
+
+export function parseStallTimeout(value: Json | undefined): number | undefined {
+  const seconds = parseReal(value, 's')
+  if (seconds === undefined || !Number.isInteger(seconds)) return undefined
+  return seconds === 0 || (seconds >= MINIMUM_STALL_TIMEOUT && seconds <= SECONDS_MAX) ? seconds : undefined
+}
+
+function stallSettings(
+  document: JsonObject,
+  { ttl }: Timing,
+): Pick<ClusterSettings, 'primaryStallTimeoutMs' | 'limitsStallFailovers'> {
+  const stall = parseStallTimeout(document['primary_stall_timeout'])
+  const start = parseInteger(
+    document['primary_start_timeout' in document ? 'primary_start_timeout' : 'master_start_timeout'],
+  )
+  return {
+    primaryStallTimeoutMs: (stall ?? Math.max(start ?? MINIMUM_STALL_TIMEOUT, ttl)) * 1000,
+    limitsStallFailovers: stall !== undefined || start === undefined,
   }
 }
 

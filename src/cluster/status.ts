@@ -15,6 +15,8 @@ export interface Status {
    * promotions take the same number. Ours alone: others neither write nor read it.
    */
   readonly timeline?: Timeline
+  /** When a stalled primary last gave up the lock, in seconds since 1970. Each leader carries it along; Patroni drops it. */
+  readonly stallFailoverAt?: number
   /** Ours alone too, and written before each promotion. */
   readonly leader?: LastLeader
 }
@@ -53,6 +55,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     slots: parseSlots(parsed['slots']),
     retainSlots: parseNames(parsed['retain_slots']),
     ...(timeline === null ? {} : { timeline }),
+    ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
     ...(leader === null ? {} : { leader }),
   }
 }
@@ -98,6 +101,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.slots && Object.keys(status.slots).length > 0 ? { slots: status.slots } : {}),
     ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
+    ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
     ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),
   }
 }

@@ -8,7 +8,13 @@ import {
 } from '../cluster/backup-plan.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { isRouterName } from '../cluster/routing.ts'
-import { isHoldLimit, isWholeSeconds, TIMING_KEYS } from '../cluster/settings.ts'
+import {
+  isHoldLimit,
+  isWholeSeconds,
+  MINIMUM_STALL_TIMEOUT,
+  parseStallTimeout,
+  TIMING_KEYS,
+} from '../cluster/settings.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, shortForm, textForm } from '../cluster/values.ts'
 import { LOCAL_ONLY } from './dynamic-keys.ts'
 import { parametersMapping } from './enforced-parameters.ts'
@@ -53,6 +59,11 @@ const RULES: Readonly<Record<string, Rule>> = {
   check_timeline: BOOLEAN,
   primary_start_timeout: SECONDS,
   master_start_timeout: SECONDS,
+  primary_stall_timeout: {
+    fits: (value) => parseStallTimeout(value) !== undefined,
+    expected: `a whole number of seconds, at least ${MINIMUM_STALL_TIMEOUT}, or 0 to only report stalls`,
+    instead: DEFAULT,
+  },
   primary_stop_timeout: SECONDS,
   master_stop_timeout: SECONDS,
   primary_race_backoff: SECONDS,
@@ -109,6 +120,9 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
 }
 
+/** `off` must not pass for "not set": that leaves the failover on. */
+const NOT_A_SWITCH = 'primary_stall_timeout'
+
 /** A null counts as not set everywhere but in a timing. */
 const NULL_COUNTS = Object.keys(TIMING_KEYS)
 
@@ -120,7 +134,7 @@ export function dynamicFindings(document: JsonObject): Finding[] {
   const wrong = Object.entries(RULES).flatMap(([dotted, rule]): Finding[] => {
     const path = dotted.split('.')
     const value = path.reduce<Json | undefined>((at, key) => (isObject(at) ? at[key] : undefined), document)
-    const counts = isTruthy(value) || NULL_COUNTS.includes(dotted)
+    const counts = isTruthy(value) || NULL_COUNTS.includes(dotted) || (value === false && dotted === NOT_A_SWITCH)
     if (value === undefined || !counts || rule.fits(value)) return []
     const message = `${shortForm(value)} is not usable, ${rule.instead}; expected: ${rule.expected}`
     return [{ severity: 'error', path, message }]

@@ -34,6 +34,7 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...usedTimelines(c, c.view.status, seen.timeline),
+    ...lastStallFailover(c.view.status),
     ...lastLeader(c, !seen.inRecovery || c.postgres.role === 'promoted'),
   }
 }
@@ -96,8 +97,23 @@ export async function writeLastLsn(
     slots: known?.slots ?? null,
     retainSlots: known?.retainSlots ?? [],
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
+    ...lastStallFailover(known ?? NO_STATUS),
     ...(known?.leader ? { leader: known.leader } : {}),
   }
   const outcome = await inStore(ha, (budget) => ha.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to publish the last WAL position: ${outcome.reason}`)
+}
+
+function lastStallFailover({ stallFailoverAt }: Status): Pick<Status, 'stallFailoverAt'> {
+  return stallFailoverAt === undefined ? {} : { stallFailoverAt }
+}
+
+/** Tells later leaders that a stalled primary fails over now. @param at seconds since 1970 @returns whether the DCS has it */
+export async function recordStallFailover(c: StatusScope, at: number): Promise<boolean> {
+  const current = c.postgres.state === 'running' ? await currentStatus(c) : null
+  const status = { ...(current ?? c.view.status), stallFailoverAt: at }
+  const outcome = await inStore(c, (budget) => c.dcs.writeStatus(status, budget))
+  if (outcome.kind !== 'done')
+    c.log.warning(`The failover is postponed: the DCS has not recorded it: ${outcome.reason}`)
+  return outcome.kind === 'done'
 }

@@ -62,6 +62,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   readonly killed: KilledProcesses
   #resolved: { readonly dataDir: string; readonly real: string } | null = null
   #known: Known | null = null
+  #readyFile: { readonly of: Known; readonly file: PostmasterFile } | null = null
   #warnedOf: number | null = null
   #isSuspicious = false
   /** Called once for each postmaster that was seen alive and is not any more, whoever ended it. */
@@ -162,8 +163,13 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   /** What the running postmaster has written about itself. */
   file(): PostmasterFile | null {
+    const known = this.#known
+    // The read is synchronous: on a hung disk it would stop the whole agent.
+    if (this.state === 'running' && this.#readyFile?.of === known) return this.#readyFile.file
     const file = this.#readFile()
-    return file && this.#known && Math.abs(file.pid) === this.#known.postmaster.pid ? file : null
+    if (!file || !known || Math.abs(file.pid) !== known.postmaster.pid) return null
+    this.#readyFile = file.status === 'ready' ? { of: known, file } : null
+    return file
   }
 
   /** Kills the processes that a killed postmaster left behind, and waits a moment for their end. */

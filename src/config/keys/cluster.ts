@@ -51,6 +51,10 @@ export const CLUSTER_KEYS: readonly Key[] = [
       { default: 300 },
     ],
     master_start_timeout: ['Older spelling of it.', { type: 'integer' }],
+    primary_stall_timeout: [
+      'Seconds that a running primary may make no progress before it fails over; at least 20, or 0 to only report. Default: the greater of `ttl` and 20, or of `ttl` and an explicit `primary_start_timeout`.',
+      { type: 'integer' },
+    ],
     primary_stop_timeout: [
       'Seconds that a primary may take to stop, in synchronous mode; then it is killed; 0: as long as it needs.',
       { default: 0 },

@@ -103,7 +103,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
     Object.fromEntries(names.map((name) => [name, annotationText(fields[name])]))
   switch (key) {
     case KEYS.status:
-      return chosen(['optime', 'slots', 'retain_slots', 'timeline', 'last_leader'])
+      return chosen(['optime', 'slots', 'retain_slots', 'timeline', 'stall_failover_at', 'last_leader'])
     case KEYS.failover:
       return chosen(['leader', 'member', 'scheduled_at'])
     case KEYS.sync:
@@ -131,13 +131,21 @@ function annotationText(value: Json | undefined): string | null {
 }
 
 function statusText(annotations: Annotations): string | undefined {
-  const { optime, slots, retain_slots: retained, timeline, last_leader: leader } = annotations
+  const {
+    optime,
+    slots,
+    retain_slots: retained,
+    stall_failover_at: stalledAt,
+    timeline,
+    last_leader: leader,
+  } = annotations
   if (optime === undefined) return undefined
   const parts: JsonObject = {
     optime: parseInteger(optime) ?? optime,
     ...(slots === undefined ? {} : { slots: parseJson(slots) ?? slots }),
     ...(retained === undefined ? {} : { retain_slots: parseJson(retained) ?? retained }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
+    ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
     ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),
   }
   return printJson(parts)
