@@ -43,13 +43,12 @@ const NOTHING: End = () => {}
 /** The clients cannot tell a shorter gap from none. */
 const NO_GAP = 1
 
-const DISK_HANGS = /disk[^.]* (hangs|hung|stall)|reached its disk|(write|fdatasync)[^.]* disk/i
-const SUSPENDED = /suspended|stopped by a signal|SIGSTOP|PostgreSQL (does|did) not answer/
+const DISK_HANGS = /disk stalled|reached its disk/
+const SUSPENDED = /postmaster is suspended|process is stopped/
 const HOST_LOST = /has not answered/
 const NO_DCS = /heard nothing from the (store|DCS)/
 const SLOTS_FULL = /too many clients|connection slots/
-const REPLAY_STUCK =
-  /replay[^.]*(stuck|stands still|stood still|blocked|not (moved|advanced)|waits)|block\w* (WAL )?replay/i
+const REPLAY_STUCK = /WAL replay (is )?stuck|blocked WAL replay/
 
 /** Power is lost: no connection is closed. */
 async function loseHost({ world }: Scene, member: Member): Promise<End> {
@@ -90,7 +89,7 @@ const HUNG = {
   postmaster_stopped: { begin: ({ primary }) => freezePostgres(primary, 'postmaster'), cause: SUSPENDED, target: 30 },
   port_unreachable: {
     begin: ({ world, primary }) => blockPort(world, primary),
-    cause: /(cannot|could not|can|could) (reach|connect)|unreachable/,
+    cause: /port unreachable|cannot connect to its PostgreSQL port/,
     target: 30,
   },
 } as const satisfies Record<string, Scenario>
@@ -183,7 +182,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   crash_loop: {
     begin: ({ primary }) => crashLoop(primary),
-    cause: /crashed \d+ times|\d+ crashes/,
+    cause: /crash loop/,
     atLeast: 30,
     atMost: 30,
   },

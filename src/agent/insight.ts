@@ -35,7 +35,7 @@ export function createInsight(
       return probe.silentForMs !== null
     },
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
-    lostMembers: () => lost.list(clock.now()),
+    lostMembers: () => lost.list(clock.now(), memory.settings),
     isServerSuspended() {
       const pid = postmaster()
       return pid !== null && processStat(pid)?.state === 'T'

@@ -1,26 +1,75 @@
-import { elapsedMs, type Instant } from '../cluster/time.ts'
-import type { ClusterView } from '../cluster/view.ts'
+import type { MemberData } from '../cluster/member.ts'
+import type { ClusterSettings } from '../cluster/settings.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
+import { type ClusterView, memberNamed } from '../cluster/view.ts'
 import type { LostMember } from '../ports/insight.ts'
 
 /** Whoever has been gone for longer was taken away on purpose. */
 const REMEMBERED_MS = 24 * 3_600_000
 
-/** Members whose keys have expired: the store forgets them with their lease, and who is called then has to hear of them. */
+/** What the key of a member tells about when its agent last ran. */
+interface Trace {
+  readonly data: MemberData
+  /** The agent ran then; `null`: its position has not changed since the first view. */
+  readonly movedAt: Instant | null
+  /** Another member has been ahead since then, and this one, which should follow at once, has published no new position. */
+  readonly overdueAt: Instant | null
+  readonly goneAt: Instant | null
+}
+
+/**
+ * Members whose keys have expired or stand still. The DCS forgets a member with its lease, and the operator who is paged later
+ * has to learn that it is missing, and since when.
+ */
 export class LostMembers {
   #view: ClusterView | null = null
-  readonly #gone = new Map<string, { readonly apiUrl: string | null; readonly at: Instant }>()
+  readonly #traces = new Map<string, Trace>()
 
   note(view: ClusterView | null, now: Instant): void {
     if (!view || view === this.#view) return
-    // One that said that it stops is not lost.
-    for (const { name, data } of this.#view?.members ?? [])
-      if (data.state !== 'stopped' && !this.#gone.has(name)) this.#gone.set(name, { apiUrl: data.apiUrl, at: now })
-    for (const { name } of view.members) this.#gone.delete(name)
-    for (const [name, { at }] of this.#gone) if (elapsedMs(at, now) > REMEMBERED_MS) this.#gone.delete(name)
     this.#view = view
+    for (const [name, trace] of this.#traces) {
+      if (memberNamed(view, name)) continue
+      const goneAt = trace.goneAt ?? now
+      // One that said that it stops is not lost.
+      if (trace.data.state === 'stopped' || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#traces.delete(name)
+      else this.#traces.set(name, { ...trace, goneAt })
+    }
+    const newest = Math.max(...view.members.map(({ data }) => data.xlogLocation ?? 0))
+    for (const { name, data } of view.members)
+      this.#traces.set(name, nextTrace(this.#traces.get(name), data, newest, now))
   }
 
-  list(now: Instant): readonly LostMember[] {
-    return [...this.#gone].map(([name, { apiUrl, at }]) => ({ name, apiUrl, goneForMs: elapsedMs(at, now) }))
+  list(now: Instant, { ttlMs, loopWaitMs }: Pick<ClusterSettings, 'ttlMs' | 'loopWaitMs'>): readonly LostMember[] {
+    return [...this.#traces].flatMap(
+      ([
+        name,
+        {
+          data: { apiUrl },
+          movedAt,
+          overdueAt,
+          goneAt,
+        },
+      ]) => {
+        if (goneAt !== null) {
+          // The key outlived the last renewal by ttl, and the agent ran for up to loop_wait after that renewal.
+          const byLeaseMs = elapsedMs(goneAt, now) + ttlMs - loopWaitMs
+          return [{ name, apiUrl, goneForMs: Math.min(byLeaseMs, elapsedMs(movedAt ?? LONG_AGO, now)) }]
+        }
+        const overdueMs = elapsedMs(overdueAt ?? now, now)
+        // After more than ttl the key proves that its agent has run since.
+        return overdueMs > 2 * loopWaitMs && overdueMs <= ttlMs + loopWaitMs
+          ? [{ name, apiUrl, goneForMs: overdueMs }]
+          : []
+      },
+    )
   }
+}
+
+function nextTrace(before: Trace | undefined, data: MemberData, newest: number, now: Instant): Trace {
+  const same = before?.goneAt === null && before.data.xlogLocation === data.xlogLocation ? before : null
+  const keepsUp = data.role === 'primary' || data.replicationState === 'streaming'
+  const isOverdue = keepsUp && (data.xlogLocation ?? newest) < newest
+  const movedAt = same ? same.movedAt : before ? now : null
+  return { data, movedAt, overdueAt: isOverdue ? (same?.overdueAt ?? now) : null, goneAt: null }
 }

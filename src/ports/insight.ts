@@ -28,10 +28,11 @@ export interface DiskSpace {
   readonly fullInMs: number | null
 }
 
-/** A member whose key has expired. */
+/** A member whose key has expired, or is no longer updated. */
 export interface LostMember {
   readonly name: string
   readonly apiUrl: string | null
+  /** Since its agent last ran, to within about `loop_wait`. */
   readonly goneForMs: number
 }
 

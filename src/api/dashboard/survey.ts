@@ -1,5 +1,5 @@
 import { parseJson } from '../../cluster/json.ts'
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { type Budget } from '../../ports/clock.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
@@ -23,6 +23,13 @@ const LATELY_MS = 180_000
 /** Members that an agent remembers as silent. */
 const REMEMBERED_MAX = 1_000
 
+interface Silence {
+  readonly since: Instant
+  readonly askedAt: Instant
+  /** `since` is only the first question: the member may have been silent long before. */
+  readonly isLowerBound: boolean
+}
+
 interface Answered {
   readonly seen: SeenMember
   readonly document: string | null
@@ -32,7 +39,7 @@ interface Answered {
 export class Dashboard {
   readonly commits = new CommitWatch()
   readonly #heardAt = new Map<string, Instant>()
-  readonly #silentSince = new Map<string, Instant>()
+  readonly #silences = new Map<string, Silence>()
   readonly viewers = new Viewers()
   #seen: { readonly at: Instant; readonly members: readonly MemberState[] } | null = null
   #shared: { readonly at: Instant; readonly document: Promise<string | null> } | null = null
@@ -73,7 +80,7 @@ export class Dashboard {
     const { name: teller } = call.status
     const known = new Map(view.members.map(({ name, data }) => [name, { apiUrl: data.apiUrl, silentForMs: 0 }]))
     for (const lost of control.insight.lostMembers())
-      if (!known.has(lost.name)) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
+      known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
     const answers = await onItsOwn(call, ASK_LIMIT_MS, (budget) =>
       Promise.all(
         [...known].map(([name, { apiUrl, silentForMs }]) =>
@@ -129,21 +136,28 @@ export class Dashboard {
     if (report && reply.kind === 'answered') {
       if (this.#heardAt.size >= REMEMBERED_MAX) this.#heardAt.clear()
       this.#heardAt.set(name, now)
-      this.#silentSince.delete(name)
+      this.#silences.delete(name)
       return { seen: { name, apiUrl, report, silentBecause: null, silentForMs: null }, document: reply.body }
     }
     const silentBecause = reply.kind === 'silent' ? reply.reason : 'its answer can not be understood'
-    const since = Math.max(silentForMs, this.#silentFor(name, now)) || null
-    return { seen: { name, apiUrl, report: null, silentBecause, silentForMs: since }, document: null }
+    const { since, isLowerBound } = this.#silence(name, now, silentForMs)
+    const silence = { silentForMs: elapsedMs(since, now) || null, maySilenceBeLonger: isLowerBound }
+    return { seen: { name, apiUrl, report: null, silentBecause, ...silence }, document: null }
   }
 
-  /** Counted from its last answer only where it was asked all the time: else it may have answered since. */
-  #silentFor(name: string, now: Instant): number {
-    const heardAt = this.#heardAt.get(name)
-    const since =
-      this.#silentSince.get(name) ?? (heardAt !== undefined && elapsedMs(heardAt, now) < WATCHED_MS ? heardAt : now)
-    if (this.#silentSince.size >= REMEMBERED_MAX) this.#silentSince.clear()
-    this.#silentSince.set(name, since)
-    return elapsedMs(since, now)
+  /**
+   * Counted from its last answer only where it was asked all the time: else it may have answered since.
+   * @param byKeyMs for how long its key in the DCS shows no sign of its agent; 0: the key tells nothing
+   */
+  #silence(name: string, now: Instant, byKeyMs: number): Silence {
+    const heardMsAgo = elapsedMs(this.#heardAt.get(name) ?? LONG_AGO, now)
+    const last = this.#silences.get(name)
+    const open = last && elapsedMs(last.askedAt, now) < LATELY_MS ? last : null
+    const knownMs = heardMsAgo < WATCHED_MS ? heardMsAgo : Math.min(byKeyMs, heardMsAgo)
+    const since = later(now, -Math.max(knownMs, elapsedMs(open?.since ?? now, now)))
+    const silence = { since, askedAt: now, isLowerBound: knownMs === 0 && (open?.isLowerBound ?? true) }
+    if (this.#silences.size >= REMEMBERED_MAX) this.#silences.clear()
+    this.#silences.set(name, silence)
+    return silence
   }
 }

@@ -39,7 +39,7 @@ export default defineCommand({
       session.exitWith(exitCode(state))
       if (state === null) return unknownText(name, failed, options.json)
       // Read again when something has changed, not every two seconds.
-      const of = `${state.verdict.code} ${state.lockOwner}`
+      const of = `${state.verdict.code} ${state.lockOwner} ${state.problems.length}`
       if (story?.of !== of) story = { of, last: await lastStory(session, state) }
       if (!options.json) return statusScreen(state, story.last, session.terminal.width)
       return `${JSON.stringify({ ...state, last: story.last && storyDocument(story.last) }, null, 2)}\n`

@@ -10,6 +10,7 @@ import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { allTargets, type Snapshot } from '../snapshot.ts'
 import { type MemberAddress, readJournals } from '../why/journals.ts'
+import { presentTrouble } from '../why/present-trouble.ts'
 import { StoreAway } from '../without-store.ts'
 
 /** Other stories that are named below the one that is told. */
@@ -30,7 +31,10 @@ export default defineCommand({
     const sinceMs = since === null ? null : moment(since, clock.wallMs())
     const name = clusterName(session, args.cluster)
     const now = await presentState(session, name, groupOrConfigured(session, group))
-    const { journals, unanswered } = await readJournals(session, now.members, sinceMs)
+    const [{ journals, unanswered }, trouble] = await Promise.all([
+      readJournals(session, now.members, sinceMs),
+      json ? '' : presentTrouble(session, now.members),
+    ])
     const found = findStories(mergedEvents(journals))
     const main = lastThatMatters(found)
     const stories = sinceMs === null ? (main ? [main] : []) : found.filter(({ until }) => until >= sinceMs)
@@ -50,7 +54,7 @@ export default defineCommand({
       terminal.write(`${JSON.stringify(JSON.parse(printJson(document)), null, 2)}\n`)
       return
     }
-    terminal.write(`Now: ${now.words}\n`)
+    terminal.write(`Now: ${now.words}\n${trouble}`)
     for (const { member, reason } of now.saysWhoIsSilent ? [] : silent)
       terminal.write(`${member} tells nothing: ${reason}\n`)
     if (unanswered.some(({ member, answers }) => member === now.leader && !answers))

@@ -1,4 +1,5 @@
 import { bytesText, spanText } from '../../cluster/quantities.ts'
+import { withVerdict } from '../../story/now/problems.ts'
 import type { ClusterState, MemberState } from '../../story/now/state.ts'
 import { VERDICTS } from '../../story/now/verdict.ts'
 import { storyTitle } from '../../story/past/print.ts'
@@ -11,7 +12,9 @@ const SIGNS = { error: '!', warning: '!', note: '-' } as const
 
 /** The first screen for somebody who was paged: can clients write, what is to be done, who is left, what happened. */
 export function statusScreen(state: ClusterState, last: Story | null, width = WIDTH): string {
-  const { scope, verdict, problems, members, ifLeaderIsLost, planned } = state
+  const { scope, verdict, members, ifLeaderIsLost, planned } = state
+  // An older agent lists no problem beside a bad verdict.
+  const problems = withVerdict(state.problems, verdict)
   const wrapped = (text: string, indent: string): string[] => wrap(text, Math.max(40, width) - indent.length, indent)
   return `${[
     ...wrap(`${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}`, Math.max(40, width), ''),

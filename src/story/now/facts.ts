@@ -3,6 +3,7 @@ import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
+import { verdictWords } from '../past/step-words.ts'
 import type { MemberReport } from './report.ts'
 
 /** A member as it answered, or did not. */
@@ -12,8 +13,10 @@ export interface SeenMember {
   /** `null`: it did not answer. */
   readonly report: MemberReport | null
   readonly silentBecause: string | null
-  /** Since its last answer to the one who asks; `null`: it has not answered him yet. */
+  /** Since the last sign of its agent; `null`: not known. */
   readonly silentForMs: number | null
+  /** The silence counts from the first question, because nothing tells when it began. */
+  readonly maySilenceBeLonger?: boolean
 }
 
 /** A member that could take over, or could not: by the rules of the election itself. */
@@ -70,6 +73,13 @@ export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
   const report = facts.members.find((member) => member.name === name)?.report
   const heardMsAgo = (name === facts.teller ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
   return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
+}
+
+/** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
+export function candidateWords({ members }: ClusterFacts, { member, verdict, detail }: Candidate): string {
+  const report = members.find(({ name }) => name === member)?.report
+  if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
+  return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
 }
 
 /** Members that could take over now, the best first. */

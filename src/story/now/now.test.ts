@@ -102,6 +102,10 @@ test('a leader that has demoted itself is a replica, whatever the store showed l
 const NOBODY = { leader: '' }
 const STARTED = leader({ state: 'starting', xlog: null, role: 'primary' })
 
+const stalled = (cause: string, failover: Json = null, confirmed = true): JsonObject => ({
+  progress: { stalls: [{ cause, for_ms: 12_000, confirmed, detail: 'the evidence' }], failover },
+})
+
 /** The name of each rule, a scene in which it decides, and what it says. */
 const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'two members are primaries': [
@@ -111,6 +115,14 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'the server of the leader does not run yet, or no longer': [
     { members: { n1: STARTED } },
     'not-writable: n1 has the lock, and its PostgreSQL is not up: starting.',
+  ],
+  'the leader makes no progress': [
+    { members: { n1: leader(stalled('unreachable', { in_ms: 8000 })) } },
+    'not-writable: n1 has the lock: PostgreSQL port unreachable for 12 s. Automatic failover in 8 s unless it recovers.',
+  ],
+  'the leader has no connection slot for its agent': [
+    { members: { n1: leader({ state: 'unknown', xlog: null, ...stalled('connections_full') }) } },
+    "not-known: n1 has the lock. Its PostgreSQL refuses new connections, the agent's too: too many clients. Open sessions may still write.",
   ],
   'the server of the leader refuses its agent': [
     {
@@ -133,6 +145,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     },
     'follows: n1 leads a standby cluster, which follows db.example:5432 and is read-only by design.',
   ],
+  'the promotion of the leader waits for replay': [
+    { members: { n1: replica(stalled('replay_stuck'), { holds_lock: true }) } },
+    'not-writable: n1 has the lock. Its promotion cannot finish while WAL replay is stuck.',
+  ],
   'the leader is being promoted': [
     { members: { n1: replica({}, { holds_lock: true }) } },
     'not-writable: n1 has the lock and is being promoted.',
@@ -149,6 +165,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: leader({}, { closed: true }) } },
     'follows: n1 leads, and takes no clients during an upgrade: see matriarchctl upgrade status.',
   ],
+  'strict synchronous mode has no standby': [
+    { config: { synchronous_mode: true, synchronous_mode_strict: true } },
+    'commits-wait: n1 leads. No synchronous standby is connected, and synchronous_mode_strict makes commits wait for one.',
+  ],
   'the leader hears neither the store nor another member': [
     { members: { n1: leader({}, { store_heard_ms_ago: 12_000 }), n2: null, n3: null } },
     'not-known: n1 leads by its own word. For 12 s it has heard neither the store nor another member.',
@@ -156,6 +176,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'the leader goes on without the store': [
     { members: { n1: leader({ failsafe_mode_is_active: true }) } },
     'writable-without-store: n1 leads without the store, because all members agree. The loss of any member ends it.',
+  ],
+  'the leader has no connection slot for clients': [
+    { members: { n1: leader(stalled('connections_full')) } },
+    'writable: n1 leads. Only open sessions can write: new connections fail with "too many clients".',
   ],
   'the leader takes writes': [
     { keys: { history: [[3, 5, 'x', '2030-05-01T03:12:00+00:00', 'n1']] } },
@@ -175,6 +199,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
       keys: NOBODY,
     },
     'no-primary: Nobody has the lock. n2 or n3 can take over by itself now.',
+  ],
+  'the last leader has stepped down without the store': [
+    { members: { n1: replica({}, { store_silent: true }), n3: null }, config: { failsafe_mode: true } },
+    'not-known: n1 is no longer primary: the DCS does not answer it, and failsafe_mode needs an answer from every member. There is no primary, unless n3 (no answer) has taken over.',
   ],
   'the owner of the lock does not answer': [
     { members: { n1: null }, facts: { silentOwner: 'not-running' } },
@@ -330,6 +358,66 @@ describe('what is to be done', () => {
     ],
   ]
   for (const [what, scene, said] of cases) test(what, () => assert.deepEqual(told(scene), said))
+})
+
+describe('the diagnosis of a sick cluster', () => {
+  test('there is something to do beside every verdict but a good one', () => {
+    for (const [name, [scene, said]] of Object.entries(CASES))
+      if (!/^(writable|follows):/.test(said)) assert.match(told(scene).join(), /^(error|warning)/, name)
+  })
+
+  test('a member that is still starting is mentioned', () => {
+    assert.deepEqual(told({ members: { n3: replica({ state: 'starting', xlog: null }) } }), [
+      'note n3: not ready: starting',
+    ])
+  })
+
+  test('the cause is named in place of its symptoms', () => {
+    const full = leader({ state: 'unknown', xlog: null, ...stalled('connections_full') })
+    assert.deepEqual(told({ members: { n1: full } }), ['error n1: connection slots full for 12 s: the evidence'])
+    assert.deepEqual(
+      told({
+        members: { n1: leader(stalled('unreachable', { in_ms: 8000 })), n2: replica({ replication_state: '' }) },
+      }),
+      ['error n1: PostgreSQL port unreachable for 12 s: the evidence'],
+    )
+  })
+
+  test('silent standbys alone do not make the port unreachable', () => {
+    const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
+    assert.deepEqual(
+      [verdict.code, problems[0]?.text],
+      ['writable', 'no reply from any standby for 12 s: the evidence'],
+    )
+  })
+
+  test('a blocked failover is explained, and the command names a replica that is not stalled', () => {
+    const members = {
+      n1: leader(stalled('disk_stalled', { blocked_by: 'disabled' })),
+      n2: replica(stalled('replay_stuck')),
+    }
+    const { verdict, problems } = stateOf(factsOf({ members }))
+    assert.match(verdict.sentence, /No automatic failover: primary_stall_timeout is 0\.$/)
+    assert.equal(problems[0]?.command, 'matriarchctl failover orders --candidate n3')
+  })
+
+  test('strict synchronous mode with a standby is writable', () => {
+    const members = { n1: leader({ replication: [{ sync_state: 'async' }, { sync_state: 'sync' }] }) }
+    const config = { synchronous_mode: true, synchronous_mode_strict: true }
+    assert.equal(stateOf(factsOf({ members, config })).verdict.code, 'writable')
+  })
+
+  test('no takeover is announced while the DCS is away', () => {
+    const cutOff = replica({}, { store_silent: true })
+    const { verdict } = stateOf(factsOf({ members: { n1: cutOff, n2: cutOff, n3: cutOff } }))
+    assert.equal(verdict.sentence, 'No member can take or renew the lock until the DCS answers again.')
+  })
+
+  test('a member whose agent answers is not said to be silent', () => {
+    const members = { n3: replica({ state: 'start failed', xlog: null }) }
+    const state = stateOf(factsOf({ members, facts: { candidates: [{ member: 'n3', verdict: 'unreachable' }] } }))
+    assert.equal(state.members[2]?.takeover?.words, 'has no running PostgreSQL')
+  })
 })
 
 describe('the document', () => {

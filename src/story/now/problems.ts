@@ -2,11 +2,20 @@ import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
 import { type SyncMode, syncMode } from '../../cluster/settings.ts'
 import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { memberNamed } from '../../cluster/view.ts'
-import { verdictWords } from '../past/step-words.ts'
 import { commandLine } from './command-line.ts'
 import { divergedCommits } from './diverged-commits.ts'
-import { type ClusterFacts, type HeardMember, hearsStore, leaderOf, successors } from './facts.ts'
+import {
+  type ClusterFacts,
+  candidateWords,
+  type HeardMember,
+  hearsStore,
+  leaderOf,
+  type SeenMember,
+  successors,
+} from './facts.ts'
 import type { DiskReport, SlotReport } from './report.ts'
+import { hasStall, stallProblems } from './stalls.ts'
+import { isAsIntended, type Verdict } from './verdict.ts'
 
 /** `note`: nothing is wrong now, and somebody should know it. */
 export type Severity = 'error' | 'warning' | 'note'
@@ -23,7 +32,7 @@ export interface Problem {
   readonly command: string | null
 }
 
-type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: string }
+export type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: string }
 
 /** What is wrong, worst first. */
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {
@@ -31,20 +40,39 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
   const ofMembers = facts.members.flatMap((member) => {
     const found =
       member.report === null
-        ? [silent(facts, member.silentForMs, member.silentBecause)]
+        ? [silent(facts, member)]
         : MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
-    return found.map((one) => problem(member.name, one))
+    return (found.length > 0 ? found : notReady(member)).map((one) => problem(member.name, one))
   })
   const order: readonly Severity[] = ['error', 'warning', 'note']
   return [...ofCluster, ...ofMembers].sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity))
+}
+
+/** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
+export function withVerdict(problems: readonly Problem[], verdict: Verdict): readonly Problem[] {
+  if (isAsIntended(verdict) || problems.some(({ severity }) => severity !== 'note')) return problems
+  const todo =
+    verdict.code === 'two-primaries'
+      ? 'This is split-brain: stop the primary that does not have the lock.'
+      : 'If it lasts for more than a few seconds, see what the agents are doing.'
+  return [problem(null, { severity: 'error', text: verdict.sentence, todo, command: 'matriarchctl why' }), ...problems]
+}
+
+/** A member that starts, stops or is being copied is not broken, and not healthy yet. */
+function notReady({ report }: SeenMember): readonly Found[] {
+  if (report === null || report.state === 'running') return []
+  return [
+    { severity: 'note', text: `not ready: ${report.action ?? report.state}`, todo: 'Wait for its agent to finish.' },
+  ]
 }
 
 function problem(member: string | null, found: Found): Problem {
   return { command: null, ...found, member }
 }
 
-function silent({ at }: ClusterFacts, silentForMs: number | null, because: string | null): Found {
-  const since = silentForMs === null || at === 0 ? '' : ` for ${spanText(silentForMs)}`
+function silent({ at }: ClusterFacts, { silentForMs, silentBecause: because, maySilenceBeLonger }: SeenMember): Found {
+  const since =
+    silentForMs === null || at === 0 ? '' : ` for ${maySilenceBeLonger ? 'at least ' : ''}${spanText(silentForMs)}`
   return {
     severity: 'error',
     text: `has not answered${since}${because === null ? '' : ` (${because})`}`,
@@ -71,9 +99,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
     const others = facts.members.length - 1
     if (others === 0 || leaderOf(facts) === null || facts.settings.standbyCluster || successors(facts).length > 0)
       return null
-    const why = facts.candidates.map(
-      ({ member, verdict, detail }) => `${member} ${verdictWords({ verdict, ...detail })}`,
-    )
+    const why = facts.candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
     return {
       severity: 'error',
       text: 'nobody could take over now',
@@ -94,6 +120,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
 const SLOT_HELD_MOST = 10 ** 10
 
 const MEMBER_CHECKS: readonly MemberCheck[] = [
+  stallProblems,
   ({ report }) => report.problems.map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
   ({ report }) =>
     ['stopped', 'crashed', 'start failed', 'restart failed', 'stop failed', 'initdb failed'].includes(report.state) &&
@@ -105,7 +132,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
         }
       : null,
   ({ report }) =>
-    report.state === 'unknown'
+    report.state === 'unknown' && !hasStall(report, 'connections_full', 'not_responding', 'disk_stalled', 'crash_loop')
       ? {
           severity: 'error',
           text: 'its PostgreSQL does not answer its agent',
@@ -164,12 +191,13 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
 const CLOCKS_APART_MS = 4_000
 
 /** Where the teller does not hear the store either, that is said once for the cluster. */
-function withoutStore({ name, report: { storeHeardMsAgo } }: HeardMember, facts: ClusterFacts): Found | null {
+function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+  const { storeHeardMsAgo } = report
   if (storeHeardMsAgo === null || !hearsStore(facts) || hearsStore(facts, name)) return null
   return {
     severity: 'error',
     text: `it has heard nothing from the store for ${spanText(storeHeardMsAgo)}`,
-    todo: 'Look at the network between its host and the store. Until then it can neither renew the lock nor take it.',
+    todo: `${hasStall(report, 'disk_stalled') ? 'Repair its disk first: the embedded Raft cannot work without it' : 'Look at the network between its host and the store'}. Until then it can neither renew the lock nor take it.`,
   }
 }
 
@@ -177,6 +205,8 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
   const leader = leaderOf(facts)
   const isStandby = report.inRecovery === true && report.state === 'running' && !report.isStreaming
   if (!isStandby || leader === null || leader.name === name || report.problems.length > 0) return null
+  // Then the fault is the leader's, and is named there.
+  if (leader.report.progress.failover) return null
   return {
     severity: 'warning',
     text: 'it gets no WAL from its leader as a stream',

@@ -1,6 +1,7 @@
 import { type DivergedWal, parseDivergedWalList } from '../../cluster/diverged-wal.ts'
 import type { Json } from '../../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/member-problem.ts'
+import { type ProgressVerdict, parseProgress } from '../../cluster/progress.ts'
 import { textForm } from '../../cluster/values.ts'
 import { Fields } from './fields.ts'
 
@@ -24,6 +25,9 @@ export interface MemberReport {
   readonly isStoreSilent: boolean
   /** For how long commits have not come to an end, and what they wait for. */
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
+  readonly progress: ProgressVerdict
+  /** A standby that can confirm commits is connected to it. */
+  readonly hasSyncStandby: boolean
   /** Its postmaster was stopped by a signal. */
   readonly isSuspended: boolean
   /** Clients belong to the other cluster of an upgrade. */
@@ -89,6 +93,8 @@ export function readReport(document: Json | undefined): MemberReport | null {
     storeHeardMsAgo: own.number('store_heard_ms_ago'),
     isStoreSilent: own.flag('store_silent'),
     stuck: stuckMs === null ? null : { forMs: stuckMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' },
+    progress: parseProgress(all.json('progress')),
+    hasSyncStandby: all.list('replication', (sender) => sender.text('sync_state')).some((one) => one !== 'async'),
     isSuspended: own.flag('suspended'),
     isClosed: own.flag('closed'),
     timeline: all.number('timeline'),

@@ -2,9 +2,8 @@ import { pending } from '../../cluster/failover-request.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
-import { verdictWords } from '../past/step-words.ts'
-import { type ClusterFacts, type HeardMember, leaderOf, leads, type SeenMember } from './facts.ts'
-import { ifLeaderIsLost, type Problem, problemsOf } from './problems.ts'
+import { type ClusterFacts, candidateWords, type HeardMember, leaderOf, leads, type SeenMember } from './facts.ts'
+import { ifLeaderIsLost, type Problem, problemsOf, withVerdict } from './problems.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
 
@@ -69,12 +68,13 @@ export function stateOf(facts: ClusterFacts): ClusterState {
   const { at, teller, scope, view, settings, storeHeardMsAgo } = facts
   const request = pending(view.failover)
   const { leader, voters, quorum } = view.sync
+  const verdict = verdictOf(facts)
   return {
     at,
     teller,
     scope,
-    verdict: verdictOf(facts),
-    problems: problemsOf(facts),
+    verdict,
+    problems: withVerdict(problemsOf(facts), verdict),
     ifLeaderIsLost: ifLeaderIsLost(facts),
     members: facts.members.map((member) => memberState(facts, member)),
     lockOwner: leaderOf(facts)?.name ?? lockOwner(view),
@@ -125,7 +125,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
         ? null
         : {
             can: candidate.verdict === 'fit',
-            words: verdictWords({ verdict: candidate.verdict, ...candidate.detail }),
+            words: candidateWords(facts, candidate),
           },
     slots: report?.slots ?? [],
     disks: report?.disks ?? [],

@@ -1,4 +1,6 @@
+import { writeStall } from '../../cluster/progress.ts'
 import { namesText, spanText } from '../../cluster/quantities.ts'
+import { syncMode } from '../../cluster/settings.ts'
 import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import {
@@ -10,6 +12,7 @@ import {
   leaderOf,
   successors,
 } from './facts.ts'
+import { failoverWords, hasStall, stallWords } from './stalls.ts'
 
 /** Can clients write? */
 export const VERDICTS = {
@@ -23,6 +26,11 @@ export const VERDICTS = {
   'not-known': { word: 'NOT KNOWN', canWrite: null },
 } as const satisfies Readonly<Record<string, { readonly word: string; readonly canWrite: boolean | null }>>
 export type VerdictCode = keyof typeof VERDICTS
+
+/** The cluster serves its clients as it is meant to. */
+export function isAsIntended({ code }: Verdict): boolean {
+  return code === 'writable' || code === 'follows'
+}
 
 /** A word of a newer agent says nothing here. */
 export function verdictCode(text: string | null): VerdictCode {
@@ -69,6 +77,19 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? null
       : say('not-writable', `${name} has the lock, and its PostgreSQL is not up: ${report.action ?? report.state}.`),
   ),
+  ofLeader('the leader makes no progress', ({ name, report: { progress } }) => {
+    const stall = writeStall(progress)
+    if (!stall || stall.cause === 'commits_wait') return null
+    return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${failoverWords(progress.failover)}`)
+  }),
+  ofLeader('the leader has no connection slot for its agent', ({ name, report }) =>
+    report.inRecovery === null && hasStall(report, 'connections_full')
+      ? say(
+          'not-known',
+          `${name} has the lock. Its PostgreSQL refuses new connections, the agent's too: too many clients. Open sessions may still write.`,
+        )
+      : null,
+  ),
   ofLeader('the server of the leader refuses its agent', ({ name, report }) =>
     report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_log_in')
       ? say(
@@ -93,6 +114,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     const source = remote.host === null ? 'an archive' : `${remote.host}:${remote.port ?? 5432}`
     return say('follows', `${name} leads a standby cluster, which follows ${source} and is read-only by design.`)
   }),
+  ofLeader('the promotion of the leader waits for replay', ({ name, report }) =>
+    report.inRecovery && hasStall(report, 'replay_stuck')
+      ? say('not-writable', `${name} has the lock. Its promotion cannot finish while WAL replay is stuck.`)
+      : null,
+  ),
   ofLeader('the leader is being promoted', ({ name, report }) =>
     report.inRecovery ? say('not-writable', `${name} has the lock and is being promoted.`) : null,
   ),
@@ -117,6 +143,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? say('follows', `${name} leads, and takes no clients during an upgrade: see matriarchctl upgrade status.`)
       : null,
   ),
+  ofLeader('strict synchronous mode has no standby', ({ name, report }, { settings }) =>
+    syncMode(settings) !== 'off' && settings.synchronousModeStrict && !settings.paused && !report.hasSyncStandby
+      ? say(
+          'commits-wait',
+          `${name} leads. No synchronous standby is connected, and synchronous_mode_strict makes commits wait for one.`,
+        )
+      : null,
+  ),
   ofLeader('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && heardMembers(facts).length === 1
     const heard = report.storeHeardMsAgo ?? 0
@@ -132,6 +166,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
           'writable-without-store',
           `${name} leads without the store, because all members agree. The loss of any member ends it.`,
         )
+      : null,
+  ),
+  ofLeader('the leader has no connection slot for clients', ({ name, report }) =>
+    hasStall(report, 'connections_full')
+      ? say('writable', `${name} leads. Only open sessions can write: new connections fail with "too many clients".`)
       : null,
   ),
   ofLeader('the leader takes writes', ({ name }, { view, at }) => {
@@ -170,9 +209,24 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         return say('no-primary', 'The cluster is being made: no member has data yet.')
       const next = successors(facts)
       if (facts.settings.paused) return say('no-primary', 'Automatic failover is off: nobody takes over by itself.')
+      if (!heard.some(({ name }) => hearsStore(facts, name)))
+        return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
       return next.length > 0
         ? say('no-primary', `Nobody has the lock. ${namesText(next, 'or')} can take over by itself now.`)
         : say('no-primary', 'Nobody has the lock, and no member may take over: see why below.')
+    },
+  },
+  {
+    name: 'the last leader has stepped down without the store',
+    judge(facts) {
+      const former = heardMembers(facts).find(({ name }) => name === lockOwner(facts.view))
+      if (!former || hearsStore(facts, former.name)) return null
+      const silent = facts.members.filter(({ report }) => report === null).map(({ name }) => name)
+      const failsafe = facts.settings.failsafeMode ? ', and failsafe_mode needs an answer from every member' : ''
+      return say(
+        'not-known',
+        `${former.name} is no longer primary: the DCS does not answer it${failsafe}. There is no primary, unless ${namesText(silent, 'or')} (no answer) has taken over.`,
+      )
     },
   },
   {

@@ -19,6 +19,7 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
   shutdown: 'Shutdown',
   upgrade: 'Major upgrade',
   restore: 'Restore',
+  stall: 'Stall',
   leaderless: 'Leader lost, nobody took over',
 }
 

@@ -2,11 +2,25 @@ import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { isLoss, isStoreSilent, isTaking } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
 import { planOf } from './planned.ts'
+import { stallReason } from './stalls.ts'
 import { actionText, aimed, stepWords } from './step-words.ts'
 import type { Story } from './story.ts'
 
-/** The first sign, in one sentence. Where the journal that would know cannot be read, it says "may". */
+/** Why it happened, and what held it up. */
 export function reasonWords(story: Story): string {
+  const stall = stallReason(story)
+  const cause = stall !== null && !story.request ? [stall] : [firstSign(story), ...(stall === null ? [] : [stall])]
+  const obstacles = story.events.filter(isObstacle).map((event) => `${event.member} ${stepWords(event)}.`)
+  return [...new Set([...cause, ...obstacles])].join(' ')
+}
+
+/** The agent had to remove something that blocked a stop or a promotion. */
+function isObstacle(event: JournalEvent): boolean {
+  return isStep(event, 'did', 'terminate sessions blocking replay')
+}
+
+/** In one sentence. Where the journal that would know cannot be read, it says "may". */
+function firstSign(story: Story): string {
   const { leaders, subject, request, anchor } = story
   const plan = planOf(anchor)
   if (plan) return plan.reason
@@ -40,6 +54,8 @@ function ofMember(member: string | null, events: readonly JournalEvent[], { kind
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown')))
     return `The agent of ${member} was told to end.`
   if (kind === 'restart') return `A restart of ${member} was asked for.`
+  const purpose = onPurpose(own)
+  if (purpose !== null) return purpose
   if (own.some((event) => isStep(event, 'saw', 'lease guard struck')))
     return `The agent of ${member} no longer renewed the lease: it had been killed, was stopped or had no time. So the lease guard killed PostgreSQL before another member could become primary.`
   const demoted = own.find((event) => isStep(event, 'did', 'demote'))
@@ -54,7 +70,26 @@ function ofMember(member: string | null, events: readonly JournalEvent[], { kind
     if (wasPrimary) return `PostgreSQL of ${member} had ended although it was the primary.`
     if (kind === 'crash') return `PostgreSQL of ${member} had ended.`
   }
-  return kind === 'start' ? `The agent of ${member} was started.` : null
+  return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own)
+}
+
+/** The agent itself set out to stop its primary. If the stop then outlasted the lease, that is not the cause. */
+function onPurpose(own: readonly JournalEvent[]): string | null {
+  for (const event of own) {
+    if (isStep(event, 'did', 'accept request'))
+      return `${event.member} ${stepWords(event)}, and began to stop PostgreSQL.`
+    if (event.kind === 'result' && event.what === 'stopped-idle-primary')
+      return `${event.member} gave up the leader lock because its PostgreSQL took no writes.`
+  }
+  return null
+}
+
+/** A lock that was released did not expire: the rule of that cycle says why. */
+function releaseWords(own: readonly JournalEvent[]): string | null {
+  const released = own.find((event) => isStep(event, 'did', 'delete leader key'))
+  if (!released) return null
+  const result = own.find((event) => event.kind === 'result' && event.cycle === released.cycle && isNotable(event))
+  return `${released.member} released the leader lock${result ? `: ${stepWords(result)}` : ''}.`
 }
 
 /** What others saw of a leader that was gone. */
@@ -97,6 +132,13 @@ export function isPromotion(event: JournalEvent): boolean {
   return isStep(event, 'did', 'promote') && event.detail.outcome === 'promoted'
 }
 
+/** The action may end while PostgreSQL is still in recovery: that is no new primary yet. */
+function endOfPromotion(events: readonly JournalEvent[]): JournalEvent | undefined {
+  const attempt = events.findLast((event) => isStep(event, 'did', 'promote'))
+  if (attempt && !isPromotion(attempt)) return events.find((event) => isStep(event, 'saw', 'promotion finished'))
+  return events.findLast((event) => isStep(event, 'did', 'end action') && event.detail.action === 'promote')
+}
+
 /** How long the steps of a story took, in milliseconds. */
 export interface StoryTime {
   readonly what: string
@@ -118,7 +160,7 @@ export function storyTimes({ kind, events, leaders, from, request, anchor }: Sto
     })
   if (leaders && isTaking(anchor)) {
     times.push({ what: 'from the first sign to the new lock', ms: anchor.at - from })
-    const promoted = events.findLast((event) => isStep(event, 'did', 'end action') && event.detail.action === 'promote')
+    const promoted = endOfPromotion(events)
     if (promoted && promoted.at >= anchor.at)
       times.push({ what: 'from the first sign to a new primary', ms: promoted.at - from })
   }

@@ -1,5 +1,6 @@
 import type { JournalSteps, Verdict } from '../../cluster/journal-event.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { blockerWords, causeWords } from '../stall-words.ts'
 import { type JournalEvent, numberOf, type Told, textOf } from './events.ts'
 import { isNotable } from './notable.ts'
 
@@ -21,8 +22,8 @@ const WORDS: StepWords = {
     'PostgreSQL is not running': ({ role, holdsLock }) =>
       `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader key' : ''})`,
     'lease guard struck': () => 'the lease guard killed PostgreSQL, for the agent had not renewed its lease in time',
-    'stall began': ({ cause, detail }) => `detected a stall (${textOf(cause) ?? 'unknown'})${because(detail)}`,
-    'stall ended': ({ cause }) => `saw the stall end (${textOf(cause) ?? 'unknown'})`,
+    'stall began': ({ cause, detail }) => `detected: ${causeWords(cause)}${because(detail)}`,
+    'stall ended': ({ cause, forMs }) => `over after ${duration(numberOf(forMs) ?? 0)}: ${causeWords(cause)}`,
     'synchronous standby stalled': ({ member, stalledMs, lagBytes }) =>
       `saw that synchronous standby ${plain(member)} had confirmed no WAL for ${duration(numberOf(stalledMs) ?? 0)} (${plain(lagBytes)} bytes behind)`,
     'standby caught up': ({ member }) => `saw that standby ${plain(member)} has caught up after its stall`,
@@ -52,8 +53,8 @@ const WORDS: StepWords = {
   decided: {
     'stand back': ({ because: reason, rule }) =>
       `did not stand for leader: ${textOf(reason) ?? 'no reason was noted'}${textOf(rule) === null ? '' : ` [rule ${textOf(rule)}]`}`,
-    'fail over stalled primary': ({ detail }) => `decided to fail over from its stalled PostgreSQL${because(detail)}`,
-    'keep stalled primary': ({ blockedBy }) => `kept the leader lock despite the stall${because(blockedBy)}`,
+    'fail over stalled primary': () => 'decided to fail over from its stalled PostgreSQL',
+    'keep stalled primary': ({ blockedBy }) => `kept the leader lock despite the stall: ${blockerWords(blockedBy)}`,
     'refuse request': ({ because: reason, leader, candidate }) =>
       `refused a request to switch over${aimed(leader, candidate)}${because(reason)}`,
     'history diverged': ({ because: reason, switchpoint }) => {

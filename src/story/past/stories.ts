@@ -6,6 +6,7 @@ import { isLoss, leaderChanges, loserOf } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
 import { withPlannedWork } from './planned.ts'
 import { isPromotion } from './reasons.ts'
+import { withStalls } from './stalls.ts'
 import type { Story, StoryKind } from './story.ts'
 
 /** Smaller things of one member so close to each other are one story. */
@@ -19,7 +20,9 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
     events.filter((event) => !isTold(event)),
     changes,
   )
-  const stories = withPlannedWork([...changes, ...rest], events).toSorted((one, other) => one.from - other.from)
+  const stories = withStalls(withPlannedWork([...changes, ...rest], events), events).toSorted(
+    (one, other) => one.from - other.from,
+  )
   return withDivergedCommits(stories, events)
 }
 

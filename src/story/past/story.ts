@@ -14,6 +14,8 @@ export type StoryKind =
   | 'shutdown'
   | 'upgrade'
   | 'restore'
+  /** A server made no progress for a while, and kept its role. */
+  | 'stall'
   /** The leader was lost, and nobody took over. */
   | 'leaderless'
 

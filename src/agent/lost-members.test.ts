@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { version } from '../cluster/stored.ts'
+import type { Instant } from '../cluster/time.ts'
+import { viewFromKeys } from '../cluster/view.ts'
+import { LostMembers } from './lost-members.ts'
+
+/** Shows a view every 2 s, with the WAL position of each member that has a key. @returns who is lost for how many seconds */
+function lostAfter(seconds: number, positionsAt: (second: number) => Readonly<Record<string, number>>): string {
+  const lost = new LostMembers()
+  for (let second = 0; second <= seconds; second += 2) {
+    const keys = Object.entries(positionsAt(second)).map(([name, lsn]) => {
+      const text = JSON.stringify({ state: 'running', replication_state: 'streaming', xlog_location: 1000 + lsn })
+      return [`members/${name}`, { text, version: version('1'), session: null }] as const
+    })
+    lost.note(viewFromKeys(new Map(keys)), (second * 1000) as Instant)
+  }
+  const found = lost.list((seconds * 1000) as Instant, { ttlMs: 20_000, loopWaitMs: 2000 })
+  return found.map(({ name, goneForMs }) => `${name} ${goneForMs / 1000}`).join()
+}
+
+test('a lost member counts from its fault, not from the expiry of its key', () => {
+  assert.equal(
+    lostAfter(36, (second) => (second < 30 ? { a: 0, b: 0 } : { a: 0 })),
+    'b 24',
+  )
+})
+
+test('before its key expires, it counts from when its position fell behind for good', () => {
+  assert.equal(
+    lostAfter(24, (second) => ({ a: second, b: Math.min(second, 10) })),
+    'b 12',
+  )
+})
+
+test('a key that was deleted early does not count from before its last update', () => {
+  assert.equal(
+    lostAfter(14, (second) => (second <= 10 ? { a: second, b: second } : { a: second })),
+    'b 4',
+  )
+})
+
+test('members that lag, idle, or keep renewing an unchanged key are not lost', () => {
+  assert.equal(
+    lostAfter(16, (second) => ({ a: second, b: second - 5 })),
+    '',
+  )
+  assert.equal(
+    lostAfter(16, () => ({ a: 0, b: 0 })),
+    '',
+  )
+  assert.equal(
+    lostAfter(60, (second) => ({ a: second, b: 0 })),
+    '',
+  )
+})

@@ -1,0 +1,18 @@
+import { parseJson } from '../../cluster/json.ts'
+import { readReport } from '../../story/now/report.ts'
+import { failoverWords, stallWords } from '../../story/now/stalls.ts'
+import { callAt, QUICK_MS } from '../calls.ts'
+import type { Session } from '../session.ts'
+import type { MemberAddress } from './journals.ts'
+
+/** A line for each member that is stalled now. The DCS cannot tell: such a member still publishes `running`. */
+export async function presentTrouble(session: Session, members: readonly MemberAddress[]): Promise<string> {
+  const lines = members.map(async ({ name, apiUrl }): Promise<string> => {
+    if (apiUrl === null) return ''
+    const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: QUICK_MS })
+    const progress = answer.kind === 'answered' ? readReport(parseJson(answer.body))?.progress : undefined
+    if (!progress || progress.stalls.length === 0) return ''
+    return `Problem of ${name}: ${progress.stalls.map(stallWords).join(', ')}.${failoverWords(progress.failover)}\n`
+  })
+  return (await Promise.all(lines)).join('')
+}

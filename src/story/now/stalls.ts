@@ -1,0 +1,56 @@
+import { type Stall, type StallCause, type StallFailover, writeStall } from '../../cluster/progress.ts'
+import { spanText } from '../../cluster/quantities.ts'
+import { blockerWords, causeWords } from '../stall-words.ts'
+import { commandLine } from './command-line.ts'
+import { type ClusterFacts, type HeardMember, successors } from './facts.ts'
+import type { Found } from './problems.ts'
+import type { MemberReport } from './report.ts'
+
+const ADVICE: Readonly<Record<StallCause, string>> = {
+  disk_stalled: 'Check its storage and the kernel log (dmesg), and whether a snapshot has frozen the file system.',
+  not_responding: 'Check the state of its PostgreSQL processes: T is stopped (send SIGCONT), D waits for storage.',
+  unreachable: 'Check the firewall and the network in front of its port, and postgresql.connect_address.',
+  wal_stalled: 'Check the storage of pg_wal, and the wait events in pg_stat_activity.',
+  commits_wait: 'Check the synchronous standby. Commits continue when it catches up or is replaced.',
+  replay_stuck: 'End the queries on it that conflict with recovery, or lower max_standby_streaming_delay.',
+  crash_loop:
+    'Find the crashing query or the OOM kill in the PostgreSQL and kernel logs. A failover would move the cause along.',
+  connections_full:
+    'End idle sessions, use a pooler, or raise max_connections. A failover would move the clients along.',
+  probe_unavailable: 'PostgreSQL is not affected, but the agent may miss a stall until the probe runs again.',
+}
+
+export function hasStall({ progress }: MemberReport, ...causes: readonly StallCause[]): boolean {
+  return progress.stalls.some(({ cause }) => causes.includes(cause))
+}
+
+/** `disk stalled for 12 s` */
+export function stallWords({ cause, forMs, confirmed }: Stall): string {
+  // Without the second witness, the fault may as well be at the standbys.
+  const words = cause === 'unreachable' && !confirmed ? 'no reply from any standby' : causeWords(cause)
+  return forMs < 1000 ? words : `${words} for ${spanText(forMs)}`
+}
+
+/** What the agent of a stalled primary is going to do, as a sentence to append. */
+export function failoverWords(failover: StallFailover | null): string {
+  if (failover?.blockedBy) return ` No automatic failover: ${blockerWords(failover.blockedBy)}.`
+  if (failover?.inMs == null) return ''
+  return failover.inMs < 1000
+    ? ' Automatic failover is due now.'
+    : ` Automatic failover in ${spanText(failover.inMs)} unless it recovers.`
+}
+
+/** One problem for each stall of a member, with its evidence. */
+export function stallProblems({ report: { progress } }: HeardMember, facts: ClusterFacts): readonly Found[] {
+  const candidate = successors(facts).find((name) =>
+    facts.members.some((one) => one.name === name && one.report?.progress.stalls.length === 0),
+  )
+  return progress.stalls.map((stall): Found => {
+    const { cause, detail } = stall
+    const text = detail === '' ? stallWords(stall) : `${stallWords(stall)}: ${detail}`
+    const found = { severity: cause === 'probe_unavailable' ? 'warning' : 'error', text, todo: ADVICE[cause] } as const
+    if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
+    const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
+    return { ...found, todo: `${found.todo} To fail over now:`, command }
+  })
+}

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import type { JournalEvent } from './events.ts'
+import { reasonWords } from './reasons.ts'
+import { findStories } from './stories.ts'
+
+type Step = readonly [second: number, member: string, kind: string, what: string, detail: JsonObject]
+
+function told(...steps: readonly Step[]): readonly string[] {
+  const events = steps.map(
+    ([cycle, member, kind, what, detail]) => ({ at: cycle * 1000, member, cycle, kind, what, detail }) as JournalEvent,
+  )
+  return findStories(events).map((story) => `${story.kind} from ${story.from / 1000}: ${reasonWords(story)}`)
+}
+
+const HANGS: Step = [104, 'n1', 'saw', 'stall began', { cause: 'disk_stalled', forMs: 4000, detail: 'a write hangs' }]
+const TAKEOVER: readonly Step[] = [
+  [121, 'n1', 'did', 'demote', { mode: 'immediate' }],
+  [122, 'n1', 'did', 'delete leader key', { outcome: 'done' }],
+  [122, 'n2', 'saw', 'leader', { from: 'n1', to: null, ttlMs: 20_000 }],
+  [123, 'n2', 'asked', 'acquire lock', { answer: 'done' }],
+]
+
+test('a stall is told while it lasts, from the fault on, with the reason against a failover', () => {
+  assert.deepEqual(told(HANGS, [120, 'n1', 'decided', 'keep stalled primary', { blockedBy: 'candidate_stalled' }]), [
+    'stall from 100: n1: disk stalled (a write hangs). n1 kept the leader lock despite the stall: the replicas are stalled too.',
+  ])
+})
+
+test('stalls that began together are one story afterwards, with their lengths', () => {
+  assert.deepEqual(
+    told(
+      HANGS,
+      [105, 'n2', 'saw', 'stall began', { cause: 'commits_wait', forMs: 4000 }],
+      [150, 'n1', 'saw', 'stall ended', { cause: 'disk_stalled', forMs: 50_000 }],
+      [151, 'n2', 'saw', 'stall ended', { cause: 'commits_wait', forMs: 50_000 }],
+    ),
+    [
+      'stall from 100: n1: disk stalled for 50.0 s (a write hangs). n2: commits waiting for a synchronous standby for 50.0 s.',
+    ],
+  )
+})
+
+test('a failover for a stall begins with the fault, and does not blame the lease', () => {
+  assert.deepEqual(told(HANGS, [121, 'n1', 'decided', 'fail over stalled primary', {}], ...TAKEOVER), [
+    'failover from 100: n1: disk stalled (a write hangs). n1 decided to fail over from its stalled PostgreSQL.',
+  ])
+})
+
+test('a stall that had ended is not the cause of a later failover, and a released lock has not expired', () => {
+  assert.deepEqual(
+    told(HANGS, [110, 'n1', 'saw', 'stall ended', { cause: 'disk_stalled', forMs: 10_000 }], ...TAKEOVER),
+    ['stall from 100: n1: disk stalled for 10.0 s (a write hangs).', 'failover from 121: n1 released the leader lock.'],
+  )
+})
+
+test('a switchover that has not finished is told as the reason of the demotion', () => {
+  assert.deepEqual(
+    told(
+      [10, 'n1', 'did', 'accept request', { action: 'switchover', candidate: 'n2' }],
+      [10, 'n1', 'did', 'demote', {}],
+    ),
+    ['demotion from 10: n1 accepted a switchover to n2, and began to stop PostgreSQL.'],
+  )
+})

@@ -1,0 +1,105 @@
+import { causeWords } from '../stall-words.ts'
+import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
+import { duration, stepWords } from './step-words.ts'
+import type { Story } from './story.ts'
+
+/** Stalls that begin so close to each other are one incident: a standby's disk hangs, and commits wait for it. */
+const TOGETHER_MS = 30_000
+/** A stall ends when the server is stopped for it, a moment before the demotion is in the journal. */
+const ENDED_BY_MS = 2_000
+/** A primary can lose its role by these. */
+const DISABLING = ['disk_stalled', 'not_responding', 'unreachable', 'wal_stalled']
+
+/** One stall of one member. */
+interface Episode {
+  readonly began: JournalEvent
+  /** `null`: it lasts, as far as the journal tells. */
+  readonly ended: JournalEvent | null
+  /** When the fault began, which is before the agent recognized it. */
+  readonly from: number
+  readonly isDisabling: boolean
+  readonly sentence: string
+}
+
+function episodesIn(events: readonly JournalEvent[]): readonly Episode[] {
+  return events.flatMap((began, i): Episode[] => {
+    const { member, at } = began
+    if (isStep(began, 'saw', 'synchronous standby stalled')) {
+      const from = at - (numberOf(began.detail.stalledMs) ?? 0)
+      return [{ began, ended: began, from, isDisabling: false, sentence: `${member} ${stepWords(began)}.` }]
+    }
+    if (!isStep(began, 'saw', 'stall began') || began.detail.cause === 'probe_unavailable') return []
+    const { cause, forMs, detail } = began.detail
+    const isEnd = (event: JournalEvent): boolean =>
+      isStep(event, 'did', 'start agent') || (isStep(event, 'saw', 'stall ended') && event.detail.cause === cause)
+    const ended = events.find((event, j) => j > i && event.member === member && isEnd(event)) ?? null
+    const lastedMs = ended && isStep(ended, 'saw', 'stall ended') ? numberOf(ended.detail.forMs) : null
+    const lasted = lastedMs === null ? '' : ` for ${duration(lastedMs)}`
+    const evidence = textOf(detail) === null ? '' : ` (${textOf(detail)})`
+    const sentence = `${member}: ${causeWords(cause)}${lasted}${evidence}.`
+    const isDisabling = DISABLING.includes(textOf(cause) ?? '')
+    return [{ began, ended, from: at - (numberOf(forMs) ?? 0), isDisabling, sentence }]
+  })
+}
+
+/** Each stall joins the change of primary that it caused or accompanied; the others become stories of their own. */
+export function withStalls(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+  const all = [...stories]
+  // Causes first: they move the beginning of their stories, and so decide what else belongs there.
+  for (const episode of episodesIn(events).toSorted((a, b) => Number(b.isDisabling) - Number(a.isDisabling))) {
+    const story = all.find((one) => isCauseOf(episode, one)) ?? all.findLast((one) => accompanies(episode, one))
+    if (story) all[all.indexOf(story)] = joined(story, episode, events)
+    else all.push(joined(emptyStory(episode), episode, events))
+  }
+  return all
+}
+
+function isCauseOf({ began, ended, isDisabling }: Episode, { kind, subject, anchor, from }: Story): boolean {
+  if (!isDisabling || began.member !== subject || !['failover', 'demotion', 'leaderless'].includes(kind)) return false
+  return began.at <= anchor.at && (ended === null || ended.at >= from - ENDED_BY_MS)
+}
+
+function accompanies({ from, began }: Episode, story: Story): boolean {
+  if (story.kind === 'stall') return Math.abs(from - story.from) <= TOGETHER_MS
+  if (story.kind === 'bootstrap' || !story.leaders || began.at < story.from) return false
+  // A stall of the new primary is another incident.
+  return from <= (began.member === story.leaders.before ? story.until : story.anchor.at)
+}
+
+function emptyStory({ began, from }: Episode): Story {
+  const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
+  return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
+}
+
+function joined(story: Story, episode: Episode, events: readonly JournalEvent[]): Story {
+  const { began, ended } = episode
+  const isOwn = story.kind === 'stall'
+  const lastAt = isOwn ? (ended?.at ?? Number.POSITIVE_INFINITY) + ENDED_BY_MS : story.until
+  const reactions = events.filter(
+    (one) => one.member === began.member && one.at >= began.at && one.at <= lastAt && isReaction(one),
+  )
+  const told = [...new Set([...story.events, began, ...reactions, ended ?? began])].sort((a, b) => a.at - b.at)
+  return {
+    ...story,
+    from: isOwn || isCauseOf(episode, story) ? Math.min(story.from, episode.from) : story.from,
+    until: isOwn ? (told.at(-1)?.at ?? story.until) : story.until,
+    events: told,
+  }
+}
+
+function isReaction(event: JournalEvent): boolean {
+  return (
+    isStep(event, 'decided', 'keep stalled primary') ||
+    isStep(event, 'decided', 'fail over stalled primary') ||
+    isStep(event, 'did', 'set synchronous_standby_names')
+  )
+}
+
+/** The stalls that a story is about, or that cost the primary its role; `null`: there were none. */
+export function stallReason(story: Story): string | null {
+  const episodes = episodesIn(story.events).filter((one) => story.kind === 'stall' || isCauseOf(one, story))
+  if (episodes.length === 0) return null
+  const decision = story.events.findLast((event) => event.kind === 'decided' && isReaction(event))
+  const decided = decision ? [`${decision.member} ${stepWords(decision)}.`] : []
+  return [...new Set(episodes.map(({ sentence }) => sentence)), ...decided].join(' ')
+}

@@ -1,0 +1,34 @@
+import type { Json } from '../cluster/json.ts'
+import { type FailoverBlocker, STALL_CAUSES, type StallCause } from '../cluster/progress.ts'
+
+/** Noun phrases, so that `status` and `why` use the same words in any tense. */
+const CAUSES: Readonly<Record<StallCause, string>> = {
+  disk_stalled: 'disk stalled',
+  not_responding: 'PostgreSQL not responding',
+  unreachable: 'PostgreSQL port unreachable',
+  wal_stalled: 'WAL flush stalled',
+  commits_wait: 'commits waiting for a synchronous standby',
+  replay_stuck: 'WAL replay stuck',
+  crash_loop: 'PostgreSQL in a crash loop',
+  connections_full: 'connection slots full',
+  probe_unavailable: 'health probe unavailable',
+}
+
+const BLOCKERS: Readonly<Record<FailoverBlocker, string>> = {
+  disabled: 'primary_stall_timeout is 0',
+  paused: 'the cluster is paused',
+  rate_limit: 'the last failover for a stall was too recent',
+  no_candidate: 'no replica can take over',
+  candidate_stalled: 'the replicas are stalled too',
+}
+
+/** A cause that only a newer agent knows is shown as it is. */
+export function causeWords(cause: Json | undefined): string {
+  const known = STALL_CAUSES.find((one) => one === cause)
+  return known ? CAUSES[known] : typeof cause === 'string' ? cause : 'stalled'
+}
+
+export function blockerWords(blocker: Json | undefined): string {
+  const known = Object.entries(BLOCKERS).find(([name]) => name === blocker)
+  return known?.[1] ?? (typeof blocker === 'string' ? blocker : 'no reason was recorded')
+}
