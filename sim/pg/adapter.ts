@@ -95,6 +95,8 @@ function simConfiguration(local: Local): ServerConfiguration {
       if (!files.standbySignal) return 'restart'
       return files.upstream === upstreamHost(upstream) ? 'none' : 'reload'
     },
+    syncOverride: null,
+    forgetSyncOverride() {},
     async setSynchronousStandbyNames(text, signal) {
       const { files } = server
       await pause(local, 1, signal)

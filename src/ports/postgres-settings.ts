@@ -9,6 +9,9 @@ export interface ServerConfiguration {
   readonly pendingRestart: PendingRestart
   /** What would have to be done to follow `upstream`; `none` while the server cannot be asked. */
   recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference>
+  /** A synchronous_standby_names of ALTER SYSTEM under which this primary has run, until it is forgotten; `null`: none. */
+  readonly syncOverride: string | null
+  forgetSyncOverride(): void
   /** Replaces synchronous_standby_names and reloads; `null` removes it (the user's own value, if any, comes back). */
   setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void>
 }

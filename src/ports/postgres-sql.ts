@@ -19,6 +19,8 @@ export interface ServerSql {
   openTransactions(signal: AbortSignal): Promise<readonly OpenTransaction[]>
   /** Goes on with a replay that the server has paused for want of greater settings; not with one that somebody paused. */
   resumeReplay(signal: AbortSignal): Promise<void>
+  /** For a promotion: ends a pause of replay and terminates the sessions that replay waits for. @returns their process ids */
+  unblockReplay(signal: AbortSignal): Promise<readonly number[]>
   /** Writes a little WAL without waiting for standbys, so that all of them report progress (spec postgres.md 8.2). */
   nudgeWal(signal: AbortSignal): Promise<void>
 }

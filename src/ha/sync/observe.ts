@@ -10,6 +10,7 @@ import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { memberNames, noteNamesChanged } from './names.ts'
 import { noteReady } from './readiness.ts'
+import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
 
 /** What PostgreSQL shows of synchronous replication at one moment (spec ha.md 16.2). */
 export interface SyncObservation {
@@ -31,6 +32,7 @@ interface Candidate {
   readonly member: Member
   readonly sender: WalSender
   readonly lsn: Lsn
+  readonly condition: StandbyCondition
 }
 
 export async function observeSync(
@@ -42,7 +44,8 @@ export async function observeSync(
   const parsed = parseStandbyNames(seen.synchronousStandbyNames)
   if (!parsed) c.log.warning(`Unable to parse synchronous_standby_names: ${seen.synchronousStandbyNames}`)
   const live = parsed ? { ...parsed, members: parsed.members.map(memberNames(c)) } : NO_STANDBY_NAMES
-  const candidates = withinLag(c, seen, eligible(c, seen))
+  const usable = eligible(c, seen).filter(({ condition }) => condition.kind !== 'removed')
+  const candidates = withinLag(c, seen, usable)
   const chosen = isQuorumMode(c) ? forQuorum(c, candidates) : candidates.slice(0, wantedSync(c.settings))
   const confirmed = chosen.filter((candidate) => isConfirmed(c, live, candidate))
   return {
@@ -59,8 +62,16 @@ export function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
   return seen.synchronousCommit === 'remote_write' ? sender.writeLsn : sender.flushLsn
 }
 
+export function standbySamples(
+  c: Pick<Cycle, 'name' | 'view' | 'sql' | 'memory'>,
+  seen: Observation,
+): readonly StandbySample[] {
+  const listed = new NameSet(parseStandbyNames(seen.synchronousStandbyNames)?.members.map(memberNames(c)))
+  return eligible(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
+}
+
 /** Streaming members that may be synchronous, the best first. */
-function eligible(c: Pick<Cycle, 'name' | 'view' | 'sql'>, seen: Observation): readonly Candidate[] {
+function eligible(c: Pick<Cycle, 'name' | 'view' | 'sql' | 'memory'>, seen: Observation): readonly Candidate[] {
   const members = new Map(
     c.view.members
       .filter(({ name, data }) => name !== c.name && data.state === 'running' && !isNosync(data.tags))
@@ -72,7 +83,8 @@ function eligible(c: Pick<Cycle, 'name' | 'view' | 'sql'>, seen: Observation): r
   for (const { sender, name } of senders) {
     const member = members.get(name.toLowerCase())
     const lsn = confirmedLsn(seen, sender)
-    if (sender.state === 'streaming' && member && lsn !== null) found.set(member.name, { member, sender, lsn })
+    if (sender.state === 'streaming' && member && lsn !== null)
+      found.set(member.name, { member, sender, lsn, condition: conditionOf(c.memory.sync.progress, member.name) })
   }
   const streaming = new NameSet(senders.map(({ name }) => name))
   return [...found.values()].filter(({ member }) => !shouldCascade(member, members, streaming)).sort(byMerit)
@@ -92,8 +104,14 @@ function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, str
 }
 
 function byMerit(a: Candidate, b: Candidate): number {
+  const stalled = Number(isStalled(a.condition)) - Number(isStalled(b.condition))
+  if (stalled !== 0) return stalled
+  // Of two that have stalled, the one that has moved on since.
+  if (isStalled(a.condition) && a.lsn !== b.lsn) return b.lsn - a.lsn
   const nofailover = Number(isNofailover(a.member.data.tags)) - Number(isNofailover(b.member.data.tags))
   if (nofailover !== 0) return nofailover
+  const probation = Number(a.condition.kind === 'probation') - Number(b.condition.kind === 'probation')
+  if (probation !== 0) return probation
   const priority = syncPriority(b.member.data.tags) - syncPriority(a.member.data.tags)
   if (priority !== 0) return priority
   if (a.sender.syncState !== b.sender.syncState) return a.sender.syncState < b.sender.syncState ? 1 : -1

@@ -1,5 +1,6 @@
 import type { Lsn } from '../../cluster/lsn.ts'
 import type { Memory } from '../memory.ts'
+import type { ReplicationProgress } from './standby-progress.ts'
 
 /** What this member keeps of synchronous replication from cycle to cycle. Written here only. */
 export interface SyncReadiness {
@@ -13,6 +14,8 @@ export interface SyncReadiness {
   readonly strictWarned: boolean
   /** How many restarts and shutdowns ask at this moment that this member is no synchronous standby. */
   readonly steppingDown: number
+  /** The last sample of the standbys' positions, and which of them have stalled. */
+  readonly progress: ReplicationProgress | null
 }
 
 export const NO_READINESS: SyncReadiness = {
@@ -21,6 +24,7 @@ export const NO_READINESS: SyncReadiness = {
   ready: new Set(),
   strictWarned: false,
   steppingDown: 0,
+  progress: null,
 }
 
 type Known = Pick<Memory, 'sync'>
@@ -48,4 +52,13 @@ export function noteTooFewStandbys(memory: Known, strictWarned: boolean): boolea
 
 export function noteSteppingDown(memory: Known, by: 1 | -1): void {
   change(memory, { steppingDown: memory.sync.steppingDown + by })
+}
+
+export function noteProgress(memory: Known, progress: ReplicationProgress): void {
+  change(memory, { progress })
+}
+
+/** Every standby has to show again that it has all commits. */
+export function forgetReadiness(memory: Known): void {
+  change(memory, { names: null, ready: new Set() })
 }

@@ -315,3 +315,34 @@ test('16.2 a standby whose name PostgreSQL shortens is synchronous, and stands i
     assert.deepEqual(await s.step(), [], 'nothing is done twice')
   }
 })
+
+for (const mode of [true, 'quorum']) {
+  test(`a standby that may have missed commits under ALTER SYSTEM is not electable until it has caught up (${mode})`, async () => {
+    const s = new Synchronous({ synchronous_mode: mode, synchronous_mode_strict: true })
+    s.streaming = { b: 1000 }
+    assert.equal((await s.step()).at(-1), 'sync a:b:0')
+    const { configuration } = s.ha
+    const forgetSyncOverride = (): unknown => Object.assign(configuration, { syncOverride: null })
+    Object.assign(configuration, { syncOverride: '', forgetSyncOverride })
+    s.server.lsn = 2000
+    const writes = async (): Promise<readonly string[]> => (await s.step()).filter((call) => call.startsWith('sync'))
+    assert.deepEqual([await writes(), await writes()], [['sync a::0'], []])
+    s.streaming = { b: 2000 }
+    assert.deepEqual(await writes(), ['sync a:b:0'])
+  })
+}
+
+test('a stalled standby is replaced despite its sync_priority, and returns a minute after it has caught up', async () => {
+  const s = new Synchronous({ synchronous_mode: true }).member('b', { tags: { sync_priority: 9 } })
+  await s.step()
+  const after = (seconds: number, ...confirming: readonly string[]): Promise<readonly string[]> => {
+    s.nowMs += seconds * 1000
+    s.server.lsn += 100
+    for (const name of confirming) s.streaming[name] = s.server.lsn
+    return s.step()
+  }
+  for (let i = 0; i < 2; i++) assert.deepEqual(await after(5, 'c'), [])
+  assert.deepEqual(await after(5, 'c'), ['sync a::0', 'names c', 'sync a:c:0'])
+  for (let i = 0; i < 6; i++) assert.deepEqual(await after(10, 'b', 'c'), [])
+  assert.deepEqual(await after(10, 'b', 'c'), ['sync a::0', 'names b', 'sync a:b:0'])
+})

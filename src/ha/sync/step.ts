@@ -6,19 +6,18 @@ import { isQuorumActive } from './active.ts'
 import { deleteSync, knownSync, votersOf, writeSync } from './key.ts'
 import { setNames } from './names.ts'
 import type { SyncScope } from './observe.ts'
+import { revokeAfterOverride } from './override.ts'
 import { priorityStep } from './priority.ts'
 import { quorumStep } from './quorum.ts'
+import { watchStandbys } from './stalled-standbys.ts'
 
 /** Keeps `sync` and synchronous_standby_names in step with the replicas, once a cycle (spec ha.md 16.1). */
-export async function syncStep(c: SyncScope): Promise<void> {
-  switch (syncMode(c.settings)) {
-    case 'off':
-      return disable(c)
-    case 'on':
-      return priorityStep(c)
-    case 'quorum':
-      return quorumStep(c)
-  }
+export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
+  const mode = syncMode(c.settings)
+  if (mode === 'off') return disable(c)
+  if (!(await revokeAfterOverride(c))) return
+  await watchStandbys(c)
+  return mode === 'quorum' ? quorumStep(c) : priorityStep(c)
 }
 
 /** Makes sure that no commit is acknowledged under rules of the leader before (spec ha.md 16.5, 17.3). */

@@ -519,6 +519,7 @@ export class Scene {
         checkpoint: async () => act('checkpoint', 'done'),
         openTransactions: async () => this.openTransactions,
         resumeReplay: async () => act('resume replay', undefined),
+        unblockReplay: async () => act('unblock replay', []),
         nudgeWal: async () => {},
       },
       callbacks: {
@@ -574,6 +575,8 @@ export class Scene {
       },
       configuration: {
         pendingRestart: {},
+        syncOverride: null,
+        forgetSyncOverride: () => {},
         recoveryDifference: async () => server.difference,
         setSynchronousStandbyNames: async (text) => act(`names ${text ?? 'none'}`, undefined),
       },

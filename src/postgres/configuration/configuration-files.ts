@@ -1,6 +1,7 @@
 import { appendFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type Role, roleClass } from '../../cluster/instance.ts'
+import { syncMode } from '../../cluster/settings.ts'
 import type { Config } from '../../config/types.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -82,6 +83,8 @@ export class ConfigurationFiles implements ServerFiles {
   rewriteAfterJoin = false
   /** The running server was started by somebody else, with another postgresql.conf than ours. */
   isReadElsewhere = false
+  /** The last write put the agent's own synchronous_standby_names into postgresql.auto.conf. */
+  #hasSyncNamesInAutoConf = false
 
   constructor(parts: ConfigurationParts) {
     this.#parts = parts
@@ -198,7 +201,9 @@ export class ConfigurationFiles implements ServerFiles {
     const config = this.config(role)
     const { parameters } = this.inForce
     const written = { config, parameters, recovery, version, feedbackForced, customBootstrap }
-    await writeMainFile({ ...written, originalUmask, isReadElsewhere }, this.#binary, log, signal)
+    const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
+    await writeMainFile({ ...written, originalUmask, isReadElsewhere, ownsSyncNames }, this.#binary, log, signal)
+    this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)
     this.rewriteAfterJoin = false
     if (recovery) await this.watch.wrote(recovery, config, version)
   }

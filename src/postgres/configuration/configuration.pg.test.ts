@@ -202,3 +202,21 @@ test('14.4 a change that passes us by and needs a restart is seen when the serve
   asked.mock.restore()
   assert.deepEqual(first.configuration.pendingRestart, pending)
 })
+
+test('synchronous_standby_names of ALTER SYSTEM is removed by a new agent and before a start, in synchronous mode only', async () => {
+  const first = await herd.primary('node-1')
+  const override = "ALTER SYSTEM SET synchronous_standby_names = 'other'"
+  const names = (member: TestMember): Promise<unknown> => member.ask('SHOW synchronous_standby_names')
+  await first.ask(override)
+  await first.ask("ALTER SYSTEM SET work_mem = '9MB'")
+  await first.lifecycle.restart({ timeoutMs: null, callback: false }, never)
+  assert.equal(await names(first), 'other')
+  first.close()
+  const next = await restarted(first, { dynamic: { synchronous_mode: true, synchronous_mode_strict: true } })
+  assert.equal(next.configuration.syncOverride, 'other')
+  await next.configuration.setSynchronousStandbyNames('b', never)
+  await until(async () => (await names(next)) === 'b', "the agent's value is in force")
+  await next.ask(override)
+  await next.lifecycle.restart({ timeoutMs: null, callback: false }, never)
+  assert.deepEqual([await names(next), await next.ask('SHOW work_mem')], ['b', '9MB'])
+})

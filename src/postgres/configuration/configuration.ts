@@ -12,7 +12,8 @@ import { nullableText, type SqlRow, textColumn } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import type { ConfigurationFiles } from './configuration-files.ts'
-import { mainFilePath } from './main-file.ts'
+import { mainFilePath, SYNC_NAMES } from './main-file.ts'
+import { Overrides } from './overrides.ts'
 import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
 import { askPendingRestart, configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 import { RecoveryCheck } from './recovery-check.ts'
@@ -21,7 +22,6 @@ import type { RecoverySettings } from './recovery-settings.ts'
 import { Refusals } from './refusals.ts'
 import { candidateNames, type SettingRow, settingChanges, WAL_BUFFER_FACTS } from './setting-changes.ts'
 
-const SYNC_NAMES = 'synchronous_standby_names'
 const MAIN_FILE = 'config_file'
 
 const SETTINGS =
@@ -43,6 +43,7 @@ export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
   readonly #files: ConfigurationFiles
   readonly #refusals: Refusals
+  readonly #overrides: Overrides
   readonly #recovery: RecoveryCheck
   /** Load time of the configuration for which the server was last asked what waits for a restart. */
   #askedFor: string | null = null
@@ -51,11 +52,20 @@ export class Configuration implements ServerConfiguration {
     this.#parts = parts
     this.#files = parts.files
     this.#refusals = new Refusals(parts)
+    this.#overrides = new Overrides(parts)
     this.#recovery = new RecoveryCheck(parts)
   }
 
   get pendingRestart(): PendingRestart {
     return this.#files.pendingRestart
+  }
+
+  get syncOverride(): string | null {
+    return this.#overrides.syncOverride
+  }
+
+  forgetSyncOverride(): void {
+    this.#overrides.syncOverride = null
   }
 
   async recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference> {
@@ -113,7 +123,10 @@ export class Configuration implements ServerConfiguration {
     } catch (error) {
       log.error(`The configuration of the running server could not be taken over: ${errorText(error)}`)
     }
-    sql.onObserved = (seen, until) => this.#noticeReload(seen.configurationLoadedAt ?? null, until)
+    sql.onObserved = async ({ configurationLoadedAt: loadedAt = null }, until) => {
+      await this.#overrides.check(loadedAt, until)
+      await this.#noticeReload(loadedAt, until)
+    }
   }
 
   async #joinRunning(signal: AbortSignal): Promise<void> {
@@ -133,6 +146,7 @@ export class Configuration implements ServerConfiguration {
     )
     files.isReadElsewhere = !(await isSameFile(valueOf(live, MAIN_FILE) ?? ownFile, ownFile))
     live.delete(MAIN_FILE)
+    await this.#overrides.adopt(signal)
     this.#takeOverSyncNames(valueOf(live, SYNC_NAMES))
     const computed = files.compute()
     files.effective = { ...computed, parameters: running(live, computed.parameters) }

@@ -80,7 +80,7 @@ export function withRecoverySettings(
   isRecoverySetting: (name: string) => boolean,
 ): string {
   const kept = text.split('\n').filter((line) => {
-    const name = /^\s*(\w+)\s*=/.exec(line)?.[1]
+    const name = /^\s*(\w+)[\s=']/.exec(line)?.[1]
     return name === undefined || !isRecoverySetting(name)
   })
   const end = kept.at(-1) === '' || settings.length === 0 ? '' : '\n'

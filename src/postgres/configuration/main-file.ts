@@ -10,6 +10,8 @@ import { areAllKnown, checkRecoverySettings, checkServerParameters } from './par
 import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
 import { isRecoverySetting } from './recovery-names.ts'
 
+export const SYNC_NAMES = 'synchronous_standby_names'
+
 /** A custom bootstrap that is under way: access and recovery are provisional (spec postgres.md 4.2, 4.3). */
 export interface CustomBootstrap {
   readonly keepExistingRecoveryConf: boolean
@@ -28,6 +30,8 @@ export interface MainFileContent {
   readonly originalUmask: number
   /** The running server was started by somebody else and reads another postgresql.conf until it is restarted: Debian's in /etc. */
   readonly isReadElsewhere: boolean
+  /** Synchronous mode: ALTER SYSTEM must not set synchronous_standby_names. */
+  readonly ownsSyncNames: boolean
 }
 
 export function mainFilePath(config: Config): string {
@@ -40,7 +44,7 @@ export function autoConfPath(config: Config): string {
 
 /**
  * Writes postgresql.conf as a whole (spec postgres.md 2.4), moves the original out of the way the first time, and takes
- * recovery settings out of postgresql.auto.conf. A server that does not read our file finds them there instead.
+ * the settings that only the agent may make out of postgresql.auto.conf. A server that does not read our file finds them there instead.
  */
 export async function writeMainFile(
   content: MainFileContent,
@@ -71,8 +75,13 @@ export async function writeMainFile(
     recovery: checkedRecovery?.parameters ?? null,
   })
   await updateFile(path, text, mode)
-  if (majorOf(version) >= 120000 && !customBootstrap?.keepExistingRecoveryConf)
-    await replaceInAutoConf(config, content.isReadElsewhere ? (checkedRecovery?.parameters ?? []) : [], log)
+  if (majorOf(version) < 120000 || customBootstrap?.keepExistingRecoveryConf) return
+  const syncNames = checked.parameters.filter(({ name }) => content.ownsSyncNames && isSyncNames(name))
+  await replaceInAutoConf(content, [...(checkedRecovery?.parameters ?? []), ...syncNames], log)
+}
+
+function isSyncNames(name: string): boolean {
+  return name.toLowerCase() === SYNC_NAMES
 }
 
 function fileParameters(content: MainFileContent): Parameters {
@@ -107,16 +116,23 @@ async function originalInDataDirectory({ postgresql }: Config): Promise<string |
 
 /**
  * ALTER SYSTEM beats our file: a forgotten primary_conninfo there would make a standby follow a dead server (spec postgres.md 2.12).
- * @param recovery what stands there from now on; one replacement, so that no reload finds a standby without a primary
+ * @param own what a server that does not read our file finds there; one replacement, so that no reload finds a standby without a primary
  */
-async function replaceInAutoConf(config: Config, recovery: readonly Parameter[], log: Log): Promise<void> {
+async function replaceInAutoConf(
+  { config, isReadElsewhere, ownsSyncNames }: MainFileContent,
+  own: readonly Parameter[],
+  log: Log,
+): Promise<void> {
   const path = autoConfPath(config)
   try {
     const present = await readFile(path, 'utf8')
-    const text = withRecoverySettings(present, recovery, isRecoverySetting)
+    const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsSyncNames && isSyncNames(name))
+    const text = withRecoverySettings(present, isReadElsewhere ? own : [], isOwned)
     if (text === present) return
     await replaceFile(path, text, await fileModeFor(path, config.postgresql.dataDir, 0o077))
+    if (ownsSyncNames && !isReadElsewhere && withRecoverySettings(present, [], isSyncNames) !== present)
+      log.warning(`Removed ${SYNC_NAMES} from ${path}: in synchronous mode only the agent sets it`)
   } catch (error) {
-    if (await exists(path)) log.error(`Failed to replace the recovery settings in ${path}: ${errorText(error)}`)
+    if (await exists(path)) log.error(`Failed to replace the agent's settings in ${path}: ${errorText(error)}`)
   }
 }

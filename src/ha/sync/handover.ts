@@ -1,0 +1,22 @@
+import { NameSet } from '../../cluster/name-set.ts'
+import { parseStandbyNames } from '../../cluster/standby-names.ts'
+import { observation, walPosition } from '../local-server.ts'
+import { knownSync, votersOf, writeSync } from './key.ts'
+import { type SyncScope, standbySamples } from './observe.ts'
+
+/**
+ * A server that is still being promoted has only cascading standbys, which PostgreSQL never calls synchronous, so the `sync` key
+ * may name no successor. They can be named all the same if they have all of this server's WAL and any later commit would wait for them.
+ */
+export async function nameCaughtUpStandbys(c: SyncScope): Promise<void> {
+  const seen = await observation(c)
+  const live = seen && parseStandbyNames(seen.synchronousStandbyNames)
+  if (!seen?.inRecovery || !live || live.count === 0) return
+  const caughtUp = standbySamples(c, seen).filter(({ isListed, lsn }) => isListed && lsn >= walPosition(seen))
+  if (caughtUp.length !== live.members.length) return
+  const voters = new NameSet(caughtUp.map(({ name }) => name))
+  const quorum = Math.max(voters.size - live.count, 0)
+  if (live.kind !== 'quorum' && quorum > 0) return
+  const sync = knownSync(c)
+  if (!voters.equals(votersOf(sync)) || quorum !== sync.quorum) await writeSync(c, c.name, voters, quorum)
+}

@@ -1,0 +1,21 @@
+import { NameSet } from '../../cluster/name-set.ts'
+import { did } from '../world.ts'
+import { knownSync, writeSync } from './key.ts'
+import type { SyncScope } from './observe.ts'
+import { forgetReadiness } from './readiness.ts'
+
+/**
+ * While ALTER SYSTEM overrode `synchronous_standby_names`, commits may have been acknowledged without the standbys in the `sync`
+ * key. They leave the key, and return by the usual steps once they have caught up.
+ * @returns false: the key could not be written, and the next cycle tries again
+ */
+export async function revokeAfterOverride(c: SyncScope): Promise<boolean> {
+  const value = c.configuration.syncOverride
+  if (value === null) return true
+  if (knownSync(c).voters.length > 0 && (await writeSync(c, c.name, new NameSet(), 0)) !== 'done') return false
+  did(c, 'undo ALTER SYSTEM', { parameter: 'synchronous_standby_names', value })
+  c.configuration.forgetSyncOverride()
+  forgetReadiness(c.memory)
+  c.sql.forgetObservation()
+  return true
+}

@@ -1,0 +1,58 @@
+import { elapsedMs, later } from '../../cluster/time.ts'
+import { observation } from '../local-server.ts'
+import { type Cycle, saw } from '../world.ts'
+import { type SyncScope, standbySamples } from './observe.ts'
+import { noteProgress } from './readiness.ts'
+import { conditionOf, isStalled, judgeStandbys, type ReplicationProgress } from './standby-progress.ts'
+
+/** The WAL writer flushes an asynchronous commit within three times `wal_writer_delay` (200 ms). */
+const RESAMPLE_MS = 800
+
+/** Samples the standbys' positions once per cycle. The choice of synchronous standbys reads the verdict from memory. */
+export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
+  const { memory, settings, clock } = c
+  const seen = await observation(c)
+  if (!seen || seen.inRecovery) return
+  const before = memory.sync.progress
+  const standbys = standbySamples(c, seen)
+  const progress = judgeStandbys(before, {
+    now: clock.now(),
+    primaryLsn: seen.primaryLsn,
+    standbys,
+    members: c.view.members.map(({ name }) => name),
+    replaceAfterMs: settings.retryTimeoutMs,
+    removeAfterMs: settings.ttlMs,
+  })
+  noteProgress(memory, progress)
+  reportChanges(c, before, progress)
+  const suspectedMs = standbys.flatMap(({ name, isListed }) => {
+    const { waiting, condition } = progress.standbys.get(name) ?? {}
+    const isSuspect = isListed && waiting && waiting.samples > 1 && condition?.kind !== 'removed'
+    return isSuspect ? [elapsedMs(waiting.since, clock.now())] : []
+  })
+  if (suspectedMs.length === 0) return
+  // Blocked clients write nothing more. New WAL shows whether the primary's disk and the other standbys still work.
+  await c.sql.nudgeWal(c.signal)
+  const leftMs = settings.retryTimeoutMs - Math.max(...suspectedMs)
+  if (leftMs > -2 * settings.loopWaitMs) c.alarm.set(later(clock.now(), Math.max(leftMs, RESAMPLE_MS)))
+}
+
+function reportChanges(
+  c: Pick<Cycle, 'clock' | 'journal' | 'log'>,
+  before: ReplicationProgress | null,
+  progress: ReplicationProgress,
+): void {
+  for (const [member, { condition, waiting, lsn }] of progress.standbys) {
+    if (isStalled(condition) === isStalled(conditionOf(before, member))) continue
+    if (isStalled(condition) && waiting) {
+      const stalledMs = Math.round(elapsedMs(waiting.since, c.clock.now()))
+      const lagBytes = progress.primaryLsn - lsn
+      const seconds = Math.round(stalledMs / 1000)
+      c.log.warning(`Synchronous standby ${member} has confirmed no WAL for ${seconds} s (${lagBytes} bytes behind)`)
+      saw(c, 'synchronous standby stalled', { member, stalledMs, lagBytes })
+    } else {
+      c.log.info(`Standby ${member} has caught up after a stall`)
+      saw(c, 'standby caught up', { member })
+    }
+  }
+}

@@ -1,0 +1,105 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+
+/** A standby that has stalled is second choice for this long after it has caught up, whatever its `sync_priority`. */
+const PROBATION_MS = 60_000
+/** Two samples far apart may only mean that the agent did not run between them. */
+const SAMPLES_MIN = 3
+
+export type StandbyCondition =
+  | { readonly kind: 'healthy' }
+  /** Stalled: chosen only if there are too few others. */
+  | { readonly kind: 'replaced' }
+  /** Stalled for so long that it counts as disconnected. */
+  | { readonly kind: 'removed' }
+  | { readonly kind: 'probation'; readonly until: Instant }
+
+export interface StandbyProgress {
+  readonly lsn: Lsn
+  /** It has been behind the primary at this same position since then; `null`: it has everything. */
+  readonly waiting: { readonly since: Instant; readonly samples: number } | null
+  readonly condition: StandbyCondition
+}
+
+export interface ReplicationProgress {
+  readonly primaryLsn: Lsn
+  readonly standbys: ReadonlyMap<string, StandbyProgress>
+}
+
+export interface StandbySample {
+  readonly name: string
+  /** The position that commits wait for: written, flushed or replayed, by `synchronous_commit`. */
+  readonly lsn: Lsn
+  /** It is in `synchronous_standby_names`. */
+  readonly isListed: boolean
+}
+
+export interface ProgressFacts {
+  readonly now: Instant
+  readonly primaryLsn: Lsn
+  /** Streaming members that may be synchronous. */
+  readonly standbys: readonly StandbySample[]
+  readonly members: readonly string[]
+  readonly replaceAfterMs: number
+  /** Without a replacement durability is at stake, so this is longer. */
+  readonly removeAfterMs: number
+}
+
+/** Which standbys have stopped confirming WAL, by this sample and the one before. Any progress resets the clock. */
+export function judgeStandbys(before: ReplicationProgress | null, facts: ProgressFacts): ReplicationProgress {
+  // Reconnecting does not clear a standby's record.
+  const standbys = new Map<string, StandbyProgress>()
+  for (const [name, known] of before?.standbys ?? [])
+    if (known.condition.kind !== 'healthy' && facts.members.includes(name))
+      standbys.set(name, { ...known, waiting: null })
+  for (const sample of facts.standbys) {
+    const known = before?.standbys.get(sample.name)
+    const continued = known?.lsn === sample.lsn ? known.waiting : null
+    const waiting =
+      sample.lsn < facts.primaryLsn
+        ? { since: continued?.since ?? facts.now, samples: (continued?.samples ?? 0) + 1 }
+        : null
+    const condition: StandbyCondition =
+      before && known
+        ? (stall(sample, waiting, before, facts) ?? recovery(known.condition, sample, before, facts))
+        : { kind: 'healthy' }
+    standbys.set(sample.name, { lsn: sample.lsn, waiting, condition })
+  }
+  return { primaryLsn: facts.primaryLsn, standbys }
+}
+
+function stall(
+  sample: StandbySample,
+  waiting: StandbyProgress['waiting'],
+  before: ReplicationProgress,
+  facts: ProgressFacts,
+): StandbyCondition | null {
+  if (!sample.isListed || waiting === null || waiting.samples < SAMPLES_MIN) return null
+  // If the primary's disk hangs too, its configuration cannot be written, and the `sync` key would stay without a standby.
+  if (facts.primaryLsn <= before.primaryLsn) return null
+  const stalledMs = elapsedMs(waiting.since, facts.now)
+  if (stalledMs >= facts.removeAfterMs) return { kind: 'removed' }
+  const canReplace = ({ name, lsn, isListed }: StandbySample): boolean =>
+    !isListed && lsn > sample.lsn && lsn > (before.standbys.get(name)?.lsn ?? lsn)
+  return stalledMs >= facts.replaceAfterMs && facts.standbys.some(canReplace) ? { kind: 'replaced' } : null
+}
+
+function recovery(
+  condition: StandbyCondition,
+  sample: StandbySample,
+  before: ReplicationProgress,
+  { now }: ProgressFacts,
+): StandbyCondition {
+  // Under load no standby is ever level with the primary: the previous sample's position is enough.
+  if (sample.lsn < before.primaryLsn) return condition
+  if (isStalled(condition)) return { kind: 'probation', until: later(now, PROBATION_MS) }
+  return condition.kind === 'probation' && now >= condition.until ? { kind: 'healthy' } : condition
+}
+
+export function isStalled({ kind }: StandbyCondition): boolean {
+  return kind === 'replaced' || kind === 'removed'
+}
+
+export function conditionOf(progress: ReplicationProgress | null, name: string): StandbyCondition {
+  return progress?.standbys.get(name)?.condition ?? { kind: 'healthy' }
+}

@@ -1,0 +1,116 @@
+import { roleClass } from '../../cluster/instance.ts'
+import { syncMode } from '../../cluster/settings.ts'
+import { errorText } from '../files.ts'
+import { textColumn } from '../sql.ts'
+import { managedLines } from './access-files.ts'
+import type { RunningParts } from './configuration.ts'
+import { SYNC_NAMES } from './main-file.ts'
+import { valueOf } from './parameters.ts'
+import { configurationLoadedAt, waitForLoad } from './pending-restart.ts'
+
+/** The server resolves `hba_file` and `ident_file` at its start, and pg_settings then forgets where they came from. */
+const ALTERED = `SELECT pg_catalog.lower(name) AS name, setting FROM pg_catalog.pg_settings
+WHERE sourcefile LIKE '%/postgresql.auto.conf'
+UNION SELECT name, setting FROM pg_catalog.pg_file_settings
+WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IN ('hba_file', 'ident_file') ORDER BY 1`
+
+const ACCESS_PARAMETERS = [
+  ['hba_file', 'pg_hba.conf'],
+  ['ident_file', 'pg_ident.conf'],
+] as const
+
+type Altered = ReadonlyMap<string, string>
+type OverrideParts = Pick<RunningParts, 'clock' | 'files' | 'log' | 'problems' | 'server' | 'settings' | 'sql'>
+
+/**
+ * postgresql.auto.conf (ALTER SYSTEM) takes precedence over the agent's file. `synchronous_standby_names` is removed from it in
+ * synchronous mode. Other overrides may be deliberate: they stay, and are reported.
+ */
+export class Overrides {
+  readonly #parts: OverrideParts
+  #checked = ''
+  #logged = ''
+  #failedAt: string | null = null
+  /** A `synchronous_standby_names` of ALTER SYSTEM under which this primary has run. */
+  syncOverride: string | null = null
+
+  constructor(parts: OverrideParts) {
+    this.#parts = parts
+  }
+
+  /** Before a new agent first writes the files, which removes the evidence. */
+  async adopt(signal: AbortSignal): Promise<void> {
+    const altered = this.#parts.files.isReadElsewhere ? null : await this.#altered(signal)
+    if (altered) this.#noteSyncOverride(altered)
+  }
+
+  /** Asks once per reload. @param loadedAt when the server last read its files */
+  async check(loadedAt: string | null, signal: AbortSignal): Promise<void> {
+    const { files, server, sql } = this.#parts
+    if (loadedAt === null || this.#checked === this.#mark(loadedAt) || server.state !== 'running' || files.custom)
+      return
+    let altered = await this.#altered(signal)
+    if (!altered) return
+    this.#checked = this.#mark(loadedAt)
+    if (this.#noteSyncOverride(altered)) {
+      await this.#undo(signal)
+      const reloadedAt = await configurationLoadedAt(sql, signal)
+      altered = await this.#altered(signal)
+      // It did not help: no further attempt before the next reload.
+      if (altered && this.#foreignSyncNames(altered) !== null) this.#failedAt = reloadedAt
+    }
+    if (altered) this.#report(altered)
+  }
+
+  #mark(loadedAt: string): string {
+    return loadedAt === this.#failedAt ? this.#checked : `${syncMode(this.#parts.settings())} ${loadedAt}`
+  }
+
+  async #altered(signal: AbortSignal): Promise<Altered | null> {
+    const rows = await this.#parts.sql.rows(ALTERED, [], signal)
+    return rows && new Map(rows.map((row) => [textColumn(row, 'name'), textColumn(row, 'setting')]))
+  }
+
+  #foreignSyncNames(altered: Altered): string | null {
+    const { files, settings } = this.#parts
+    const value = altered.get(SYNC_NAMES)
+    if (value === undefined || syncMode(settings()) === 'off') return null
+    return value === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? '') ? null : value
+  }
+
+  #noteSyncOverride(altered: Altered): boolean {
+    const value = this.#foreignSyncNames(altered)
+    if (value !== null && roleClass(this.#parts.server.role) === 'primary') this.syncOverride = value
+    return value !== null
+  }
+
+  async #undo(signal: AbortSignal): Promise<void> {
+    const { clock, files, log, server, sql } = this.#parts
+    try {
+      const before = await configurationLoadedAt(sql, signal)
+      await files.writeServerConfiguration(signal)
+      if (server.reload()) await waitForLoad(sql, before, clock, signal)
+    } catch (error) {
+      log.error(`Failed to remove ${SYNC_NAMES} from postgresql.auto.conf: ${errorText(error)}`)
+    }
+  }
+
+  #report(altered: Altered): void {
+    const { files, log, problems, settings } = this.#parts
+    const { parameters } = files.inForce
+    const isLocalCommit = ['off', 'local'].includes(altered.get('synchronous_commit') ?? '')
+    const unsafe = [
+      ...(this.#foreignSyncNames(altered) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
+      ...(isLocalCommit && syncMode(settings()) !== 'off' ? ['synchronous_commit (commits wait for no standby)'] : []),
+      ...ACCESS_PARAMETERS.filter(
+        ([name, file]) => altered.has(name) && managedLines(file, files.config(), parameters),
+      ).map(([name, file]) => `${name} (the configured rules are written to ${file})`),
+    ]
+    const text = `postgresql.auto.conf overrides ${unsafe.join(', ')}. Use ALTER SYSTEM RESET and reload`
+    if (problems.report('parameter_overridden', unsafe.length > 0 ? text : null)) log.error(text)
+    const configured = [...altered.keys()].filter((name) => name !== SYNC_NAMES && parameters.has(name)).join(', ')
+    if (configured !== '' && configured !== this.#logged)
+      log.warning(`postgresql.auto.conf (ALTER SYSTEM) takes precedence over the configured value of: ${configured}`)
+    this.#logged = configured
+  }
+}
