@@ -6,6 +6,7 @@ import * as lost from './lost-sessions.ts'
 import * as pause from './pause.ts'
 import * as replication from './replication.ts'
 import * as snapshots from './snapshots.ts'
+import * as standbys from './stalled-standbys.ts'
 import * as store from './store.ts'
 
 /** Every incident of the museum. */
@@ -13,6 +14,7 @@ export const MUSEUM: readonly Scenario[] = [
   ...Object.values(leases),
   ...Object.values(store),
   ...Object.values(replication),
+  ...Object.values(standbys),
   ...Object.values(failsafe),
   ...Object.values(idle),
   ...Object.values(pause),

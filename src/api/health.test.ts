@@ -48,7 +48,7 @@ const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look,
   ],
   ['primary with lock, crashed', statusOf({ state: 'crashed' }), NOT_ASKED, '+ + . . + . + . + . . + +'],
   ['primary with lock, unreachable', statusOf(), FAILED, '+ + . . + . + . + . . + +'],
-  ['lock held, still in recovery', statusOf({ role: 'promoted' }), seen(replicaSeen()), '+ + . + + . + . + + + + +'],
+  ['lock held, still in recovery', statusOf({ role: 'promoted' }), seen(replicaSeen()), '+ + . . + . + . + . + + +'],
   ['asynchronous replica', replicaStatus(), seen(replicaSeen()), '. . . + + . . . . + + + +'],
   [
     'replica with noloadbalance',

@@ -6,6 +6,7 @@ import { forgetTimeline, isPrimary, isPrimaryOrPromoting } from './local-server.
 import { releaseLock, stepAside } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { beginPrePromote, beginPromotion, forgetPrePromote, reserveTimeline } from './promotion.ts'
+import { finishSlowPromotion, freeStuckPromotion } from './stuck-promotion.ts'
 import { prepareSyncForPromotion, syncStep } from './sync/step.ts'
 import type { Cycle } from './world.ts'
 
@@ -42,6 +43,7 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   if (primary) {
     postgres.becomes('primary')
+    finishSlowPromotion(c)
     coordinator.announcePrimary()
     await syncStep(c)
     await maintainHistory(c)
@@ -49,7 +51,7 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   if (postgres.role === 'primary' || postgres.role === 'promoted') {
     await syncStep(c)
-    return reasons.already
+    return (await freeStuckPromotion(c)) ?? reasons.already
   }
   const objection = memory.lease.taken ? null : await whyNotPromoteOnInheritedLock(c)
   if (objection !== null) {

@@ -90,3 +90,22 @@ test('the fence is on for the promotion that follows a pre_promote script', asyn
   assert.ok(s.did('promote'))
   assert.equal(s.ha.fence.isRunning, true)
 })
+
+const FAILED_REQUESTS: readonly (readonly [string, Partial<Scene['server']>, isFenced: boolean])[] = [
+  ['is off if the request never reached the standby', {}, false],
+  ['stays on if PostgreSQL got the request', { role: 'promoted' }, true],
+  ['stays on if PostgreSQL does not show that it is still a standby', { reachable: false }, true],
+]
+
+for (const [title, after, isFenced] of FAILED_REQUESTS) {
+  test(`after a failed promotion the fence ${title}`, async () => {
+    const s = new Scene().leader(null)
+    s.ha.lifecycle.promote = async () => {
+      Object.assign(s.server, after)
+      return 'failed'
+    }
+    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+    assert.equal(s.ha.memory.promotion.failed, true)
+    assert.equal(s.ha.fence.isRunning, isFenced)
+  })
+}

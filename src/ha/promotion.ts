@@ -1,5 +1,6 @@
 import { clusterTimeline } from '../cluster/history.ts'
 import { longAction } from '../cluster/long-action.ts'
+import type { Instant } from '../cluster/time.ts'
 import { highestCredible, type Timeline, timeline } from '../cluster/timeline.ts'
 import { isLeader } from './lease.ts'
 import { isPrimary, observation } from './local-server.ts'
@@ -8,6 +9,7 @@ import type { Memory } from './memory.ts'
 import type { CycleResult } from './messages.ts'
 import { forgetDivergence, noteCheckpoint } from './recovery/divergence.ts'
 import { asLastLeader } from './status.ts'
+import type { PromotionReplay } from './stuck-promotion.ts'
 import { type Cycle, did, inStore } from './world.ts'
 
 /** The way from the lock to a primary. Written here only. */
@@ -20,9 +22,20 @@ export interface Promotion {
   readonly reserved: Timeline | null
   /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
   readonly begun: boolean
+  /** Of a promotion that outlasts the wait for it. */
+  readonly replay: PromotionReplay | null
+  /** When this member last gave up a stuck promotion. */
+  readonly handedOverAt: Instant | null
 }
 
-export const NO_PROMOTION: Promotion = { prePromote: 'none', failed: false, reserved: null, begun: false }
+export const NO_PROMOTION: Promotion = {
+  prePromote: 'none',
+  failed: false,
+  reserved: null,
+  begun: false,
+  replay: null,
+  handedOverAt: null,
+}
 
 type Known = Pick<Memory, 'promotion'>
 
@@ -39,6 +52,14 @@ export function forgetFailedPromotion(memory: Known): void {
   change(memory, { failed: false })
 }
 
+export function noteReplay(memory: Known, replay: PromotionReplay | null): void {
+  change(memory, { replay })
+}
+
+export function noteHandover(memory: Known, handedOverAt: Instant): void {
+  change(memory, { replay: null, handedOverAt })
+}
+
 /** The lock was lost before the script said yes: nothing is promoted. @returns false when it is too late for that */
 export function cancelPromotion({ memory, actions }: Pick<Cycle, 'memory' | 'actions'>): boolean {
   if (memory.promotion.prePromote !== 'running') return false
@@ -50,7 +71,8 @@ export function cancelPromotion({ memory, actions }: Pick<Cycle, 'memory' | 'act
 type Promoting = Pick<
   Cycle,
   'memory' | 'actions' | 'settings' | 'postgres' | 'lifecycle' | 'coordinator' | 'log' | 'clock' | 'journal' | 'signal'
->
+> &
+  Pick<Cycle, 'fence' | 'sql'>
 
 /** Asks the `pre_promote` script, which may take long. The next cycle promotes, or gives the lock away. */
 export function beginPrePromote(c: Promoting, begun: CycleResult): CycleResult {
@@ -62,7 +84,20 @@ export function beginPrePromote(c: Promoting, begun: CycleResult): CycleResult {
 
 /** Becomes a primary, beside the loop, which goes on renewing the lock (spec ha.md 9). */
 export function beginPromotion(c: Promoting, begins: Timeline, begun: CycleResult): CycleResult {
-  return beginOrBusy(c, longAction('promote'), begun, (signal) => promote(c, begins, signal))
+  return beginOrBusy(c, longAction('promote'), begun, async (signal) => {
+    const succeeded = await promote(c, begins, signal)
+    // No demotion follows when a standby loses the lock: the fence would kill it, or reset its host.
+    if (await staysStandby(c)) await c.fence.disable()
+    return succeeded
+  })
+}
+
+/** Certainly so. A server that got the request, or does not answer, may take writes at any moment and stays fenced. */
+async function staysStandby({ postgres, sql, signal }: Promoting): Promise<boolean> {
+  if (postgres.role === 'promoted' || postgres.role === 'primary') return false
+  if (!postgres.isAlive()) return true
+  const seen = await sql.look(signal)
+  return seen.kind === 'observed' && seen.observation.inRecovery
 }
 
 /** @returns whether it says yes, and this member still has the lock */
@@ -90,7 +125,7 @@ async function promote(c: Promoting, begins: Timeline, signal: AbortSignal): Pro
   if (memory.promotion.prePromote !== 'passed' && !(await askScript(c, signal))) return true
   // Between this look and the promotion there is no await: a lock lost meanwhile has cancelled the promotion, or comes after.
   if (signal.aborted || !isLeader(c)) return true
-  change(memory, { prePromote: 'none', begun: true })
+  change(memory, { prePromote: 'none', begun: true, replay: null })
   forgetDivergence(memory)
   coordinator.announcePromotion()
   const outcome = await lifecycle.promote(settings.loopWaitMs, signal, begins)

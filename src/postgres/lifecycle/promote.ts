@@ -1,4 +1,4 @@
-import { rm, writeFile } from 'node:fs/promises'
+import { unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
@@ -98,9 +98,14 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   const file = join(dataDir, 'promote')
   await notePromotion(dataDir, running)
   await writeFile(file, '', { mode: (await dataDirectoryModes(dataDir)).file })
-  // The file alone promotes nothing; the signal does, and up to it a lost lock still counts.
+  // Up to the signal a lost lock still counts.
   if (!signal.aborted && signalProcess(running.pid, 'SIGUSR1') === 'sent') return null
-  await rm(file, { force: true })
+  try {
+    await unlink(file)
+  } catch {
+    // The postmaster looks for the file at every SIGUSR1, also from its children. It has taken the request, or still can.
+    return null
+  }
   await forgetPromotion(dataDir)
   return signal.aborted ? 'it was cancelled' : 'PostgreSQL cannot be signalled'
 }

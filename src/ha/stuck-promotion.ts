@@ -1,0 +1,79 @@
+import type { Lsn } from '../cluster/lsn.ts'
+import { syncMode } from '../cluster/settings.ts'
+import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import type { Observation } from '../ports/postgres-sql.ts'
+import { demote } from './demotion.ts'
+import { noteGivenBack } from './leadership/free-lock.ts'
+import { successorHas } from './leadership/successors.ts'
+import { observation, walPosition } from './local-server.ts'
+import { type CycleResult, result } from './messages.ts'
+import { noteHandover, noteReplay } from './promotion.ts'
+import { nameCaughtUpStandbys } from './sync/handover.ts'
+import { type Cycle, did, saw } from './world.ts'
+
+/** Replay on a server that was told to promote and is still in recovery. */
+export interface PromotionReplay {
+  readonly lsn: Lsn
+  /** When replay was first seen at this position. */
+  readonly since: Instant
+  /** The journal has a stall of this promotion. */
+  readonly isReported: boolean
+}
+
+/** No client can write meanwhile, so a query that blocks replay gets no longer than this. */
+const BLOCKED_MS = 1000
+/** If promotion is slow on every member (a slow `restore_command`), they must not pass the lock around for ever. */
+const HANDOVER_EVERY_MS = 600_000
+
+/**
+ * A promotion ends only after all received WAL is replayed. If replay stands still, this terminates the sessions that block it;
+ * if that does not help, it hands the lock to a member that has the same WAL. @returns `null`: this member keeps the lock
+ */
+export async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
+  const { memory, settings, clock } = c
+  const seen = await observation(c)
+  if (!seen?.inRecovery || settings.paused) return null
+  const now = clock.now()
+  const { replay, handedOverAt } = memory.promotion
+  const since = replay?.lsn === seen.replayedLsn ? replay.since : now
+  const stalledMs = Math.round(elapsedMs(since, now))
+  const isStalled = stalledMs >= BLOCKED_MS
+  noteReplay(memory, { lsn: seen.replayedLsn, since, isReported: isStalled || replay?.isReported === true })
+  if (stalledMs < settings.retryTimeoutMs) c.alarm.set(later(now, BLOCKED_MS))
+  if (!isStalled) return null
+  if (!replay?.isReported) {
+    const pendingBytes = walPosition(seen) - seen.replayedLsn
+    c.log.warning(`Promotion has not finished and WAL replay stands still, with ${pendingBytes} bytes left to replay`)
+    saw(c, 'promotion stalled', { stalledMs, pendingBytes })
+  }
+  const pids = await c.sql.unblockReplay(c.signal)
+  if (pids.length > 0) {
+    c.log.warning(`Terminated the sessions that blocked WAL replay during promotion: pid ${pids.join(', ')}`)
+    did(c, 'terminate sessions blocking replay', { pids })
+  }
+  const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= HANDOVER_EVERY_MS
+  return mayHandOver && stalledMs >= settings.ttlMs ? handOver(c, seen) : null
+}
+
+async function handOver(c: Cycle, seen: Observation): Promise<CycleResult | null> {
+  // Until it has streamed, a restarted standby does not show how much WAL is on its disk.
+  if (seen.receivedLsn === 0) return null
+  if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c)
+  if (!(await successorHas(c, walPosition(seen)))) return null
+  // The promotion may have finished while the other members were asked.
+  c.sql.forgetObservation()
+  const again = await observation(c)
+  if (!again?.inRecovery || again.replayedLsn !== seen.replayedLsn) return null
+  c.log.warning('Promotion is stuck and another member has the same WAL. Demoting self.')
+  noteHandover(c.memory, c.clock.now())
+  noteGivenBack(c.memory, 'promotion', c.clock.now())
+  await demote(c, 'immediate', c.signal)
+  return result('stuck-promotion-handed-over')
+}
+
+/** The server has left recovery. The journal's `promote` step only says when the agent stopped waiting for that. */
+export function finishSlowPromotion(c: Pick<Cycle, 'memory' | 'journal'>): void {
+  if (c.memory.promotion.replay === null) return
+  noteReplay(c.memory, null)
+  saw(c, 'promotion finished')
+}
