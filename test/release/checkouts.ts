@@ -1,0 +1,26 @@
+import { execFile } from 'node:child_process'
+import { mkdirSync, symlinkSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+
+const LIMIT_MS = 10 * 60_000
+
+export async function sh(cwd: string, script: string, ...args: readonly string[]): Promise<string> {
+  const options = { cwd, timeout: LIMIT_MS, maxBuffer: 1 << 24 }
+  return (await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', script, 'bash', ...args], options)).stdout
+}
+
+/** Builds the agent and matriarchctl of an earlier commit. */
+export async function buildRelease(commit: string, into: string): Promise<void> {
+  mkdirSync(into)
+  await sh('.', 'git archive "$1" | tar -x -C "$2"', commit, into)
+  symlinkSync(resolve('node_modules'), join(into, 'node_modules'))
+  await sh(into, 'node scripts/build.mjs dist/matriarch.cjs dist/matriarchctl.cjs')
+}
+
+/** A repository with the sources as they are now, uncommitted changes included, and nothing installed or built. */
+export async function freshClone(into: string): Promise<void> {
+  mkdirSync(into)
+  await sh('.', 'git ls-files -zco --exclude-standard | tar -c --ignore-failed-read --null -T - | tar -x -C "$1"', into)
+  await sh(into, 'git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -qm Sources')
+}

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { Cluster } from '../../lab/cluster.ts'
+import { run } from '../../lab/ctl.ts'
+import { until } from '../../lab/wait.ts'
+import { freshClone, sh } from './checkouts.ts'
+
+const HEAL_MS = 90_000
+
+const SOURCES = {
+  'a git URL': async (clone: string) => `git+file://${clone}`,
+  'a package made in a fresh clone': async (clone: string) =>
+    join(clone, (await sh(clone, 'npm pack --silent')).trim()),
+}
+
+for (const [title, sourceOf] of Object.entries(SOURCES)) {
+  test(`installed by npm from ${title}, it runs a failover`, async (t) => {
+    const cluster = await Cluster.create({
+      checkout: process.cwd(),
+      scope: 'installed',
+      members: ['n1', 'n2'],
+      timing: { ttl: 7, loopWait: 1, retryTimeout: 3 },
+      purpose: 'npm',
+    })
+    t.after(() => cluster.destroy())
+    const [clone, project] = [join(cluster.folder, 'clone'), join(cluster.folder, 'project')]
+    await freshClone(clone)
+    mkdirSync(project)
+    writeFileSync(join(project, 'package.json'), '{}')
+    await sh(project, 'npm install --prefer-offline --no-audit "$1" && rm -r "$2"', await sourceOf(clone), clone)
+    const bin = join(project, 'node_modules/.bin')
+
+    for (const member of cluster.members) member.useAgent([join(bin, 'matriarch'), '{cfg}'])
+    await cluster.bootstrap(HEAL_MS)
+    const [n1, n2] = [cluster.member('n1'), cluster.member('n2')]
+    await n1.sql('CREATE TABLE kept AS SELECT 1 AS id')
+    await until('n2 has the row', HEAL_MS, () => n2.sql('TABLE kept'))
+    await n1.killHost()
+    await cluster.writable(HEAL_MS, { otherThan: n1 })
+    assert.deepEqual(await n2.sql('DELETE FROM kept RETURNING id'), [{ id: 1 }])
+    assert.match((await run(cluster, join(bin, 'matriarchctl'), ['-c', n2.configFile, 'list'])).stdout, /n2 .*Leader/)
+    const imports = `import('matriarch').then((library) => console.log(typeof library.MatriarchClient))`
+    assert.equal(await sh(project, 'node -e "$1"', imports), 'function\n')
+  })
+}
