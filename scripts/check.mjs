@@ -26,6 +26,7 @@ const STORES = [undefined, 'etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zoo
 
 const { values: options } = parseArgs({
   options: {
+    all: { type: 'boolean', default: false },
     fast: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true, default: [] },
@@ -94,6 +95,7 @@ const SUITES = [
   { name: 'day-two', title: 'the operator: Helm chart, backups, clones, standby clusters, plugin', run: runDayTwo },
   { name: 'zookeeper', title: 'tests with ZooKeeper, and acceptance tests on it', run: runZooKeeper },
   { name: 'patroni', title: 'members of Patroni beside ours', run: runPatroni },
+  { name: 'release', title: 'installation by npm, and a rolling upgrade from the last release', run: runRelease },
   { name: 'packages', title: 'packages, unpacked', run: runPackages },
   { name: 'upgrade', title: 'a new major version of PostgreSQL, and back', run: runUpgrade },
   { name: 'installation', title: 'installation on fresh Debian hosts', run: runInstallation },
@@ -106,6 +108,27 @@ const ESSENTIAL = ['life', 'outages']
 /** On each of the others, for the sake of time; `--only acceptance --dcs NAME` runs all of them there. */
 const LIFE = ['life']
 
+const SKIPPED = { passed: 0, failed: 0, skipped: 1 }
+/** A suite whose server or package cannot be had. CI must not pass without it. */
+const MISSING = process.env.CI === 'true' ? { passed: 0, failed: 1, skipped: 0 } : SKIPPED
+
+/** Test files that only `--all`, or `--only` with their suite, would have run. */
+const leftOut = []
+
+const runsWhole = (suite) => options.all || options.only.includes(suite)
+
+/** The test files below test/SUITE that this run includes. */
+function selected(suite, isShort) {
+  const files = tests(`test/${suite}`)
+  if (runsWhole(suite)) return files
+  leftOut.push(...files.filter((file) => !isShort(file)))
+  return files.filter(isShort)
+}
+
+function runRelease() {
+  return runTests(tests('test/release'), { limit: 15 * MINUTE, atOnce: 2 })
+}
+
 function runUnit() {
   const env = options.quick ? {} : { PATH: pathWithPromtool() }
   // Some wait for sockets and processes: others use the processors meanwhile.
@@ -114,7 +137,7 @@ function runUnit() {
 
 /** On the real thing, which may have to be fetched. Where it cannot be had, one line says why. */
 async function runConsul() {
-  if (!hasConsul()) return { passed: 0, failed: 0, skipped: 1 }
+  if (!hasConsul()) return MISSING
   const adapter = await runTests(tests('src').filter(isConsul), { limit: 8 * MINUTE, atOnce: 1 })
   const clusters = await runAcceptance('consul', LIFE)
   return Object.fromEntries(Object.keys(adapter).map((key) => [key, adapter[key] + clusters[key]]))
@@ -123,13 +146,13 @@ async function runConsul() {
 function hasConsul() {
   const { program, missing } = findConsul()
   if (program) process.env.CONSUL = program
-  else process.stdout.write(`    skipped: no Consul here: ${missing}\n`)
+  else process.stdout.write(`    missing: no Consul here: ${missing}\n`)
   return program !== undefined
 }
 
 /** On a real API server, which is installed once. Where it cannot be had, one line says why. */
 async function runKubernetes() {
-  if (!hasApiServer()) return { passed: 0, failed: 0, skipped: 1 }
+  if (!hasApiServer()) return MISSING
   const adapter = await runTests(tests('src').filter(isKubernetes), { limit: 8 * MINUTE, atOnce: 1 })
   const clusters = await runAcceptance('kubernetes', LIFE)
   const pods = await runTests(tests('test/kubernetes'), { limit: 15 * MINUTE, atOnce: 1 })
@@ -138,22 +161,20 @@ async function runKubernetes() {
 
 /** What the chart makes; asked for by name, the stories with clusters too. */
 function runDayTwo() {
-  if (!hasApiServer()) return { passed: 0, failed: 0, skipped: 1 }
-  const files = tests('test/day-two').filter(
-    (file) => options.only.includes('day-two') || file.endsWith('/chart.test.js'),
-  )
+  if (!hasApiServer()) return MISSING
+  const files = selected('day-two', (file) => file.endsWith('/chart.test.js'))
   return runTests(files, { limit: 60 * MINUTE, atOnce: 1 })
 }
 
 function hasApiServer() {
   const { folder, missing } = findKubernetes()
   if (folder) process.env.KUBERNETES_BIN = folder
-  else process.stdout.write(`    skipped: no control plane of Kubernetes here: ${missing}\n`)
+  else process.stdout.write(`    missing: no control plane of Kubernetes here: ${missing}\n`)
   return folder !== undefined
 }
 
 async function runZooKeeper() {
-  if (!hasZooKeeper()) return { passed: 0, failed: 0, skipped: 1 }
+  if (!hasZooKeeper()) return MISSING
   const adapter = await runTests(tests('src').filter(isZooKeeper), { limit: 8 * MINUTE, atOnce: 1 })
   const clusters = await runAcceptance('zookeeper', LIFE)
   return Object.fromEntries(Object.keys(adapter).map((key) => [key, adapter[key] + clusters[key]]))
@@ -162,7 +183,7 @@ async function runZooKeeper() {
 function hasZooKeeper() {
   const { folder, missing } = findZooKeeper()
   if (folder) process.env.ZOOKEEPER = folder
-  else process.stdout.write(`    skipped: no ZooKeeper here: ${missing}\n`)
+  else process.stdout.write(`    missing: no ZooKeeper here: ${missing}\n`)
   return folder !== undefined
 }
 
@@ -170,30 +191,28 @@ function hasZooKeeper() {
 function runPatroni() {
   const { folder, missing } = findPatroni()
   if (!folder) {
-    process.stdout.write(`    skipped: no Patroni here: ${missing}\n`)
-    return { passed: 0, failed: 0, skipped: 1 }
+    process.stdout.write(`    missing: no Patroni here: ${missing}\n`)
+    return MISSING
   }
-  if (FINDS[options.dcs]?.() === false) return { passed: 0, failed: 0, skipped: 1 }
-  for (const version of options.only.includes('patroni') ? OLDER_PATRONIS : []) {
+  if (FINDS[options.dcs]?.() === false) return MISSING
+  for (const version of runsWhole('patroni') ? OLDER_PATRONIS : []) {
     const older = findPatroni(version)
     if (!older.folder) process.stdout.write(`    no Patroni ${version} here: ${older.missing}\n`)
   }
-  const files = tests('test/patroni').filter(
-    (file) => options.only.includes('patroni') || file.endsWith('/migration.test.js'),
-  )
+  const files = selected('patroni', (file) => file.endsWith('/migration.test.js'))
   const env = { MATRIARCH_TEST_DCS: options.dcs ?? 'etcd3', PATRONI: folder }
   return runTests(files, { limit: 60 * MINUTE, atOnce: 2, env })
 }
 
 /** With two major versions; asked for by name, with all faults and traps. Where the newer one cannot be had, one line says why. */
 function runUpgrade() {
-  const { binDir, major, missing } = findNewerPostgres()
+  const { binDir, major, missing, notPermitted } = findNewerPostgres()
   if (!binDir) {
-    process.stdout.write(`    skipped: no newer PostgreSQL here: ${missing}\n`)
-    return { passed: 0, failed: 0, skipped: 1 }
+    process.stdout.write(`    missing: no newer PostgreSQL here: ${missing}\n`)
+    return notPermitted ? SKIPPED : MISSING
   }
   const env = { MATRIARCH_TEST_DCS: 'etcd3', MATRIARCH_NEWER_PG: binDir, MATRIARCH_NEWER_MAJOR: major }
-  const files = tests('test/upgrade').filter((file) => options.only.includes('upgrade') || !file.includes('/long/'))
+  const files = selected('upgrade', (file) => !file.includes('/long/'))
   return runTests(files, { limit: 30 * MINUTE, atOnce: 1, env })
 }
 
@@ -211,8 +230,8 @@ async function runPackages() {
     for (const [kind, architecture] of kinds) {
       const status = await makePackage(folder, ['--only', kind, '--arch', architecture], folder)
       if (status === UNREACHABLE) {
-        process.stdout.write('    skipped: the npm registry does not give what belongs into a package\n')
-        return { passed: 0, failed: 0, skipped: 1 }
+        process.stdout.write('    missing: the npm registry does not give what belongs into a package\n')
+        return MISSING
       }
       if (status !== 0) return { passed: 0, failed: 1, skipped: 0 }
     }
@@ -230,8 +249,8 @@ function makePackage(out, args, TMPDIR) {
 /** The packages as users get them, hardly compressed. Where they or the hosts cannot be had, one line says why. */
 async function runInstallation() {
   const skipped = (reason) => {
-    process.stdout.write(`    skipped: no fresh Debian hosts here: ${reason}\n`)
-    return { passed: 0, failed: 0, skipped: 1 }
+    process.stdout.write(`    missing: no fresh Debian hosts here: ${reason}\n`)
+    return MISSING
   }
   const obstacle = whyNoHosts()
   if (obstacle !== null) return skipped(obstacle)
@@ -290,7 +309,7 @@ function runFor(limit, script, env = {}) {
 }
 
 function runAcceptance(dcs, names) {
-  if (FINDS[dcs]?.() === false) return { passed: 0, failed: 0, skipped: 1 }
+  if (FINDS[dcs]?.() === false) return MISSING
   const files = tests('test/acceptance').filter(
     (file) => !names || names.some((name) => file.endsWith(`/${name}.test.js`)),
   )
@@ -523,7 +542,7 @@ async function main() {
   const wrong =
     unknown.length > 0 || (options.pg !== undefined && !MAJORS.includes(options.pg)) || !STORES.includes(options.dcs)
   if (options.help || wrong) {
-    const text = `usage: ./check [--fast] [--quick] [--only ${names.join('|')}] [--node 22|24] [--pg ${MAJORS.join('|')}] [--dcs ${STORES.slice(1).join('|')}]\n`
+    const text = `usage: ./check [--all] [--fast] [--quick] [--only ${names.join('|')}] [--node 22|24] [--pg ${MAJORS.join('|')}] [--dcs ${STORES.slice(1).join('|')}]\n`
     ;(wrong ? process.stderr : process.stdout).write(text)
     return wrong ? 2 : 0
   }
@@ -560,6 +579,9 @@ async function main() {
     add(suite.title, await suite.run(), startedAt)
     if (process.exitCode === 130) return 130
   }
+  for (const file of leftOut)
+    process.stdout.write(`left out, ./check --all runs it: ${file.slice(BUILT.length + 1).replace(/js$/, 'ts')}\n`)
+  total.skipped += leftOut.length
   if (allFailures.length > 0) process.stdout.write(`\n${allFailures.join('\n')}\n`)
   process.stdout.write(`\n${describe(total)}\n`)
   return total.failed > 0 ? 1 : 0

@@ -14,7 +14,7 @@ export function findNewerPostgres() {
   if (!(major < Number(NEWER))) return { missing: `these tests need one before ${NEWER}, and have ${major || 'none'}` }
   // Its programs know their place by its whole path, and run as another user than root.
   if (process.getuid() === 0 && !isOpenToAll(process.cwd()))
-    return { missing: `${process.cwd()} is closed to the user that runs the servers` }
+    return { missing: `${process.cwd()} is closed to the user that runs the servers`, notPermitted: true }
   try {
     return { binDir: otherPostgres(NEWER), major: NEWER }
   } catch (error) {
