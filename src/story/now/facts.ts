@@ -1,4 +1,5 @@
 import type { Position, Verdict } from '../../cluster/journal-event.ts'
+import type { ProblemCode } from '../../cluster/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
@@ -75,8 +76,17 @@ export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
   return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
 }
 
+/** What keeps a member from taking the lock even if it wins the election. Failing writes at one member, as in a full DCS, count for all. */
+function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
+  const reporters = (code: ProblemCode): readonly string[] =>
+    members.filter(({ report }) => report?.problems.some((one) => one.code === code)).map(({ name }) => name)
+  if (reporters('dcs_write_fails').length > 0) return 'needs a DCS that accepts writes'
+  return reporters('dcs_outdated').includes(member) ? 'has found the DCS outdated' : null
+}
+
 /** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
 export function candidateWords({ members }: ClusterFacts, { member, verdict, detail }: Candidate): string {
+  if (verdict === 'fit') return dcsObstacle(members, member) ?? verdictWords({ verdict })
   const report = members.find(({ name }) => name === member)?.report
   if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
   return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
@@ -86,6 +96,8 @@ export function candidateWords({ members }: ClusterFacts, { member, verdict, det
 export function successors({ candidates, members, view }: ClusterFacts): readonly string[] {
   const lsnOf = (name: string): number => members.find((member) => member.name === name)?.report?.lsn ?? 0
   const priorityOf = (name: string): number => failoverPriority(memberNamed(view, name)?.data.tags ?? {})
-  const fit = candidates.filter(({ verdict }) => verdict === 'fit').map(({ member }) => member)
+  const fit = candidates
+    .filter(({ member, verdict }) => verdict === 'fit' && dcsObstacle(members, member) === null)
+    .map(({ member }) => member)
   return fit.sort((a, b) => lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a))
 }

@@ -413,6 +413,14 @@ describe('the diagnosis of a sick cluster', () => {
     assert.equal(verdict.sentence, 'No member can take or renew the lock until the DCS answers again.')
   })
 
+  test('a member that cannot take the lock in the DCS is no successor', () => {
+    const able = (code: string): readonly string[] =>
+      stateOf(factsOf({ members: { n2: replica({ problems: [{ code, text: 'x' }] }) } })).members.flatMap(
+        ({ name, takeover }) => (takeover?.can ? [name] : []),
+      )
+    assert.deepEqual([able('dcs_outdated'), able('dcs_write_fails')], [['n3'], []])
+  })
+
   test('a member whose agent answers is not said to be silent', () => {
     const members = { n3: replica({ state: 'start failed', xlog: null }) }
     const state = stateOf(factsOf({ members, facts: { candidates: [{ member: 'n3', verdict: 'unreachable' }] } }))

@@ -2,7 +2,15 @@ import { pending } from '../../cluster/failover-request.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
-import { type ClusterFacts, candidateWords, type HeardMember, leaderOf, leads, type SeenMember } from './facts.ts'
+import {
+  type ClusterFacts,
+  candidateWords,
+  type HeardMember,
+  leaderOf,
+  leads,
+  type SeenMember,
+  successors,
+} from './facts.ts'
 import { ifLeaderIsLost, type Problem, problemsOf, withVerdict } from './problems.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
@@ -124,7 +132,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
       isLeader || !candidate
         ? null
         : {
-            can: candidate.verdict === 'fit',
+            can: successors(facts).includes(name),
             words: candidateWords(facts, candidate),
           },
     slots: report?.slots ?? [],
