@@ -33,6 +33,7 @@ for (const [name, style] of Object.entries(STYLES)) {
     const clocks = { host: new HostClock(scheduler, 0, -1000), observer: new Process(scheduler, { wakesCode: true }) }
     const clock: Clock = new ProcessClock(clocks.host, clocks.observer)
     const stores = new Map<string, StoreService>()
+    let opened = 0
     keepTimeGoing(scheduler)
     return {
       clock,
@@ -45,7 +46,7 @@ for (const [name, style] of Object.entries(STYLES)) {
         const store = stores.get(tree) ?? new StoreService(scheduler, network, rng.fork(tree), style)
         stores.set(tree, store)
         const process = new Process(scheduler, { wakesCode: true })
-        const client = { name: member, incarnation: `${member}#1`, store, process, clock: clocks.host }
+        const client = { name: member, incarnation: `${member}#${++opened}`, store, process, clock: clocks.host }
         const dcs = createSimDcs(client, new LogBook())
         dcs.configure({ ttlMs: 20_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 })
         return dcs

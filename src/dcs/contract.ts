@@ -7,12 +7,13 @@ import { timeline } from '../cluster/timeline.ts'
 import { type ClusterView, isEmptyView } from '../cluster/view.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { Dcs, StoreEvent, StoreOutcome } from '../ports/dcs.ts'
+import type { RevocableLock } from '../ports/peer-lease.ts'
 
 /** What a suite needs of an adapter: fresh trees, members in them, and their clock. */
 export interface StoreUnderTest {
   readonly clock: Clock
   /** Connects a member to the tree of that name; the same name again is the same tree. Closed by the suite. */
-  readonly open: (tree: string, member: string) => Promise<Dcs>
+  readonly open: (tree: string, member: string) => Promise<Dcs & RevocableLock>
   /** Lets so much time pass for the store and the members. */
   readonly pass: (ms: number) => Promise<void>
   /** The least ttl that the store accepts. */
@@ -62,7 +63,7 @@ export function storeContract(name: string, make: () => Promise<StoreUnderTest>)
 interface World {
   readonly store: StoreUnderTest
   readonly budget: (ms?: number) => Budget
-  readonly member: (name: string) => Promise<Dcs>
+  readonly member: (name: string) => Promise<Dcs & RevocableLock>
 }
 
 type Rule = (world: World) => Promise<void>
@@ -82,6 +83,9 @@ const RULES: readonly (readonly [string, Rule])[] = [
   ['1.3 renew is refused once somebody else has the lock', renewRefused],
   ['1.3 take writes the lock whoever has it', takeAnyway],
   ['1.3 release deletes only a lock of our own', releaseOwn],
+  ['revocation frees the lock at once, and neither a rewrite nor a second revocation undoes that', revocationWins],
+  ['revocation is refused after a rewrite, and after a renewal by a restarted agent', rewriteWins],
+  ['revocation and rewrite at the same time: exactly one is done', revocationOrRewrite],
   ['1.7 the leader key expires a ttl after the last renewal, not before', lockExpiry],
   ['1.7 a member key expires with its member', memberExpiry],
   ['1.7 a member key lives as long as its member touches it', touchKeeps],
@@ -497,4 +501,50 @@ function listen(dcs: Dcs): StoreEvent[] {
 async function soon(world: World, what: string, holds: () => boolean): Promise<void> {
   for (let i = 0; i < 100 && !holds(); i += 1) await world.store.pass(20)
   assert.ok(holds(), what)
+}
+
+async function initialized({ member, budget }: World): Promise<readonly [Dcs & RevocableLock, Dcs & RevocableLock]> {
+  const [a, b] = [await member('a'), await member('b')]
+  value(await a.writeInitialize('7000000000000000001', { createOnly: false }, budget()))
+  await Promise.all([viewOf(a, budget()), viewOf(b, budget())])
+  return [a, b]
+}
+
+async function revocationWins(world: World): Promise<void> {
+  const { budget } = world
+  const [a, b] = await initialized(world)
+  value(await a.acquire(budget()))
+  const armed = value(await a.rewriteLock(a.ownLockVersion(), budget()))
+  assert.equal(a.ownLockVersion(), armed)
+  value(await b.revokeLock('a', armed, budget()))
+  assert.equal((await a.rewriteLock(armed, budget())).kind, 'refused')
+  assert.equal((await b.revokeLock('a', armed, budget())).kind, 'refused')
+  value(await b.acquire(budget()))
+  assert.equal((await a.rewriteLock(armed, budget())).kind, 'refused')
+  assert.equal((await a.revokeLock('a', armed, budget())).kind, 'refused')
+  assert.equal((await viewOf(b, budget())).leader?.name, 'b')
+}
+
+async function rewriteWins(world: World): Promise<void> {
+  const { budget } = world
+  const [a, b] = await initialized(world)
+  value(await a.acquire(budget()))
+  const first = value(await a.rewriteLock(a.ownLockVersion(), budget()))
+  const second = value(await a.rewriteLock(first, budget()))
+  assert.equal((await b.revokeLock('a', first, budget())).kind, 'refused')
+  const restarted = await world.member('a')
+  value(await restarted.renew(await viewOf(restarted, budget()), budget(), false))
+  assert.equal((await b.revokeLock('a', second, budget())).kind, 'refused')
+}
+
+async function revocationOrRewrite(world: World): Promise<void> {
+  const { budget } = world
+  const [a, b] = await initialized(world)
+  for (let round = 0; round < 6; round++) {
+    value(await a.take(budget()))
+    const armed = value(await a.rewriteLock(null, budget()))
+    const rivals = [() => a.rewriteLock(armed, budget()), () => b.revokeLock('a', armed, budget())]
+    const outcomes = await Promise.all((round % 2 === 0 ? rivals : rivals.toReversed()).map((begin) => begin()))
+    assert.deepEqual(outcomes.map(({ kind }) => kind).sort(), ['done', 'refused'])
+  }
 }

@@ -21,7 +21,7 @@ type Operation = Readonly<Record<string, string>> & { readonly Verb: string }
  */
 export function transaction(
   prefix: string,
-  { key, to }: Write,
+  { key, to, strictVersion }: Write,
   conditions: readonly Exclude<Condition, { readonly kind: 'text' }>[],
   { session, frees }: { readonly session: string | null; readonly frees: boolean },
 ): string {
@@ -34,7 +34,8 @@ export function transaction(
   const Key = name(key)
   const Value = Buffer.from(to?.text ?? '', 'utf8').toString('base64')
   const changes: Operation[] = []
-  if (to === null || frees) changes.push({ Verb: 'delete', Key })
+  // Consul keeps the index of a key that is written with what it has already.
+  if (to === null || frees || strictVersion) changes.push({ Verb: 'delete', Key })
   if (to) changes.push(session === null ? { Verb: 'set', Key, Value } : { Verb: 'lock', Key, Value, Session: session })
   return printJson([...checks, ...changes].map((KV) => ({ KV })))
 }

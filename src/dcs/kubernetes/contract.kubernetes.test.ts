@@ -20,6 +20,7 @@ describe('kubernetes', { skip }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'kubernetes-test-'))
   let server: Kubernetes
   const log = new LogBook()
+  const pods = new Set<string>()
   before(async () => {
     server = await Kubernetes.create({ binary: binary ?? '', etcd: process.env['ETCD'] ?? 'etcd', folder })
     await server.start()
@@ -161,7 +162,9 @@ describe('kubernetes', { skip }, () => {
       const namespace = `${useEndpoints ? 'e' : 'c'}-${scope}`.slice(0, 60).replace(/-$/, '')
       await server.ask('POST', '/api/v1/namespaces', { metadata: { name: namespace } })
       const labels = { application: 'patroni', 'cluster-name': scope.slice(0, 60).replace(/-$/, '') }
-      await server.createPod(member, labels, { namespace })
+      // A restarted agent finds its pod.
+      if (!pods.has(`${namespace}/${member}`)) await server.createPod(member, labels, { namespace })
+      pods.add(`${namespace}/${member}`)
       const parsed = parseKubernetesOptions({
         labels: { application: 'patroni' },
         namespace,

@@ -1,5 +1,6 @@
 import { type StoredValue, type Version, version } from '../../cluster/stored.ts'
 import { elapsedMs } from '../../cluster/time.ts'
+import { KEYS } from '../../cluster/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import { Session } from '../../raft/client/session.ts'
@@ -100,6 +101,8 @@ export class RaftTree implements Tree {
   async keep({ key, text, session, always }: Held, budget: Budget): Promise<KeepOutcome> {
     const lease = this.#lease
     if (lease === null) return { kind: 'not-held' }
+    // Binding keeps the version, and replicas may still revoke the version that an earlier agent announced.
+    if (key === KEYS.leader && session !== lease) return { kind: 'not-held' }
     const term = this.#term
     const isFresh = term !== null && elapsedMs(term.sentAt, this.#deps.clock.now()) < this.#timing.loopWaitMs / 2
     if (!always && isFresh && session === lease) return { kind: 'kept', lease: term }

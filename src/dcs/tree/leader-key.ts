@@ -24,6 +24,9 @@ export class LeaderKey {
    * look at it in the same step. Until then the lock is not ours to use, also where the answer to its acquisition was lost.
    */
   #unproven: readonly Condition[] | null = null
+  /** A rewrite beside a release would change the version that the release is conditional on, and the key would stay. */
+  readonly #rewrites = new Set<Promise<unknown>>()
+  #releases = 0
 
   constructor(tree: Tree, name: string, log: Log) {
     this.#tree = tree
@@ -84,8 +87,46 @@ export class LeaderKey {
     }
   }
 
-  /** Only this incarnation of the key: a late release must not delete a lock that was taken again since. */
+  /** See `RevocableLock`. */
+  async rewrite(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>> {
+    if (this.isUnproven || this.#releases > 0)
+      return { kind: 'unknown', reason: 'the leader key is being taken or released' }
+    const to = { text: this.#name, onSession: true }
+    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: this.#name }]]
+    const writing = this.#tree.write({ key: LEADER, to, when, effort: 'once', strictVersion: true }, budget)
+    this.#rewrites.add(writing)
+    const outcome = await writing.finally(() => this.#rewrites.delete(writing))
+    if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
+    if (outcome.kind === 'not-applied' && outcome.present?.text !== this.#name)
+      return { kind: 'refused', reason: ownerWords(outcome.present?.text) }
+    // An adapter that lost an answer takes our name in the key for success. Here only a new version is.
+    if (outcome.kind === 'not-applied' || outcome.version === null || outcome.version === replaces)
+      return { kind: 'unknown', reason: 'the DCS did not confirm a new version of the leader key' }
+    return { kind: 'done', value: outcome.version }
+  }
+
+  /** See `RevocableLock`. */
+  async revoke(leader: string, version: Version, budget: Budget): Promise<StoreOutcome> {
+    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: leader }, asRead(LEADER, version)]]
+    const outcome = await this.#tree.write({ key: LEADER, to: null, when, effort: 'once', strictVersion: true }, budget)
+    if (outcome.kind === 'applied') return DONE
+    if (outcome.kind !== 'not-applied') return { kind: 'unknown', reason: outcome.reason }
+    const owner = outcome.present?.text
+    return { kind: 'refused', reason: owner === leader ? `${leader} has rewritten the leader key` : ownerWords(owner) }
+  }
+
   async release(budget: Budget): Promise<StoreOutcome> {
+    this.#releases += 1
+    try {
+      if (this.#rewrites.size > 0) await Promise.all(this.#rewrites)
+      return await this.#release(budget)
+    } finally {
+      this.#releases -= 1
+    }
+  }
+
+  /** Only this incarnation of the key: a late release must not delete a lock that was taken again since. */
+  async #release(budget: Budget): Promise<StoreOutcome> {
     const { copy } = this.#tree
     const known = copy?.get(LEADER)
     const refused: StoreOutcome = { kind: 'refused', reason: 'the leader key is not ours' }
@@ -141,6 +182,10 @@ export class LeaderKey {
     if (outcome.kind !== 'not-applied' || outcome.present?.text !== this.#name) return null
     return outcome.present.session === this.#tree.session ? outcome.lease : null
   }
+}
+
+function ownerWords(owner: string | undefined): string {
+  return owner === undefined ? 'the leader key is gone' : `${owner} has the leader key`
 }
 
 function asLease(

@@ -3,6 +3,7 @@ import type { ClusterView } from '../../cluster/view.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Dcs, DcsTiming, StoreOutcome } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
+import type { RevocableLock } from '../../ports/peer-lease.ts'
 
 /**
  * `member`: holds a lease, keeps a copy of the tree that a watch feeds, may take the lock.
@@ -19,7 +20,7 @@ export type StartOutcome =
   | { readonly kind: 'fatal'; readonly text: string }
 
 /** A store as the agent and the command-line tool open it. Creating one does nothing; `start` connects. */
-export interface Store extends Dcs {
+export interface Store extends Dcs, RevocableLock {
   /** Waits, for ever unless the signal ends it, until the store can be used. Logs `waiting on ...` every 5 s. */
   start(signal: AbortSignal): Promise<StartOutcome>
   /** One read of every group below the prefix, by number: for a formation of which the prefix names no group. */

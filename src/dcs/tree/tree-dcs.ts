@@ -114,6 +114,19 @@ export class TreeDcs implements Store {
     return this.#lock?.release(budget) ?? NO_LOCK
   }
 
+  ownLockVersion(): Version | null {
+    const known = this.#tree.copy?.get(KEYS.leader)
+    return known?.text === this.#name ? known.version : null
+  }
+
+  async rewriteLock(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>> {
+    return this.#lock?.rewrite(replaces, budget) ?? NO_LOCK
+  }
+
+  async revokeLock(leader: string, version: Version, budget: Budget): Promise<StoreOutcome> {
+    return this.#lock?.revoke(leader, version, budget) ?? NO_LOCK
+  }
+
   async touchMember(data: JsonObject, budget: Budget): Promise<StoreOutcome> {
     if (!this.#lock) return { kind: 'refused', reason: 'a client of the store is no member' }
     const key = `${KEYS.members}${this.#name}`

@@ -75,6 +75,11 @@ export interface Write {
   /** Alternatives: all conditions of at least one must hold. `ALWAYS`: whatever is there. */
   readonly when: readonly (readonly Condition[])[]
   readonly effort: Effort
+  /**
+   * A value gets a new version although its text is the same. A deletion of such a version never hits a later one, however late
+   * it arrives. Only Consul and ZooKeeper need to do anything for that.
+   */
+  readonly strictVersion?: true
 }
 
 export const ALWAYS: Write['when'] = [[]]

@@ -1,3 +1,4 @@
+import { KEYS } from '../../cluster/view.ts'
 import type { Condition, Write } from '../tree/tree.ts'
 import { BLANK, isBlankable, type Node } from './nodes.ts'
 import { ANY_VERSION, type Right, type Step } from './wire/protocol.ts'
@@ -10,17 +11,29 @@ interface Terms {
 }
 
 /**
+ * ZooKeeper compares a node's change counter, which starts at 0 again when the node is created anew: a late deletion could hit the
+ * next leader's node. So a write with `strictVersion` leaves the counter above 0 and also counts up this lasting node, and a
+ * deletion with `strictVersion` checks both counters.
+ */
+export const WITNESS = KEYS.initialize
+
+/**
  * The steps of a write whose `conditions` hold for the nodes as they were `found`: refused together if one of these nodes is
  * another one by now.
  */
 export function stepsFor(
-  { key, to }: Pick<Write, 'key' | 'to'>,
+  { key, to, strictVersion }: Pick<Write, 'key' | 'to' | 'strictVersion'>,
   conditions: readonly Condition[],
   found: ReadonlyMap<string, Node>,
   { path, session, acl }: Terms,
 ): readonly Step[] {
   const others = new Set(conditions.map((condition) => condition.key).filter((other) => other !== key))
   const checks = [...others].flatMap((other) => unchanged(path(other), found.get(other), acl))
+  const witness = strictVersion && found.get(WITNESS)
+  if (witness) {
+    const seen = { path: path(WITNESS), version: witness.stat.version }
+    checks.push(to ? { kind: 'set', text: witness.text, ...seen } : { kind: 'check', ...seen })
+  }
   const node = found.get(key)
   const isGuarded = conditions.some((condition) => condition.key === key)
   const version = node && isGuarded ? node.stat.version : ANY_VERSION
@@ -34,10 +47,11 @@ export function stepsFor(
   // A node cannot change its session.
   const remake: Step[] = node && node.stat.owner !== owner ? [{ kind: 'delete', path: at, version }] : []
   if (!node || remake.length > 0) {
-    return [...checks, ...remake, { kind: 'create', path: at, text: to.text, ephemeral: owner !== 0n, acl }]
+    const counted: Step[] = strictVersion ? [{ kind: 'set', path: at, text: to.text, version: ANY_VERSION }] : []
+    return [...checks, ...remake, { kind: 'create', path: at, text: to.text, ephemeral: owner !== 0n, acl }, ...counted]
   }
   // Members of other programs run a cycle for each change of the leader's node, also for one that changes nothing.
-  if (to.onSession && node.text === to.text) return [...checks, { kind: 'check', path: at, version }]
+  if (to.onSession && node.text === to.text && !strictVersion) return [...checks, { kind: 'check', path: at, version }]
   return [...checks, { kind: 'set', path: at, text: to.text, version }]
 }
 

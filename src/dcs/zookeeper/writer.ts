@@ -5,7 +5,7 @@ import type { Mirror } from '../tree/mirror.ts'
 import { holds } from '../tree/one-step.ts'
 import type { Held, KeepOutcome, Write, WriteOutcome } from '../tree/tree.ts'
 import { asKeys, type Node, NodeReader, type Nodes, storedValue, Unread } from './nodes.ts'
-import { stepsFor } from './plan.ts'
+import { stepsFor, WITNESS } from './plan.ts'
 import type { Session } from './session.ts'
 import type { Connection } from './wire/connection.ts'
 import { ANY_VERSION, FAULT, faultText, multi, REQUEST, type Right, readMulti, type Step } from './wire/protocol.ts'
@@ -115,7 +115,8 @@ export class Writer {
   ): Promise<WriteOutcome | Again> {
     const { session, acl } = this.#deps
     const { key, to, when } = write
-    const nodes = await this.#read(connection, [key, ...when.flat().map((condition) => condition.key)], budget)
+    const keys = [...(write.strictVersion ? [WITNESS] : []), key, ...when.flat().map((condition) => condition.key)]
+    const nodes = await this.#read(connection, keys, budget)
     if (nodes instanceof Unread) {
       if (nodes.code === null || SESSION_FAULTS.includes(nodes.code)) return again(nodes.message, false)
       return { kind: doubtful ? 'unknown' : 'forbidden', reason: nodes.message }
@@ -134,6 +135,10 @@ export class Writer {
       const lease = isOurs && to.onSession ? await this.#leaseOf(key, to.text, budget) : null
       return { kind: 'not-applied', present, lease }
     }
+    if (write.strictVersion && !nodes.found.has(WITNESS))
+      return { kind: 'unknown', reason: `the key ${WITNESS} is missing` }
+    if (write.strictVersion && to === null && node?.stat.version === 0)
+      return { kind: 'unknown', reason: `${key} was created anew and cannot be told from a later one` }
     const path = (name: string): string => this.#path(name)
     const steps = stepsFor(write, conditions, nodes.found, { path, session: session.id, acl })
     if (steps.length === 0) return { kind: 'applied', version: null, lease: null }

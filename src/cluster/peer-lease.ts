@@ -1,0 +1,96 @@
+import { isObject, type Json, type JsonObject } from './json.ts'
+import { type Version, version } from './stored.ts'
+import { inOneLine, parseBool, parseReal, shortForm, textItems } from './values.ts'
+
+/** The settings and messages of fast failover (docs/fast-failover.md). */
+
+const TIMEOUT_MS = { min: 1000, usual: 1500, max: 10_000 }
+const TEXT_MAX = 500
+export const VOTERS_MAX = 16
+
+const isTimeoutMs = (ms: number): boolean => ms >= TIMEOUT_MS.min && ms <= TIMEOUT_MS.max
+
+/** @returns milliseconds; `null`: not a usable `fast_failover_timeout` */
+export function parseFastFailoverTimeout(value: Json | undefined): number | null {
+  const ms = Math.round((parseReal(value, 's') ?? 0) * 1000)
+  return isTimeoutMs(ms) ? ms : null
+}
+
+/** The length of the peer lease by the dynamic configuration; `null`: fast failover is off. */
+export function fastFailoverMs(document: JsonObject): number | null {
+  if (!parseBool(document['fast_failover'])) return null
+  return parseFastFailoverTimeout(document['fast_failover_timeout']) ?? TIMEOUT_MS.usual
+}
+
+/** `ticket`: chosen by the voter for one epoch, and known only to the agent process that chose it. */
+export type Voter = { readonly name: string; readonly url: string; readonly ticket: string }
+
+export type Heartbeat = {
+  readonly kind: 'heartbeat'
+  readonly ticket: string
+  readonly sequence: number
+  /** The version of the leader key that the voters may delete if they all consent. */
+  readonly lock: Version
+  readonly voters: readonly Voter[]
+}
+
+export type PeerLeaseRequest =
+  | { readonly kind: 'enroll'; readonly leader: string; readonly timeout_ms: number }
+  | Heartbeat
+  | { readonly kind: 'release' | 'consent' | 'revoked'; readonly ticket: string }
+
+export type PeerLeaseAnswer =
+  | { readonly kind: 'granted'; readonly ticket: string }
+  | { readonly kind: 'refused'; readonly reason: string }
+
+const isText = (value: Json | undefined): value is string =>
+  typeof value === 'string' && value !== '' && value.length <= TEXT_MAX
+
+/** @returns what is wrong with it, as text */
+export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | string {
+  const wrong = (key: string, expected: string): string =>
+    `${key}: ${shortForm(body[key] ?? null)} is not usable; expected: ${expected}`
+  const { kind, leader, timeout_ms: timeoutMs, ticket, sequence, lock } = body
+  if (kind === 'enroll') {
+    if (!isText(leader)) return wrong('leader', 'a member name')
+    if (typeof timeoutMs !== 'number' || !isTimeoutMs(timeoutMs))
+      return wrong('timeout_ms', `a number from ${TIMEOUT_MS.min} to ${TIMEOUT_MS.max}`)
+    return { kind, leader, timeout_ms: timeoutMs }
+  }
+  if (kind !== 'heartbeat' && kind !== 'release' && kind !== 'consent' && kind !== 'revoked')
+    return wrong('kind', 'enroll, heartbeat, release, consent or revoked')
+  if (!isText(ticket)) return wrong('ticket', 'a string')
+  if (kind !== 'heartbeat') return { kind, ticket }
+  if (typeof sequence !== 'number' || !Number.isSafeInteger(sequence)) return wrong('sequence', 'a whole number')
+  if (!isText(lock)) return wrong('lock', 'the version of the leader key')
+  const voters = parseVoters(body['voters'])
+  if (!voters?.some((voter) => voter.ticket === ticket))
+    return wrong('voters', `up to ${VOTERS_MAX} objects with name, url and ticket, the receiver among them`)
+  return { kind, ticket, sequence, lock: version(lock), voters }
+}
+
+/** All or none: a voter that was skipped would not be asked for its consent. */
+function parseVoters(value: Json | undefined): readonly Voter[] | null {
+  if (!Array.isArray(value) || value.length > VOTERS_MAX) return null
+  const voters: Voter[] = []
+  for (const one of value as readonly Json[]) {
+    if (!isObject(one)) return null
+    const { name, url, ticket } = one
+    if (!isText(name) || !isText(url) || !isText(ticket)) return null
+    voters.push({ name, url, ticket })
+  }
+  return voters
+}
+
+/** `fast_failover` in the member key of each member that has the setting on. Only the leader's is ever armed. */
+export type FastFailoverState =
+  | { readonly armed: true; readonly voters: readonly string[] }
+  | { readonly armed: false; readonly reason: string }
+
+export function parseFastFailoverState(value: Json | undefined): FastFailoverState | null {
+  if (!isObject(value)) return null
+  const { armed, voters, reason } = value
+  if (armed !== true) return { armed: false, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' }
+  const names = Array.isArray(voters) ? textItems(voters).slice(0, VOTERS_MAX) : []
+  return { armed, voters: names.map((name) => inOneLine(name, TEXT_MAX)) }
+}

@@ -1,0 +1,51 @@
+import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/peer-lease.ts'
+import type { Version } from '../cluster/stored.ts'
+import type { Instant } from '../cluster/time.ts'
+import type { Budget } from './clock.ts'
+import type { StoreOutcome } from './dcs.ts'
+
+/** The leader key as the arbiter of fast failover: of a rewrite and a revocation of the same version, at most one is `done`. */
+export interface RevocableLock {
+  /** The version of the leader key, if it is known to be ours without a request. */
+  ownLockVersion(): Version | null
+  /**
+   * Gives our leader key a new version; never creates it. `refused`: it is gone or another member's.
+   * @param replaces the last version that other members were told
+   */
+  rewriteLock(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>>
+  /** Deletes another member's leader key at that version. `refused`: it has another version, or is gone. */
+  revokeLock(leader: string, version: Version, budget: Budget): Promise<StoreOutcome>
+}
+
+/** Suspends the local PostgreSQL when its peer lease ends, whatever has become of the agent. */
+export interface PeerGuard {
+  /** Takes over what an earlier agent left bound. @returns whether there is such a server */
+  inherit(): Promise<boolean>
+  /**
+   * Binds the postmaster that runs now.
+   * @param killAfterMs how long it may stay suspended
+   * @returns why that failed; `null`: it is bound
+   */
+  bind(until: Instant, killAfterMs: number): Promise<string | null>
+  /** Never shortens the lease. */
+  extend(until: Instant): void
+  /** The guard runs, and the postmaster that runs now is the bound one. */
+  isWatching(): boolean
+  /** By the guard's own clock, which also counts while the host sleeps. */
+  hasExpired(): boolean
+  /** Resumes the server if it is suspended. */
+  unbind(): Promise<void>
+  /** Kills the bound server without resuming it. */
+  kill(): Promise<void>
+}
+
+/** One request to another member, sent once. No answer is a refusal, with the transport's reason. */
+export type SendPeerLease = (apiUrl: string, request: PeerLeaseRequest, budget: Budget) => Promise<PeerLeaseAnswer>
+
+/** What the cycle sees of fast failover. */
+export interface FastFailoverHooks {
+  /** For the member key; `null`: the setting is off. */
+  state(): FastFailoverState | null
+  /** Disarms, because the peer guard would not know a new postmaster. @returns false: the lock may be revoked */
+  allowsLaunch(): Promise<boolean>
+}
