@@ -33,6 +33,8 @@ export type Seen = {
   }
   /** `at`: when it struck, in milliseconds since 1970; found out later. */
   readonly 'lease guard struck': { readonly at: number; readonly pid: number }
+  /** The guard had suspended PostgreSQL. `lost`: it was then killed, because the leader key was gone; else it was resumed. */
+  readonly 'peer lease expired': { readonly because: string; readonly lost: boolean }
   /** The `failover` key as it is stored: `member` is the candidate. */
   readonly 'failover request': {
     readonly leader?: string
@@ -117,6 +119,12 @@ export type Done = {
   }
   readonly 'stop PostgreSQL': { readonly mode: string; readonly outcome: string; readonly tookMs: number }
   readonly 'stop PostgreSQL for shutdown': { readonly outcome: string; readonly releasedEarly: boolean }
+  /** Fast failover. `voters`: all of them consented. `silentMs`: since the last heartbeat of `leader`. */
+  readonly 'revoke leader key': {
+    readonly leader: string
+    readonly voters: readonly string[]
+    readonly silentMs: number
+  }
   readonly 'delete leader key': { readonly outcome: string }
   readonly 'archive the shutdown checkpoint': { readonly archived: boolean }
   readonly restart: null

@@ -39,7 +39,7 @@ export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
 
 /** What a member says about itself is made of this. */
 export type OwnMember = Pick<Ha, 'name' | 'identity' | 'actions' | 'problems' | 'routers' | 'configuration'> &
-  Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal'>
+  Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal' | 'fastFailover'>
 
 /** The member key (spec ha.md 18.2, dcs.md 2.5), with whatever can be known at this moment. */
 export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<JsonObject> {
@@ -61,6 +61,8 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (restart) data['scheduled_restart'] = restart
   if (memory.settings.paused) data['pause'] = true
   if (isLeader(ha) && memory.divergence.state !== 'checkpointed') data['checkpoint_after_promote'] = false
+  const fastFailover = ha.fastFailover?.state()
+  if (fastFailover) data['fast_failover'] = fastFailover
   const routers = isLeader(ha) ? ha.routers.present : []
   if (routers.length > 0) data['routers'] = [...routers].sort()
   const idle = actions.running === null || actions.running.kind === 'promote'

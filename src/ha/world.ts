@@ -10,6 +10,7 @@ import type { Dcs } from '../ports/dcs.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Journal } from '../ports/journal.ts'
 import type { Log } from '../ports/log.ts'
+import type { FastFailoverHooks } from '../ports/peer-lease.ts'
 import type { Peers } from '../ports/peers.ts'
 import type { PostgresPorts } from '../ports/postgres.ts'
 import type { Routers } from '../ports/routers.ts'
@@ -54,6 +55,8 @@ export interface Ha extends World {
   readonly actions: LongActions
   readonly mutex: Mutex
   readonly alarm: Alarm
+  /** Absent where nothing runs beside the cycle, as in a replay. */
+  readonly fastFailover?: FastFailoverHooks
   /** Runs the next cycle at once. */
   readonly wake: () => void
 }

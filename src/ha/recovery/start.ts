@@ -103,9 +103,10 @@ export async function comesUpAsPrimary({ memory, dataDirectory }: Pick<Ha, 'memo
  * @returns `null`: it must not be launched at all
  */
 export async function permissionToLaunch(
-  c: Pick<Ha, 'memory' | 'dataDirectory' | 'fence' | 'clock'>,
+  c: Pick<Ha, 'memory' | 'dataDirectory' | 'fence' | 'clock' | 'fastFailover'>,
 ): Promise<Pick<LaunchRequest, 'mayLaunch' | 'launched'> | null> {
   const { memory, fence } = c
+  if ((await c.fastFailover?.allowsLaunch()) === false && (await comesUpAsPrimary(c))) return null
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
   const guarded = fence.isRunning

@@ -30,6 +30,8 @@ const WORDS: StepWords = {
     'promotion stalled': ({ pendingBytes }) =>
       `its promotion is stuck: WAL replay stands still with ${plain(pendingBytes)} bytes left`,
     'promotion finished': () => 'finished its promotion',
+    'peer lease expired': ({ because: reason, lost }) =>
+      `the lease guard had suspended PostgreSQL (${plain(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,
     'store unreachable': ({ reason }) => `got no answer from the store${because(reason)}`,
     problems: ({ texts }) => {
       const told = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
@@ -86,6 +88,8 @@ const WORDS: StepWords = {
     'stop PostgreSQL': ({ mode, outcome, tookMs }) =>
       `${stopped(outcome)} (${textOf(mode) ?? ''}, ${duration(numberOf(tookMs) ?? 0)})`,
     'stop PostgreSQL for shutdown': ({ outcome }) => `its agent was told to end: ${stopped(outcome)}`,
+    'revoke leader key': ({ leader, voters, silentMs }) =>
+      `revoked the leader key of ${plain(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of all voters (${Array.isArray(voters) ? voters.map(plain).join(', ') : ''})`,
     'delete leader key': ({ outcome }) =>
       isDone(outcome) ? 'gave the leader key back' : `tried to give the leader key back: ${plain(outcome)}`,
     'archive the shutdown checkpoint': ({ archived }) =>
