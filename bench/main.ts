@@ -5,13 +5,15 @@ import { parseArgs } from 'node:util'
 import { Cluster } from '../lab/cluster.ts'
 import { STORE_KINDS } from '../lab/store.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
+import { FAULTY_SWITCHOVER } from './faulty-switchover.ts'
 import { destroyOnInterrupt } from './interrupt.ts'
 import type { Figures } from './probe.ts'
 import { type Result, save, table } from './results.ts'
 import { type Bench, bootstrap, SCENARIOS } from './scenarios.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
-const ALL = [...SCENARIOS, ...STORE_TRAPS]
+const USUAL = [...SCENARIOS, ...STORE_TRAPS]
+const ALL = [...USUAL, FAULTY_SWITCHOVER]
 /** Those whose figures depend on the store. */
 const OF_STORES = ['switchover', 'host-lost', 'agent-killed', 'agent-frozen', ...STORE_TRAPS.map(({ name }) => name)]
 
@@ -22,8 +24,9 @@ Measures three members from the outside, as a client sees them.
   --label NAME           name of the column and of the file in bench/results (default: matriarch)
   --dcs NAME             the store: ${STORE_KINDS.join(', ')} (default etcd3)
   --agent-cmd "WORDS"    another agent than ours; {cfg} stands for its configuration file
-  --scenario NAME        may be given several times; default: all (${ALL.map((scenario) => scenario.name).join(', ')})
+  --scenario NAME        may be given several times; default: all (${USUAL.map((scenario) => scenario.name).join(', ')})
                          "store" stands for those that depend on the store; a trap runs only on the stores that have it
+                         faulty-switchover runs only when named: replication is cut, stalled or late at random
   --repeat N             runs of each scenario that can be repeated (default 5)
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
   --rest-seconds N       how long the agents are watched at rest (default 60)
@@ -37,7 +40,7 @@ async function main(): Promise<number> {
       label: { type: 'string', default: 'matriarch' },
       dcs: { type: 'string', default: 'etcd3' },
       'agent-cmd': { type: 'string' },
-      scenario: { type: 'string', multiple: true, default: ALL.map((scenario) => scenario.name) },
+      scenario: { type: 'string', multiple: true, default: USUAL.map((scenario) => scenario.name) },
       repeat: { type: 'string', default: '5' },
       ttl: { type: 'string', default: '30' },
       'loop-wait': { type: 'string', default: '10' },
@@ -116,7 +119,8 @@ async function main(): Promise<number> {
     await cluster.destroy()
   }
   const hadTwoWriters = Object.values(scenarios).some((runs) => runs.some((run) => (run['dualWriteMs'] ?? 0) > 0))
-  return Object.keys(failures).length === 0 && !hadTwoWriters ? 0 : 1
+  const wasUnsafe = scenarios[FAULTY_SWITCHOVER.name]?.some((run) => run['lost'] !== 0 || run['wrongAnswers'] !== 0)
+  return Object.keys(failures).length === 0 && !wasUnsafe && !hadTwoWriters ? 0 : 1
 }
 
 function number(text: string): number {

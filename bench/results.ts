@@ -39,9 +39,16 @@ function twoWriters(what: string, scenario: string): TableRow {
   }
 }
 
+function totals(title: string, scenario: string, names: readonly string[]): TableRow {
+  const total = (runs: readonly Figures[], name: string): number => runs.reduce((sum, run) => sum + (run[name] ?? 0), 0)
+  return { title, scenario, cell: (_, runs) => names.map((name) => total(runs, name)).join(' / ') }
+}
+
 /** The rows of the table; each figure is the median of its runs. */
 const ROWS: readonly TableRow[] = [
   { title: 'writes stop during a switchover', scenario: 'switchover', cell: (f) => seconds(f('gapMs')) },
+  totals('faulty replication: moved / refused / resumed', 'faulty-switchover', ['moved', 'refused', 'resumed']),
+  totals('faulty replication: rows acknowledged / lost', 'faulty-switchover', ['acknowledged', 'lost']),
   { title: 'postmaster killed, restarted in place', scenario: 'crash-restart', cell: (f) => seconds(f('gapMs')) },
   {
     title: 'postmaster killed, `primary_start_timeout: 0`',

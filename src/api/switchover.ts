@@ -109,16 +109,16 @@ async function outcome(
     )
     const progress = view ? requestProgress(view, request, leaderBefore) : null
     if (progress?.kind === 'succeeded') return text(200, progress.text)
-    if (progress?.kind === 'failed') return text(503, `${progress.text}${refusal(call, begunMs)}`)
+    if (progress?.kind === 'failed') return text(503, `${progress.text}${refusal(call, begunMs, view)}`)
   }
   return text(503, statusUnknown(request.action, limitSeconds))
 }
 
-/** What this member, if it is the leader, had against the request. */
-function refusal({ control }: Call, sinceMs: number): string {
+/** What the leader had against the request: by this member's journal, else by the DCS. */
+function refusal({ control }: Call, sinceMs: number, view: ClusterView | null): string {
   const steps = control.journal?.(sinceMs).flatMap(({ entries }) => entries) ?? []
   const dismissed = steps.findLast(({ what, at }) => what === 'dismiss request' && at >= sinceMs)
-  const because = isObject(dismissed?.detail) ? dismissed.detail['because'] : null
+  const because = isObject(dismissed?.detail) ? dismissed.detail['because'] : view?.failover?.refusal
   return typeof because === 'string' ? `. ${because}` : ''
 }
 

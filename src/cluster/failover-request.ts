@@ -1,5 +1,8 @@
 import { isObject, type JsonObject, parseJson } from './json.ts'
 import type { StoredValue, Version } from './stored.ts'
+import { inOneLine } from './values.ts'
+
+const REFUSAL_MAX = 500
 
 /** The `failover` key: a wish of the operator (spec dcs.md 2.9). It is pending when it names a leader or a candidate. */
 export interface FailoverRequest {
@@ -11,6 +14,8 @@ export interface FailoverRequest {
   readonly scheduledAt: string | null
   /** Only if no client notices it. Patroni ignores the key. */
   readonly gentle?: true
+  /** Of a blank key: why the leader refused the last request. Patroni ignores it. */
+  readonly refusal?: string
 }
 
 export function parseFailoverRequest(stored: StoredValue | undefined): FailoverRequest | null {
@@ -25,12 +30,14 @@ export function parseFailoverRequest(stored: StoredValue | undefined): FailoverR
     const value = document[key]
     return typeof value === 'string' && value !== '' ? value : null
   }
+  const refusal = text('refusal')
   return {
     version: stored.version,
     leader: text('leader'),
     candidate: text('member'),
     scheduledAt: text('scheduled_at'),
     ...(document['gentle'] === true ? { gentle: true } : {}),
+    ...(refusal === null ? {} : { refusal: inOneLine(refusal, REFUSAL_MAX) }),
   }
 }
 
@@ -40,6 +47,7 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
     ...(request.candidate ? { member: request.candidate } : {}),
     ...(request.scheduledAt ? { scheduled_at: request.scheduledAt } : {}),
     ...(request.gentle ? { gentle: true } : {}),
+    ...(request.refusal ? { refusal: request.refusal } : {}),
   }
 }
 

@@ -6,6 +6,8 @@ import { parseTimeline, type Timeline } from './timeline.ts'
 /** What the leader publishes about its WAL: the `status` key (spec dcs.md 2.7). */
 export interface Status {
   readonly lastLsn: Lsn
+  /** Equal to `lastLsn` where the last primary was shut down cleanly there. Patroni neither writes nor reads it. */
+  readonly shutdownLsn?: Lsn
   /** Slot name to position; `null` where none were published. */
   readonly slots: Readonly<Record<string, Lsn>> | null
   /** Names of slots to keep for members that are away, sorted. */
@@ -47,11 +49,14 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
   const parsed = parseJson(stored.text)
   if (typeof parsed === 'number') return { ...NO_STATUS, version, lastLsn: parseLsn(parsed) ?? ZERO_LSN }
   if (!isObject(parsed)) return { ...NO_STATUS, version }
+  const lastLsn = parseLsn(parsed['optime']) ?? ZERO_LSN
   const timeline = parseTimeline(parsed['timeline'])
   const leader = parseLastLeader(parsed['last_leader'])
   return {
     version,
-    lastLsn: parseLsn(parsed['optime']) ?? ZERO_LSN,
+    lastLsn,
+    // In Kubernetes a leader that does not know the annotation leaves an old one in place.
+    ...(parseLsn(parsed['shutdown_lsn']) === lastLsn ? { shutdownLsn: lastLsn } : {}),
     slots: parseSlots(parsed['slots']),
     retainSlots: parseNames(parsed['retain_slots']),
     ...(timeline === null ? {} : { timeline }),
@@ -98,6 +103,7 @@ export function printLastLeader({ name, connUrl, apiUrl, agentVersion, paused, l
 export function printStatus(status: Status): JsonObject {
   return {
     optime: status.lastLsn,
+    ...(status.shutdownLsn === undefined ? {} : { shutdown_lsn: status.shutdownLsn }),
     ...(status.slots && Object.keys(status.slots).length > 0 ? { slots: status.slots } : {}),
     ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),

@@ -548,7 +548,9 @@ const CASES: readonly Case[] = [
   {
     title: '12.2 a switchover with a willing candidate demotes',
     scene: (s) => {
-      s.primary().request({ leader: 'a', member: 'b' }).peer('b')
+      s.primary()
+        .request({ leader: 'a', member: 'b' })
+        .peer('b', { lsn: lsn(1120) })
     },
     rule: 'demoting-for-request',
     did: ['stop fast', 'release', 'start following'],

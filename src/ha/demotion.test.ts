@@ -67,7 +67,7 @@ test('10.2 demote-cluster keeps the key where nobody else has everything, and co
 
 test('10.2 and 15.2 demote-cluster without an archive gives the key to a replica that has everything, before its server has ended', async () => {
   const s = await demoted('demote-cluster', (scene) => {
-    scene.config({ standby_cluster: { host: 'far' } }).peer('b')
+    scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(1120) })
     Object.assign(scene.ha.lifecycle, {
       stop: async (request: StopRequest) => {
         await request.onShutdownCheckpoint?.({ checkpoint: lsn(1000), previous: lsn(976) })
@@ -122,7 +122,10 @@ test('10.2, postgres 6.8 demote-cluster archives the segment of its last checkpo
 })
 
 test('10.2, postgres 6.7 a graceful demotion whose history has diverged leaves the server stopped for the rewind', async () => {
-  const s = new Scene().primary().request({ leader: 'a', member: 'b' }).peer('b')
+  const s = new Scene()
+    .primary()
+    .request({ leader: 'a', member: 'b' })
+    .peer('b', { lsn: lsn(1120) })
   s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
   Object.assign(s.ha.dcs, {
     release: async () => {
@@ -140,7 +143,11 @@ test('10.2, postgres 6.7 a graceful demotion whose history has diverged leaves t
 })
 
 test('10.2, 14.1 a switchover that waits for its turn to release the lock ends when the cycle that lost the store cancels it', async () => {
-  const s = new Scene().primary().config({ failsafe_mode: true }).request({ leader: 'a', member: 'b' }).peer('b')
+  const s = new Scene()
+    .primary()
+    .config({ failsafe_mode: true })
+    .request({ leader: 'a', member: 'b' })
+    .peer('b', { lsn: lsn(1120) })
   s.keys.set('failsafe', '{"a":"http://a:8008/patroni","b":"http://b:8008/patroni"}')
   let stopped = (): void => {}
   Object.assign(s.ha.lifecycle, {
@@ -188,11 +195,11 @@ test('10.4 the key is given away before the server has ended, once somebody has 
   const order: string[] = []
   const at = (checkpoint: number) => ({ checkpoint: lsn(checkpoint), previous: lsn(checkpoint - 24) })
   const s = await demoted('graceful', (scene) => {
-    scene.peer('b', { lsn: lsn(2000) })
+    scene.peer('b', { lsn: lsn(3000) })
     Object.assign(scene.ha.lifecycle, {
       stop: async (request: StopRequest) => {
         order.push(`behind: ${await request.onShutdownCheckpoint?.(at(3000))}`)
-        scene.peer('b', { lsn: lsn(3000) })
+        scene.peer('b', { lsn: lsn(3120) })
         order.push(`there: ${await request.onShutdownCheckpoint?.(at(3000))}`)
         scene.calls.push('ended')
         scene.server.alive = false

@@ -3,8 +3,8 @@ import { primaryStopLimitMs, syncMode } from '../cluster/settings.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { StopMode, StopRequest } from '../ports/postgres.ts'
 import type { ShutdownPositions } from '../ports/postgres-data.ts'
-import { successorHas } from './leadership/successors.ts'
-import { forgetLease } from './lease.ts'
+import { endOfShutdown, objectionAfterStop, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
+import { forgetLease, isLeader } from './lease.ts'
 import { releaseLock, renewLock } from './lock.ts'
 import { requestDivergenceCheck } from './recovery/divergence.ts'
 import { type RepairScope, repairDivergence } from './recovery/repair.ts'
@@ -37,19 +37,31 @@ const MANNERS: Record<DemotionMode, Manner> = {
 /** How long the others get to take a key that was given back, before this member looks at the cluster again. */
 const SUCCESSION_MS = 2000
 
+/** What an operator's request adds to a graceful demotion. */
+export interface DemotionTerms {
+  readonly limits?: Pick<StopRequest, 'stallLimitMs' | 'checkpointLimitMs' | 'seemsHung'>
+  /** No commit may be lost. Where that is not certain after the stop, the lock stays and this is called with the reason. */
+  readonly resume?: (because: string) => Promise<void>
+}
+
 /**
  * Stops being a primary, lets somebody else become one, and comes back as a standby (spec ha.md 10.2).
  * @returns false when the server could not be stopped: then it is what it was
  */
-export async function demote(c: Cycle, mode: DemotionMode, signal: AbortSignal): Promise<boolean> {
-  const { settings, recovery, lifecycle, postgres, dataDirectory, log, clock, fence } = c
+export async function demote(
+  c: Cycle,
+  mode: DemotionMode,
+  signal: AbortSignal,
+  terms: DemotionTerms = {},
+): Promise<boolean> {
+  const { settings, recovery, lifecycle, postgres, log, clock, fence } = c
   const manner = MANNERS[mode]
   log.info(`Demoting self (${mode})`)
   did(c, 'demote', { mode })
   // Who follows by the archive alone needs all of it, and the server may take its time to hand it over.
   const archives = mode === 'demote-cluster' && (await recovery.isArchiving(signal))
   const wholeCluster = mode === 'demote-cluster'
-  const release = new EarlyRelease(c, manner, wholeCluster ? 'checkpoint' : 'previous')
+  const release = new EarlyRelease(c, manner, wholeCluster ? 'checkpoint' : 'previous', terms.resume !== undefined)
   // A standby cluster wants a leader too: whoever has everything may be it while this server comes back.
   const mayReleaseEarly = wholeCluster ? !archives : manner.releases && manner.stop === 'fast'
   const stopBegun = clock.now()
@@ -60,6 +72,9 @@ export async function demote(c: Cycle, mode: DemotionMode, signal: AbortSignal):
         checkpoint: manner.checkpoint,
         limitMs: archives ? null : primaryStopLimitMs(settings),
         untilFenced: true,
+        stallLimitMs: stopStallLimitMs(settings),
+        blocksWrites: () => mode === 'graceful' && !release.done,
+        ...terms.limits,
         onSafePoint: () => fence.disable(),
         ...(mayReleaseEarly
           ? { onShutdownCheckpoint: (positions: ShutdownPositions) => release.tryNow(positions, signal) }
@@ -77,9 +92,17 @@ export async function demote(c: Cycle, mode: DemotionMode, signal: AbortSignal):
     log.error('PostgreSQL could not be stopped for the demotion')
     return false
   }
+  const wanted = (mode === 'graceful' || wholeCluster) && !release.done && !postgres.hasKilledProcesses
+  const positions = wanted ? await endOfShutdown(c, signal) : null
+  if (terms.resume && !release.done) {
+    const objection = await release.withoutLoss(positions, signal)
+    if (objection !== null) {
+      if (isLeader(c) && !signal.aborted) await terms.resume(objection)
+      else postgres.becomes('demoted')
+      return true
+    }
+  }
   postgres.becomes('demoted')
-  const wanted = (mode === 'graceful' || wholeCluster) && !release.done
-  const positions = wanted ? await dataDirectory.shutdownPositions(signal) : null
   if (wholeCluster && !release.done) await keepLock(c, positions)
   else forgetLease(c.memory)
   if (manner.releases && !release.done) await release.now(positions?.previous ?? null, signal)
@@ -109,8 +132,10 @@ class EarlyRelease {
   readonly #manner: Manner
   /** Which of the two positions counts as the last one. */
   readonly #last: keyof ShutdownPositions
+  readonly #isLossless: boolean
 
-  constructor(c: Cycle, manner: Manner, last: keyof ShutdownPositions) {
+  constructor(c: Cycle, manner: Manner, last: keyof ShutdownPositions, isLossless: boolean) {
+    this.#isLossless = isLossless
     this.#c = c
     this.#manner = manner
     this.#last = last
@@ -118,18 +143,31 @@ class EarlyRelease {
 
   async tryNow(positions: ShutdownPositions, signal: AbortSignal): Promise<boolean> {
     if (this.done) return true
-    if (!(await successorHas(this.#c, positions.checkpoint))) return false
-    this.#c.postgres.becomes('demoted')
+    if (!(await successorHasCheckpoint(this.#c, positions.checkpoint))) return false
     await this.now(positions[this.#last], signal)
-    return true
+    return this.done
+  }
+
+  /** After the stop. @returns why the lock stays */
+  async withoutLoss(positions: ShutdownPositions | null, signal: AbortSignal): Promise<string | null> {
+    const objection = await objectionAfterStop({ ...this.#c, signal }, positions)
+    if (objection !== null) return objection
+    await this.now(positions?.previous ?? null, signal)
+    return this.done ? null : 'the position of the shutdown checkpoint could not be written to the DCS'
   }
 
   async now(lastLsn: ShutdownPositions['previous'] | null, signal: AbortSignal): Promise<void> {
-    this.done = true
-    const release = (): Promise<void> => releaseLock(this.#c, signal, lastLsn)
-    if (!this.#manner.background) return release()
+    const c = this.#c
+    const release = async (): Promise<void> => {
+      // That position keeps lagging members out of the race if the successor dies.
+      const isPublished = lastLsn === null || (await writeLastLsn({ ...c, signal }, lastLsn))
+      if (!isPublished && this.#isLossless) return
+      this.done = true
+      c.postgres.becomes('demoted')
+      await releaseLock(c, signal)
+    }
     // Cancelled: whoever did that holds the mutex, and decides himself what becomes of the lock.
-    this.done = await this.#c.mutex.runUnlessAborted(release, signal)
+    await (this.#manner.background ? c.mutex.runUnlessAborted(release, signal) : release())
   }
 }
 

@@ -1,18 +1,24 @@
-import { actionName, bareAction, pending, titleCase } from '../cluster/failover-request.ts'
-import { longAction } from '../cluster/long-action.ts'
-import { demote } from './demotion.ts'
+import { actionName, bareAction, type FailoverRequest, pending, titleCase } from '../cluster/failover-request.ts'
+import { isStarting } from '../cluster/instance.ts'
+import { type LongAction, longAction } from '../cluster/long-action.ts'
+import { elapsedMs } from '../cluster/time.ts'
+import type { Observation } from '../ports/postgres-sql.ts'
+import { demote, endLongAction } from './demotion.ts'
 import { objectionToStop } from './gentle-stop.ts'
+import { objectionBeforeStop } from './handover.ts'
 import { cleanRequest } from './leadership/operator-request.ts'
 import { isSwitchoverPossible } from './leadership/successors.ts'
-import { isPrimary } from './local-server.ts'
+import { isLeader } from './lease.ts'
+import { isPrimary, observation } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
 import { type CycleResult, result } from './messages.ts'
+import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
 import { whenDue } from './schedule.ts'
 import { type Cycle, did } from './world.ts'
 
 /** The lock owner looks whether it is asked to go (spec ha.md 12.2). `null`: no, or not now. */
 export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | null> {
-  const { view, settings, log, name, routers } = c
+  const { view, settings, name } = c
   const request = pending(view.failover)
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
   const action = actionName(request)
@@ -30,35 +36,91 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
     return dismiss(c, `${titleCase(action)} is possible only to a specific candidate in a paused state`)
   if (!(await isSwitchoverPossible(c)))
     return dismiss(c, `${action}: no healthy members found, ${bareAction(action)} is not possible`)
-  log.debug(`${action} accepted`)
+  return accept(c, request, await observation(c))
+}
+
+/** A manual failover does not queue behind a restart or a switchover that hangs. `null`: the action goes on. */
+export async function interruptForFailover(c: Cycle, action: LongAction): Promise<CycleResult | null> {
+  const request = pending(c.view.failover)
+  if (!request || request.leader !== null || request.scheduledAt !== null || request.candidate === c.name) return null
+  const isPlanned = action.kind === 'restart' || action.text === longAction('demote-for-request', 'switchover').text
+  const { since } = c.actions
+  if (!isPlanned || since === null || elapsedMs(since, c.clock.now()) < c.settings.retryTimeoutMs) return null
+  if (!(await isSwitchoverPossible(c))) return null
+  c.log.warning(`Cancelling "${action.text}" for a manual failover`)
+  await endLongAction(c)
+  return accept(c, request, null)
+}
+
+/** @param seen `null`: PostgreSQL does not answer */
+function accept(c: Cycle, request: FailoverRequest, seen: Observation | null): CycleResult {
+  const action = actionName(request)
+  c.log.debug(`${action} accepted`)
   did(c, 'accept request', { action, candidate: request.candidate })
-  const isGentle = request.gentle === true
-  return beginOrBusy(
-    c,
-    longAction('demote-for-request', action),
-    result('demoting-for-request', action),
-    async (signal) => {
-      try {
-        const objection = await objectionToStop(c, { because: 'switchover', isGentle }, signal)
-        if (objection === null) return await demote(c, 'graceful', signal)
-        await c.mutex.runUnlessAborted(async () => {
-          await dismiss({ ...c, signal }, `${action}: I stay the leader: ${objection}`)
-        }, signal)
-        return true
-      } finally {
-        routers.release()
-      }
-    },
-  )
+  const work = async (signal: AbortSignal): Promise<boolean> => {
+    const scope = { ...c, signal }
+    try {
+      return await (action === 'switchover' ? switchOver(scope, request, seen) : failOver(scope, seen))
+    } finally {
+      c.routers.release()
+    }
+  }
+  return beginOrBusy(c, longAction('demote-for-request', action), result('demoting-for-request', action), work)
+}
+
+/** An order: a clean shutdown while it makes progress, else the server is killed. The lock is released either way. */
+function failOver(c: Cycle, seen: Observation | null): Promise<boolean> {
+  const { retryTimeoutMs } = c.settings
+  const seemsHung = seen === null && !isStarting(c.postgres.state)
+  const limits = { stallLimitMs: retryTimeoutMs, checkpointLimitMs: retryTimeoutMs, seemsHung }
+  return demote(c, 'graceful', c.signal, { limits })
+}
+
+/** Loses no commit: either a successor has all WAL, or this member stays the primary. */
+async function switchOver(c: Cycle, { gentle }: FailoverRequest, seen: Observation | null): Promise<boolean> {
+  const { signal } = c
+  // Its data may be ahead of every replica, and its stop would write no shutdown checkpoint to prove the opposite.
+  if (seen?.inRecovery && !c.settings.standbyCluster) {
+    await stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
+    return true
+  }
+  const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
+  const objection =
+    (flushed === null ? null : await objectionBeforeStop(c, flushed)) ??
+    (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
+  if (objection !== null) {
+    await stayLeader(c, objection)
+    return true
+  }
+  // The source of a standby cluster keeps all WAL.
+  if (c.settings.standbyCluster && flushed === null) return demote(c, 'graceful', signal)
+  return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
+}
+
+async function stayLeader(c: Cycle, because: string): Promise<void> {
+  await c.mutex.runUnlessAborted(async () => {
+    await dismiss(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
+  }, c.signal)
+}
+
+/** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
+async function resume(c: Cycle, because: string): Promise<void> {
+  await stayLeader(c, because)
+  if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
+  const permission = await permissionToLaunch(c)
+  if (!permission || !isLeader(c) || c.signal.aborted) return
+  noteStartOrdered(c.memory)
+  await c.lifecycle.startAsPrimary({ timeoutMs: c.settings.primaryStartTimeoutMs || null, ...permission }, c.signal)
 }
 
 async function dismiss(
   c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>,
   why: string | null,
+  refusal?: string,
 ): Promise<null> {
   if (why !== null) c.log.warning(why)
   c.log.info('Cleaning up failover key')
   did(c, 'dismiss request', { because: why })
-  await cleanRequest(c)
+  await cleanRequest(c, refusal)
   return null
 }

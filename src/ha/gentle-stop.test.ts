@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../cluster/json.ts'
+import { lsn } from '../cluster/lsn.ts'
 import type { OpenTransaction } from '../ports/postgres-sql.ts'
 import { beginRestart } from './restart.ts'
 import { Scene } from './testing/scene.ts'
@@ -14,7 +15,7 @@ async function asked(request: object, config: object, scene: (s: Scene) => void 
   const s = new Scene()
     .primary()
     .config(config as JsonObject)
-    .peer('b')
+    .peer('b', { lsn: lsn(1120) })
   scene(s)
   await s.cycle()
   s.calls.length = 0

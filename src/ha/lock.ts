@@ -101,7 +101,10 @@ export async function deleteLock(
 ): Promise<void> {
   forgetLease(ha.memory)
   const scope = { ...ha, signal }
-  if (lastLsn !== null) await writeLastLsn(scope, lastLsn)
+  // Without that position a lagging replica could win the race. The lock is left to expire: this member may be back before.
+  const publish = async (): Promise<boolean> => lastLsn === null || writeLastLsn(scope, lastLsn)
+  const isPublished = await publish().then((isDone) => isDone || publish())
+  if (!isPublished) return
   const outcome = await inStore(scope, (budget) => ha.dcs.release(budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to delete the leader key: ${outcome.reason}`)
   forgetView(ha.memory)
@@ -109,12 +112,8 @@ export async function deleteLock(
 }
 
 /** Gives the key back and tells everybody why by the member key. */
-export async function releaseLock(
-  ha: OwnMember & Pick<Ha, 'dcs'>,
-  signal: AbortSignal,
-  lastLsn: Lsn | null = null,
-): Promise<void> {
-  await deleteLock(ha, signal, lastLsn)
+export async function releaseLock(ha: OwnMember & Pick<Ha, 'dcs'>, signal: AbortSignal): Promise<void> {
+  await deleteLock(ha, signal, null)
   await publishMember(ha, signal)
   ha.log.info('Leader key released')
 }

@@ -6,6 +6,7 @@ import { later } from '../cluster/time.ts'
 import { lockOwner } from '../cluster/view.ts'
 import type { StartOutcome } from '../ports/postgres.ts'
 import { missingRouters, objectionToStop } from './gentle-stop.ts'
+import { stopStallLimitMs } from './handover.ts'
 import type { Begun } from './long-action.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
 import { noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
@@ -70,7 +71,10 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
       const objection = await objectionToStop(ha, { because: 'restart', isGentle: false }, signal)
       if (objection === null)
         return whileClientsWait(ha, 'restart', (hook) =>
-          lifecycle.restart({ timeoutMs: limitMs, ...permission, ...hook }, signal),
+          lifecycle.restart(
+            { timeoutMs: limitMs, stallLimitMs: stopStallLimitMs(memory.settings), ...permission, ...hook },
+            signal,
+          ),
         )
       log.warning(`restart: PostgreSQL goes on as it is: ${objection}`)
       did(ha, 'dismiss request', { because: objection })

@@ -1,16 +1,17 @@
 import { primaryStopLimitMs } from '../cluster/settings.ts'
+import { elapsedMs } from '../cluster/time.ts'
 import { EMPTY_VIEW, isLocked, lockOwner } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { ShutdownPositions } from '../ports/postgres-data.ts'
-import { successorHas } from './leadership/successors.ts'
+import { endOfShutdown, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
 import { isLeader } from './lease.ts'
-import { deleteLock } from './lock.ts'
-import { type OwnMember, publishMember } from './member-key.ts'
+import { deleteLock, renewLock } from './lock.ts'
+import { publishMember } from './member-key.ts'
 import { asAsynchronous, type LeavingSync } from './restart.ts'
 import { writeLastLsn } from './status.ts'
-import { newCycle } from './view-loading.ts'
+import { freshCycle, newCycle, type StoreReader } from './view-loading.ts'
 import { deadlineEvent } from './waiting.ts'
-import { did, type Ha } from './world.ts'
+import { did, type Ha, holdsLock } from './world.ts'
 
 /** How long the agent of a stopped leader stays for the questions of its successors. */
 const STAY_MS = 5000
@@ -67,17 +68,40 @@ function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortS
   })
 }
 
+/** No cycle runs any more. A lock that expired during a long shutdown checkpoint would go to a replica that may lack commits. */
+async function renewUntil(ha: StoreReader & Pick<Ha, 'fence'>, end: AbortSignal, signal: AbortSignal): Promise<void> {
+  const { clock, memory } = ha
+  while (isLeader(ha) && !end.aborted) {
+    const pauseMs = Math.max(LOOK_AGAIN_MS, elapsedMs(clock.now(), memory.lease.until) / 3)
+    await withBudget(
+      clock,
+      pauseMs,
+      end,
+      (pause) => new Promise((over) => pause.signal.addEventListener('abort', over, { once: true })),
+    )
+    const c = end.aborted ? null : await freshCycle(ha, signal)
+    if (c && holdsLock(c)) await renewLock(c)
+  }
+}
+
 async function stopServer(
-  ha: OwnMember & Pick<Ha, 'dcs' | 'lifecycle' | 'fence' | 'dataDirectory' | 'peers'>,
+  ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
   leader: boolean,
   signal: AbortSignal,
 ): Promise<void> {
-  const { memory, lifecycle, dataDirectory, fence, log } = ha
+  const { memory, lifecycle, postgres, fence, log } = ha
   const view = memory.store.view ?? EMPTY_VIEW
   let released = false
+  const checkpointed = new AbortController()
+  let renewing = Promise.resolve()
+  const endRenewals = (): Promise<void> => {
+    checkpointed.abort()
+    return renewing
+  }
   const release = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
     if (released) return true
-    if (!(await successorHas(newCycle(ha, view, signal), checkpoint))) {
+    await endRenewals()
+    if (!(await successorHasCheckpoint(newCycle(ha, view, signal), checkpoint))) {
       await writeLastLsn({ ...ha, signal }, previous)
       return false
     }
@@ -85,16 +109,23 @@ async function stopServer(
     await deleteLock(ha, signal, previous)
     return true
   }
+  const stallLimitMs = leader ? stopStallLimitMs(memory.settings) : null
   const stopped = await lifecycle.stop(
     {
       mode: 'fast',
       checkpoint: false,
       limitMs: primaryStopLimitMs(memory.settings),
-      onSafePoint: () => fence.disable(),
+      untilFenced: true,
+      stallLimitMs,
+      onSafePoint: async () => {
+        await fence.disable()
+        if (stallLimitMs !== null) renewing = renewUntil(ha, checkpointed.signal, signal)
+      },
       ...(leader ? { onShutdownCheckpoint: release } : {}),
     },
     signal,
   )
+  await endRenewals()
   did(ha, 'stop PostgreSQL for shutdown', { outcome: stopped, releasedEarly: released })
   if (stopped !== 'stopped') {
     log.error(
@@ -103,7 +134,7 @@ async function stopServer(
     return
   }
   if (leader && !released) {
-    const positions = await dataDirectory.shutdownPositions(signal)
+    const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
     await deleteLock(ha, signal, positions?.previous ?? null)
   }
   await publishMember(ha, signal)

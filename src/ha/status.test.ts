@@ -28,7 +28,7 @@ test('8.2 the last word of a primary that has not read the store for a while kee
   s.answers.load = 'unknown'
   s.remembers('store', { view: null })
   await writeLastLsn({ ...s.ha, signal }, lsn(1000))
-  assert.deepEqual(statuses, [{ lastLsn: 1000, slots: { b: 800 }, retainSlots: ['b'], timeline: 5 }])
+  assert.deepEqual(statuses, [{ lastLsn: 1000, shutdownLsn: 1000, slots: { b: 800 }, retainSlots: ['b'], timeline: 5 }])
 })
 
 test('9 the number reserved for a promotion stays in the status, whatever an older view shows', async () => {

@@ -28,9 +28,12 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
   const seen = await observation(c)
   if (!seen) return null
   const slots = c.settings.useSlots ? slotPositions(c, seen) : null
+  const { shutdownLsn } = c.view.status
   const permanentOnly = c.settings.memberSlotsTtlMs <= 0
   return {
     lastLsn: seen.inRecovery ? positionBefore(c, walPosition(seen)) : walPosition(seen),
+    // The successor may still die before its promotion ends.
+    ...(seen.inRecovery && !c.settings.standbyCluster && shutdownLsn !== undefined ? { shutdownLsn } : {}),
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...usedTimelines(c, c.view.status, seen.timeline),
@@ -85,15 +88,16 @@ function onlyPermanent(c: Pick<Cycle, 'name' | 'settings'>, slots: Record<string
   return Object.fromEntries(Object.entries(slots).filter(([name]) => name === own || name in c.settings.permanentSlots))
 }
 
-/** The last word of a primary that stops: its final position, with the slots as last published, however long ago. */
+/** The last word of a primary that stops: its final position, with the slots as last published, however long ago. @returns whether it was written */
 export async function writeLastLsn(
   ha: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'log'>,
   lastLsn: Lsn,
-): Promise<void> {
+): Promise<boolean> {
   const { view, lockedView } = ha.memory.store
   const known = (view ?? lockedView)?.status
   const status: Status = {
     lastLsn,
+    shutdownLsn: lastLsn,
     slots: known?.slots ?? null,
     retainSlots: known?.retainSlots ?? [],
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
@@ -102,6 +106,7 @@ export async function writeLastLsn(
   }
   const outcome = await inStore(ha, (budget) => ha.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to publish the last WAL position: ${outcome.reason}`)
+  return outcome.kind === 'done'
 }
 
 function lastStallFailover({ stallFailoverAt }: Status): Pick<Status, 'stallFailoverAt'> {

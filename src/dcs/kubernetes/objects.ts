@@ -85,7 +85,7 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
       }
       break
     case 'failover':
-      put(KEYS.failover, document(annotations, ['leader', 'member', 'scheduled_at']))
+      put(KEYS.failover, document(annotations, ['leader', 'member', 'scheduled_at', 'refusal']))
       break
     case 'sync':
       // A blank one is as good as none: deleted means without annotations.
@@ -103,9 +103,9 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
     Object.fromEntries(names.map((name) => [name, annotationText(fields[name])]))
   switch (key) {
     case KEYS.status:
-      return chosen(['optime', 'slots', 'retain_slots', 'timeline', 'stall_failover_at', 'last_leader'])
+      return chosen(['optime', 'shutdown_lsn', 'slots', 'retain_slots', 'timeline', 'stall_failover_at', 'last_leader'])
     case KEYS.failover:
-      return chosen(['leader', 'member', 'scheduled_at'])
+      return chosen(['leader', 'member', 'scheduled_at', 'refusal'])
     case KEYS.sync:
       return chosen(['leader', 'sync_standby', 'quorum'])
     default:
@@ -139,9 +139,11 @@ function statusText(annotations: Annotations): string | undefined {
     timeline,
     last_leader: leader,
   } = annotations
+  const shutdown = annotations['shutdown_lsn']
   if (optime === undefined) return undefined
   const parts: JsonObject = {
     optime: parseInteger(optime) ?? optime,
+    ...(shutdown === undefined ? {} : { shutdown_lsn: parseInteger(shutdown) ?? shutdown }),
     ...(slots === undefined ? {} : { slots: parseJson(slots) ?? slots }),
     ...(retained === undefined ? {} : { retain_slots: parseJson(retained) ?? retained }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),

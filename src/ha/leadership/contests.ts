@@ -24,6 +24,7 @@ import {
   orGivesRequestBack,
 } from './request-rules.ts'
 import { decide, type Verdict } from './rule.ts'
+import { hasShutdownWal } from './shutdown-wal.ts'
 /** What a free lock is raced for. An operator's request changes who may take it, and how much is asked of that member. */
 export type Contest = 'open' | 'ordered-to-me' | 'ordered-to-another' | 'switchover-to-me' | 'switchover'
 
@@ -44,6 +45,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     synchronousStandbyOrVotes,
     failsafeRecord,
     knownPosition,
+    hasShutdownWal,
     outdatedDcs,
     unconfirmedSyncKey,
     enoughWal,
@@ -58,6 +60,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     primaryWithLease,
     leaveToCandidate,
     knownPosition,
+    hasShutdownWal,
     outdatedDcs,
     currentTimeline,
     bestCopyForRequest,
@@ -84,6 +87,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     leaveToCandidate,
     oldLeaderComesLast,
     knownPosition,
+    hasShutdownWal,
     currentTimeline,
     bestCopyForRequest,
     noSecondPrimary,

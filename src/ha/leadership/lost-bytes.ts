@@ -22,7 +22,10 @@ export interface WalPosition {
  * In a standby cluster nothing is lost: the remote primary has it all.
  */
 export function lostBytesIfPromoted({ view, settings }: ClusterFacts, at: WalPosition): number {
-  if (settings.standbyCluster) return 0
-  const shared = at.timeline === null ? at.lsn : sharedWalEnd(view.history, at.timeline, at.lsn, at.cameBy)
-  return view.status.lastLsn - shared
+  return settings.standbyCluster ? 0 : bytesShortOf(view, at, view.status.lastLsn)
+}
+
+/** How much of the cluster's WAL up to `end` a member lacks; negative where it has more. */
+export function bytesShortOf({ history }: ClusterFacts['view'], at: WalPosition, end: Lsn): number {
+  return end - (at.timeline === null ? at.lsn : sharedWalEnd(history, at.timeline, at.lsn, at.cameBy))
 }

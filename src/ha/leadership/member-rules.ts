@@ -5,6 +5,7 @@ import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { ClusterFacts } from './facts.ts'
 import { lostBytesIfPromoted, type WalPosition } from './lost-bytes.ts'
+import { bytesShortOfShutdown } from './shutdown-wal.ts'
 
 /** What speaks against a member by itself, whoever else there is. The names are those of the journal. */
 export type MemberObjection =
@@ -49,8 +50,9 @@ export const tooFarBehind: MemberRule<DataFacts> = {
   name: 'too-far-behind',
   prevents: 'More than maximum_lag_on_failover of what clients were told is written is lost with a failover.',
   objection({ position, view, settings }) {
-    const lostBytes = lostBytesIfPromoted({ view, settings }, position)
-    if (lostBytes <= settings.maximumLagOnFailover) return null
+    const shortBytes = bytesShortOfShutdown({ view, settings }, position)
+    const lostBytes = shortBytes || lostBytesIfPromoted({ view, settings }, position)
+    if (shortBytes === 0 && lostBytes <= settings.maximumLagOnFailover) return null
     return { rule: 'too-far-behind', lostBytes, neededLsn: view.status.lastLsn }
   },
 }

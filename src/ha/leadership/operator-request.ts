@@ -14,9 +14,12 @@ export function requestInForce({
   return plannedMs !== null && plannedMs <= clock.wallMs() ? request : null
 }
 
-/** Blanks the request, if it is still the one that was read. */
-export async function cleanRequest(c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs'>): Promise<void> {
-  const blank = { leader: null, candidate: null, scheduledAt: null }
+/** Blanks the request, if it is still the one that was read. @param refusal why it failed, for the member that waits for its outcome */
+export async function cleanRequest(
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs'>,
+  refusal?: string,
+): Promise<void> {
+  const blank = { leader: null, candidate: null, scheduledAt: null, ...(refusal ? { refusal } : {}) }
   await inStore(c, (budget) => c.dcs.writeFailover(blank, c.view.failover?.version ?? null, budget))
 }
 

@@ -240,6 +240,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     decides: { keys: SWITCHOVER, c: { lsn: lsn(1001) } },
     silent: { keys: SWITCHOVER, b: { lsn: lsn(1001) } },
   },
+  'after a clean shutdown of the primary only a member with all of its WAL leads': {
+    decides: { keys: { ...SWITCHOVER, status: { optime: 1001, shutdown_lsn: 1001 } } },
+    silent: { keys: { ...SWITCHOVER, status: { optime: 1002, shutdown_lsn: 1001 } } },
+  },
   'not even an order makes a second primary': {
     decides: { keys: ORDER, b: { inRecovery: false } },
     silent: { keys: ORDER, b: { lsn: lsn(5000) } },

@@ -8,6 +8,7 @@ import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import type { Note } from './comparison.ts'
 import type { ClusterFacts } from './facts.ts'
 import { addressesOf } from './known-members.ts'
+import { bytesShortOf } from './lost-bytes.ts'
 import { dataObjection, inability, inabilityWords, type MemberObjection, positionOf } from './member-rules.ts'
 import type { Considered } from './rule.ts'
 
@@ -81,8 +82,10 @@ function objectionToSuccessor({ view, settings, requiredLsn }: SuccessionQuestio
   if (unable || member.kind === 'unreachable') return unable
   // The position that is asked for takes the place of the usual limit.
   const limit = requiredLsn === undefined ? settings.maximumLagOnFailover : Number.POSITIVE_INFINITY
-  if (requiredLsn !== undefined && member.lsn < requiredLsn)
-    return { rule: 'too-far-behind', lostBytes: requiredLsn - member.lsn, neededLsn: requiredLsn } as const
+  if (requiredLsn !== undefined) {
+    const lostBytes = bytesShortOf(view, positionOf(member), requiredLsn)
+    if (lostBytes > 0) return { rule: 'too-far-behind', lostBytes, neededLsn: requiredLsn } as const
+  }
   return dataObjection({ view, settings: { ...settings, maximumLagOnFailover: limit }, position: positionOf(member) })
 }
 

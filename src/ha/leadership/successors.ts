@@ -1,5 +1,5 @@
 import type { Lsn } from '../../cluster/lsn.ts'
-import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
 import { type Cycle, considered } from '../world.ts'
 import { askMembers, askMembersUntil } from './ask-members.ts'
 import { judgeSuccession, type Succession, type SuccessionQuestion, successorsToAsk } from './succession.ts'
@@ -14,20 +14,31 @@ export type SuccessorSearch = Pick<
  * Whether another member could take over (spec ha.md 12.3), asked while the primary still works: all of them are heard, and the
  * log says which cannot, and why.
  */
-export function isSwitchoverPossible(c: SuccessorSearch): Promise<boolean> {
-  return judgeAnswers(c, questionOf(c), (members) => askMembers(c, members))
+export async function isSwitchoverPossible(c: SuccessorSearch): Promise<boolean> {
+  const question = questionOf(c)
+  return told(c, judgeSuccession(question, await askMembers(c, successorsToAsk(question))))
 }
 
 /** As `isSwitchoverPossible`, where the primary is down already: as soon as one member can take over, the others are not waited for. */
-export function isFailoverPossible(c: SuccessorSearch, requiredLsn?: Lsn): Promise<boolean> {
-  const question = questionOf(c, requiredLsn)
-  const isEnough = (answers: readonly PeerStatus[]): boolean => judgeSuccession(question, answers).possible
-  return judgeAnswers(c, question, (members) => askMembersUntil(c, members, isEnough))
+export async function isFailoverPossible(c: SuccessorSearch): Promise<boolean> {
+  return told(c, await firstSuccessor(c, questionOf(c)))
 }
 
-/** Whether a successor has received everything up to the shutdown checkpoint. */
-export function successorHas(c: SuccessorSearch, checkpoint: Lsn): Promise<boolean> {
-  return isFailoverPossible(c, checkpoint)
+/** Whether a successor has received everything up to `requiredLsn`. */
+export async function successorHas(c: SuccessorSearch, requiredLsn: Lsn): Promise<boolean> {
+  return (await successionAt(c, requiredLsn)).possible
+}
+
+/** Which successors have received `requiredLsn`. Asked repeatedly, so only the answer that ends the wait is logged. */
+export async function successionAt(c: SuccessorSearch, requiredLsn: Lsn): Promise<Succession> {
+  const succession = await firstSuccessor(c, questionOf(c, requiredLsn))
+  if (succession.possible) told(c, { ...succession, notes: [] })
+  return succession
+}
+
+async function firstSuccessor(c: SuccessorSearch, question: SuccessionQuestion): Promise<Succession> {
+  const isEnough = (answers: readonly PeerStatus[]): boolean => judgeSuccession(question, answers).possible
+  return judgeSuccession(question, await askMembersUntil(c, successorsToAsk(question), isEnough))
 }
 
 function questionOf(
@@ -37,12 +48,7 @@ function questionOf(
   return { view, settings, name, ...(requiredLsn === undefined ? {} : { requiredLsn }) }
 }
 
-async function judgeAnswers(
-  c: Pick<Cycle, 'journal' | 'log'>,
-  question: SuccessionQuestion,
-  ask: (members: readonly PeerAddress[]) => Promise<readonly PeerStatus[]>,
-): Promise<boolean> {
-  const succession: Succession = judgeSuccession(question, await ask(successorsToAsk(question)))
+function told(c: Pick<Cycle, 'journal' | 'log'>, succession: Succession): boolean {
   for (const { level, text } of succession.notes) c.log[level](text)
   for (const { member, verdict, detail } of succession.considered) considered(c, member, verdict, detail)
   return succession.possible

@@ -2,6 +2,7 @@ import { isStarting } from '../../cluster/instance.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { demote } from '../demotion.ts'
 import { handleRequestAsLeader } from '../failover-request.ts'
+import { endOfShutdown } from '../handover.ts'
 import { isFailoverPossible } from '../leadership/successors.ts'
 import { deleteLock, renewLock } from '../lock.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -45,7 +46,18 @@ export async function stillStarting(c: Cycle): Promise<CycleResult | null> {
 export async function verifyStart(
   c: Pick<
     Cycle,
-    'name' | 'view' | 'signal' | 'memory' | 'clock' | 'dcs' | 'fence' | 'journal' | 'log' | 'postgres' | 'callbacks'
+    | 'name'
+    | 'view'
+    | 'signal'
+    | 'memory'
+    | 'clock'
+    | 'dcs'
+    | 'fence'
+    | 'journal'
+    | 'log'
+    | 'postgres'
+    | 'callbacks'
+    | 'dataDirectory'
   >,
 ): Promise<CycleResult | null> {
   const { memory, postgres, callbacks, fence } = c
@@ -64,6 +76,8 @@ export async function verifyStart(
     postgres.becomes('demoted')
     callbacks.fire('on_role_change', 'demoted')
   }
-  await deleteLock(c, c.signal, null)
+  // A restart that fails, on a bad setting for example, is no reason to give up commits that the stopped server has.
+  const end = await endOfShutdown(c, c.signal)
+  await deleteLock(c, c.signal, end && end.checkpoint >= c.view.status.lastLsn ? end.previous : null)
   return result('lock-removed-start-failed')
 }
