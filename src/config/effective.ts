@@ -9,6 +9,7 @@ import { type LocalConfiguration, locate, type Source } from './local.ts'
 import { mergedDocument, validCitus } from './merged-document.ts'
 import { type Finding, Section } from './section.ts'
 import { bootstrapConfig } from './section-bootstrap.ts'
+import { divergedWalConfig } from './section-diverged-wal.ts'
 import { fenceConfig } from './section-fence.ts'
 import { journalConfig } from './section-journal.ts'
 import { logConfig } from './section-log.ts'
@@ -166,6 +167,7 @@ function typed(
     postgresql,
     watchdog: watchdogConfig(root.section('watchdog')),
     fence: fenceConfig(root.section('fence')),
+    divergedWal: divergedWalConfig(root.section('diverged_wal'), postgresql.dataDir, place),
     journal: journalConfig(root.section('journal'), postgresql.dataDir, place),
     virtualIp: virtualIpConfig(root.section('virtual_ip')),
     tags: tagsConfig(root.section('tags')),

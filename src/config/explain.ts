@@ -40,7 +40,10 @@ const NEEDS_SERVER = new Set(
 /** The effective value of each setting with its origin. Pure. */
 export function explainSettings({ config, local, dynamic, dynamicOrigin }: ExplainRequest): ExplainedSetting[] {
   const { dir, size } = config.journal
-  const defaults = mergePatch(defaultsOf({ ...dynamic, ...config.document }), { journal: { dir, size } })
+  const defaults = mergePatch(defaultsOf({ ...dynamic, ...config.document }), {
+    journal: { dir, size },
+    diverged_wal: { dir: config.divergedWal.dir },
+  })
   const known = mergePatch(defaults, { ...dynamic, ...config.document })
   return leaves(known, []).flatMap(({ path, value }) => {
     const key = path.join('.')
@@ -95,7 +98,18 @@ function originOf(
 }
 
 /** Sections that are in force whether they are written or not. */
-const ALWAYS = ['log', 'restapi', 'ctl', 'postgresql', 'watchdog', 'fence', 'journal', 'tags', 'bootstrap']
+const ALWAYS = [
+  'log',
+  'restapi',
+  'ctl',
+  'postgresql',
+  'watchdog',
+  'fence',
+  'journal',
+  'diverged_wal',
+  'tags',
+  'bootstrap',
+]
 
 /** What is in force where nothing is written; what else is, is in the effective document itself. */
 function defaultsOf(document: JsonObject): JsonObject {

@@ -33,6 +33,7 @@ export interface Config {
   readonly watchdog: WatchdogConfig
   readonly fence: FenceConfig
   readonly journal: JournalConfig
+  readonly divergedWal: DivergedWalConfig
   readonly virtualIp: VirtualIpConfig | null
   readonly tags: Tags
 }
@@ -180,6 +181,15 @@ export interface JournalConfig {
   readonly dir: string
   /** Bytes that its files may take together; 0: nothing is written. */
   readonly size: number
+}
+
+/** Where WAL is kept that a rewind or a new copy discards. Unknown to other agents. */
+export interface DivergedWalConfig {
+  /** Absolute. */
+  readonly dir: string
+  /** Of all saved segments together; 0: commits are only counted. */
+  readonly maxBytes: number
+  readonly retentionMs: number
 }
 
 export interface WatchdogConfig {

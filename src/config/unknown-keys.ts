@@ -20,6 +20,7 @@ const CLOSED = [
   'watchdog',
   'fence',
   'journal',
+  'diverged_wal',
   'virtual_ip',
   'citus',
   ...STORE_KINDS,

@@ -20,6 +20,7 @@ export interface MemberChanges {
   readonly postgresql?: Partial<PostgresqlConfig>
   readonly bootstrap?: Partial<BootstrapConfig>
   readonly dynamic?: JsonObject
+  readonly divergedWal?: Partial<Config['divergedWal']>
   /** On the data directory and port of that member: its next agent. */
   readonly at?: TestMember
 }
@@ -153,6 +154,12 @@ export function configOf(name: string, root: string, port: number, binDir: strin
     scope: 'demo',
     postgresql,
     bootstrap,
+    divergedWal: {
+      dir: join(root, 'data.diverged'),
+      maxBytes: 2 ** 30,
+      retentionMs: 86_400_000,
+      ...changes.divergedWal,
+    },
     document: {},
     tags: {},
     dynamic: changes.dynamic ?? {},

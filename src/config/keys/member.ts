@@ -80,6 +80,20 @@ export const MEMBER_KEYS = [
       { default: 16_777_216, schema: { type: 'integer', minimum: 0 } },
     ],
   }),
+  ...section('diverged_wal', 'reload', {
+    dir: [
+      'Where this member saves WAL that a rewind or a new copy discards, outside of the data directory. Unknown to Patroni.',
+      { otherwise: '`<data_dir>.diverged`', type: 'string' },
+    ],
+    max_size: [
+      'Limit for all saved WAL together, in bytes or with a unit; 0: commits are counted, and no WAL is saved.',
+      { default: '1GB', schema: { type: ['integer', 'string'] } },
+    ],
+    retention_days: [
+      'Saved WAL and its report are deleted after so many days.',
+      { default: 14, schema: { type: 'integer', minimum: 1 } },
+    ],
+  }),
   ...section('tags', 'reload', {
     nofailover: ['This member never becomes primary.', { default: false }],
     failover_priority: ['Of members that are equally far, the highest becomes primary; 0: never.', { default: 1 }],

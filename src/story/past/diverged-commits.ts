@@ -1,5 +1,4 @@
 import { type DivergedWal, divergedCommitsText, parseDivergedWal, savedWalText } from '../../cluster/diverged-wal.ts'
-import type { JsonObject } from '../../cluster/json.ts'
 import { isStep, type JournalEvent } from './events.ts'
 import type { Story } from './story.ts'
 
@@ -7,7 +6,7 @@ import type { Story } from './story.ts'
 const CLOCK_SKEW_MS = 5000
 
 function reportOf(event: JournalEvent): DivergedWal | null {
-  return isStep(event, 'did', 'save diverged WAL') ? parseDivergedWal(event.detail as JsonObject) : null
+  return isStep(event, 'did', 'save diverged WAL') ? parseDivergedWal(event.detail) : null
 }
 
 /** The old primary may come back days later. What it finds then belongs to the failover that lost the commits. */
