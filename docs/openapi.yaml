@@ -780,6 +780,55 @@ paths:
         '200': {$ref: '#/components/responses/Bare200'}
         '503': {$ref: '#/components/responses/Bare503'}
     x-501-methods: [DELETE, PATCH, POST, PUT]
+  /probe:
+    get:
+      tags: [probe]
+      operationId: get_probe
+      summary: A second opinion for a primary that suspects a stall
+      parameters:
+      - name: of
+        in: query
+        required: true
+        description: >-
+          leader: this member connects to the PostgreSQL of the leader. candidate: it makes a test write to its own disk, at most
+          one in 5 seconds
+        schema: {type: string, enum: [leader, candidate]}
+      security:
+      - {}
+      responses:
+        '200':
+          description: The result, after 0.7 seconds at most
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result: {type: string, enum: [passed, failed, pending, unavailable]}
+        '400':
+          description: The parameter is missing or has another value
+          content:
+            text/html:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [probe]
+      operationId: head_probe
+      summary: The code of GET
+      security:
+      - {}
+      responses:
+        '200': {description: As GET}
+        '400': {description: As GET}
+    options:
+      tags: [probe]
+      operationId: options_probe
+      summary: The code of GET
+      security:
+      - {}
+      responses:
+        '200': {description: As GET}
+        '400': {description: As GET}
   /liveness:
     get:
       tags: [probe]

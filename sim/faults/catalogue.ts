@@ -2,6 +2,7 @@ import type { Fault, FaultKind } from './fault.ts'
 import * as local from './local.ts'
 import * as operator from './operator.ts'
 import * as processes from './processes.ts'
+import * as stalls from './stalls.ts'
 import * as store from './store.ts'
 import * as wires from './wires.ts'
 
@@ -18,6 +19,11 @@ export const CATALOGUE: Readonly<Record<FaultKind, Fault>> = {
   'disk slow': processes.diskSlow,
   'promotion hangs': processes.promotionHangs,
   'replay lags': processes.replayLags,
+  'port blocked': stalls.portBlocked,
+  'postmaster deaf': stalls.postmasterDeaf,
+  'connections full': stalls.connectionsFull,
+  'disk probe broken': stalls.diskProbeBroken,
+  'shared storage hangs': stalls.sharedStorageHangs,
   'member isolated': wires.memberIsolated,
   'members parted': wires.membersParted,
   'member without store': wires.memberWithoutStore,

@@ -47,6 +47,11 @@ export const FAULTS = [
   'pre-promote script fails',
   'guard broken',
   'session lost',
+  'port blocked',
+  'postmaster deaf',
+  'connections full',
+  'disk probe broken',
+  'shared storage hangs',
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 

@@ -7,6 +7,7 @@ import * as pause from './pause.ts'
 import * as replication from './replication.ts'
 import * as snapshots from './snapshots.ts'
 import * as standbys from './stalled-standbys.ts'
+import * as stalls from './stalls.ts'
 import * as store from './store.ts'
 
 /** Every incident of the museum. */
@@ -17,6 +18,7 @@ export const MUSEUM: readonly Scenario[] = [
   ...Object.values(standbys),
   ...Object.values(failsafe),
   ...Object.values(idle),
+  ...Object.values(stalls),
   ...Object.values(pause),
   ...Object.values(lost),
   ...Object.values(snapshots),

@@ -6,6 +6,7 @@ import { type Local, pause, upstreamHost } from './context.ts'
 import { simBootstrap, simCopies } from './copies.ts'
 import { SimDataDirectory } from './data-directory.ts'
 import { SimLifecycle } from './lifecycle.ts'
+import { simProbes } from './probes.ts'
 import { simRecovery } from './recovery.ts'
 import { reloadServer } from './running.ts'
 import { SimSql } from './sql.ts'
@@ -25,6 +26,7 @@ export function simPostgres(local: Local): SimPostgres {
     postgres,
     lifecycle,
     sql,
+    probes: simProbes(local),
     callbacks,
     dataDirectory,
     bootstrap: simBootstrap(local, postgres, lifecycle),

@@ -15,11 +15,19 @@ export class CommitQueue {
   #flushing = false
   /** End of the last record in memory. */
   insertLsn: Lsn
+  /** Transactions that have begun to commit. */
+  count = 0
 
   constructor(postmaster: Postmaster) {
     this.#postmaster = postmaster
     this.#rule = parseSyncRule(postmaster.files.synchronousStandbyNames)
     this.insertLsn = postmaster.files.position.lsn
+  }
+
+  get waitsFor(): 'disk' | 'standby' | null {
+    const last = this.#waiting.at(-1)
+    if (!last) return null
+    return last.end > this.#postmaster.files.position.lsn ? 'disk' : 'standby'
   }
 
   get rule(): SyncRule {
@@ -37,6 +45,7 @@ export class CommitQueue {
     if (!server.isWritable || server.postmaster !== this.#postmaster) return null
     this.insertLsn = lsn(Math.max(this.insertLsn, this.#postmaster.files.position.lsn) + bytes)
     const end = this.insertLsn
+    this.count++
     this.#waiting.push({ end, acknowledged: () => acknowledged(end) })
     this.#flush()
     return end

@@ -30,9 +30,13 @@ export class ReplicationLink {
     this.#tick()
   }
 
+  get heardAt(): number {
+    return this.#heardAt
+  }
+
   /** Sends what the standby lacks, unless a message is on its way already. */
   pump(force = false): void {
-    if (this.state === 'closed' || this.#inFlight) return
+    if (this.state === 'closed' || this.#inFlight || this.upstream.server.portBlocked) return
     const { files, process, server } = this.upstream
     const target = files.position.lsn
     if (this.flushLsn >= target && !force) return

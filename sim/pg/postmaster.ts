@@ -25,6 +25,8 @@ export class Postmaster {
   inRecovery: boolean
   replayLsn: Lsn
   replayPaused = false
+  /** Fault: the postmaster alone hangs, in a process state that shows nothing. Open sessions go on. */
+  isDeaf = false
   /** Fault: a query holds a lock that replay needs. */
   replayBlocked = false
   #promoting = false
@@ -69,6 +71,11 @@ export class Postmaster {
     this.replayLsn = end
     this.ship()
     this.commits.check()
+  }
+
+  /** A new connection. */
+  accept(then: () => void): void {
+    if (!this.isDeaf) this.process.after(1, then)
   }
 
   ship(): void {

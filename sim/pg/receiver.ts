@@ -91,6 +91,7 @@ export class WalReceiver {
     }
     network.send(server.host, upstream.host, () => {
       const there = upstream.postmaster
+      if (upstream.portBlocked || there?.isDeaf) return
       if (there === null) answer('connection refused', null)
       else there.process.deliver(() => answer(this.#obstacle(there), there))
     })

@@ -19,6 +19,15 @@ export class PgServer {
   unmounted: { readonly files: DataFiles | null } | null = null
   /** Fault: replay lags behind by so much. */
   replayDelayMs = 0
+  /** Fault: no packet of another host reaches the port of PostgreSQL. The agents still reach each other. */
+  portBlocked = false
+  /** Clients are not affected by `portBlocked`. */
+  hasLocalClients = false
+  /** Fault: every connection slot is taken, the agent's too. Open sessions go on. */
+  connectionsFull = false
+  /** Fault: the disk probe cannot run. */
+  diskProbeBroken = false
+  clientStatements = 0
   readonly around: PgSurroundings
   readonly #listeners = new Set<() => void>()
   #wasWritable = false

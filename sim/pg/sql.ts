@@ -32,11 +32,17 @@ export class SimSql implements ServerSql {
 
   async look(signal: AbortSignal): Promise<ObservationOutcome> {
     const at = this.#local.clock.now()
+    if (this.#local.server.connectionsFull && this.#local.server.isWritable)
+      return { kind: 'unreachable', reason: 'sorry, too many clients already', sqlState: '53300' }
     const seen = await this.#ask(signal, (pm) => observation(pm, at))
     if (seen) return { kind: 'observed', observation: seen }
     const { postmaster } = this.#local.server
     if (postmaster?.phase === 'starting' && this.#postgres.state === 'running') this.#postgres.enters('starting')
-    return { kind: 'unreachable', reason: postmaster ? 'the server does not answer' : 'no server is running' }
+    return {
+      kind: 'unreachable',
+      reason: postmaster ? 'the server does not answer' : 'no server is running',
+      silent: postmaster?.phase === 'ready',
+    }
   }
 
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {

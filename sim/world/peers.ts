@@ -2,8 +2,17 @@ import type { JsonObject } from '../../src/cluster/json.ts'
 import { maxLsn, ZERO_LSN } from '../../src/cluster/lsn.ts'
 import { isNofailover } from '../../src/cluster/tags.ts'
 import { isFailsafeActive } from '../../src/ha/failsafe.ts'
+import { Witness } from '../../src/ha/progress/witness.ts'
 import type { Budget } from '../../src/ports/clock.ts'
-import type { FailsafeAnswer, FailsafeBody, PeerAddress, PeerStatus, Peers } from '../../src/ports/peers.ts'
+import type {
+  FailsafeAnswer,
+  FailsafeBody,
+  PeerAddress,
+  PeerStatus,
+  Peers,
+  ProbeAnswer,
+  ProbeQuestion,
+} from '../../src/ports/peers.ts'
 import { callWorld } from '../engine/call.ts'
 import { observation } from '../pg/observe.ts'
 import type { Agent } from './agent.ts'
@@ -36,6 +45,12 @@ export class SimPeers implements Peers {
         }),
       ),
     )
+  }
+
+  probe({ apiUrl }: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer> {
+    return this.#request<ProbeAnswer>(apiUrl, budget, 'pending', (agent, reply) => {
+      void new Witness(agent.ha).answer(question).then(reply)
+    })
   }
 
   isAlive(apiUrl: string, budget: Budget): Promise<boolean> {

@@ -43,6 +43,8 @@ export class Writer {
   write(server: PgServer, bytes = Math.ceil(this.#rowBytes * this.#rng.between(0.5, 1.5))): void {
     const { postmaster } = server
     if (!postmaster || !server.isWritable || !postmaster.process.isRunning) return
+    if (server.portBlocked && !server.hasLocalClients) return
+    server.clientStatements++
     const { branch } = postmaster.files.position
     postmaster.commits.commit(bytes, (end) => {
       if (!this.#singleWriter.isOutrun(branch)) this.#durability.acknowledged(branch, end)

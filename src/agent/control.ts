@@ -7,6 +7,8 @@ import { switchoverObstacle } from '../ha/leadership/request-check.ts'
 import { isLeader } from '../ha/lease.ts'
 import type { Loop } from '../ha/loop.ts'
 import { effectiveTags, publishMember, scheduledRestartData } from '../ha/member-key.ts'
+import { progressVerdict } from '../ha/progress/watch.ts'
+import { Witness } from '../ha/progress/witness.ts'
 import { reinitialize } from '../ha/reinitialize.ts'
 import { beginRestart, restartObstacle } from '../ha/restart.ts'
 import { planRestart } from '../ha/scheduled-restart.ts'
@@ -66,6 +68,7 @@ export function createControl(parts: ControlParts): AgentControl {
     journal: parts.journal,
     knownMembers: () => knownMembers(ha),
     noteRequest: (request) => saw(ha, 'REST request', request),
+    probe: new Witness(ha).answer,
     wake: loop.wake,
     reload: parts.requestReload,
     restart: (request, budget) => restartNow(ha, request, budget.signal),
@@ -142,6 +145,7 @@ function memberStatus({
     effectiveTags: effectiveTags(ha),
     pendingRestart: configuration.pendingRestart,
     problems: problems.list,
+    progress: progressVerdict(ha),
     archiving: report.archive?.now ?? null,
     get backups() {
       return backups.figures()

@@ -6,6 +6,7 @@ import { workerEvent } from './citus-endpoint.ts'
 import { patchConfig, readConfig, replaceConfig } from './config-endpoint.ts'
 import { act as actOnMember, dashboard } from './dashboard/endpoints.ts'
 import { journal } from './journal-page.ts'
+import { probe } from './probe-endpoint.ts'
 import { cluster, description, failsafe, healthCheck, history, liveness, metrics, ready, status } from './reading.ts'
 import { routing, routingAnswer } from './routing-endpoint.ts'
 import { cancelSwitchover, failover, switchover } from './switchover.ts'
@@ -44,6 +45,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   config: { GET: read(readConfig), PATCH: act(patchConfig), PUT: act(replaceConfig) },
   metrics: { GET: read(metrics) },
   liveness: { GET: read(liveness) },
+  probe: { GET: read(probe) },
   readiness: { GET: read(ready) },
   failsafe: { GET: read(failsafe), POST: { handler: grantFailsafe, guard: 'members-of-failsafe', readsBody: true } },
   reload: { POST: act(reload, NO_BODY) },

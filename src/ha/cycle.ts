@@ -10,6 +10,7 @@ import { isLeader } from './lease.ts'
 import { beginCycle } from './local-server.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
+import { beginProgressWatch, watchProgress } from './progress/watch.ts'
 import { race } from './race.ts'
 import { forgetDivergence } from './recovery/divergence.ts'
 import { notRunning } from './recovery/recover.ts'
@@ -59,8 +60,9 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   beginCycle(memory)
   ha.alarm.forget()
   sql.forgetObservation()
+  beginProgressWatch(ha)
   const view = await loadView(ha, signal)
-  if (!view) return storeOutage(newCycle(ha, EMPTY_VIEW, signal))
+  if (!view) return withoutStore(newCycle(ha, EMPTY_VIEW, signal))
   if (isLocked(view)) {
     forgetFreeLock(memory)
     reportOutdatedDcs(ha, null)
@@ -73,6 +75,13 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   // Whoever has just adopted a server can pause the cluster at once: there is a configuration to write that into.
   if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))
   if (!c.storeFailed) await endOfCycle(c)
+  if (!c.storeFailed) await watchProgress(c)
+  return outcome
+}
+
+async function withoutStore(c: Cycle): Promise<CycleResult> {
+  const outcome = await storeOutage(c)
+  await watchProgress(c)
   return outcome
 }
 

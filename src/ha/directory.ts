@@ -5,6 +5,7 @@ import { isPrimary } from './local-server.ts'
 import { releaseLock } from './lock.ts'
 import type { OwnMember } from './member-key.ts'
 import { type CycleResult, fatal, result } from './messages.ts'
+import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { type Cycle, holdsLock, inStore, logLockOwner } from './world.ts'
 
 const INCOMPLETE =
@@ -13,7 +14,8 @@ const INCOMPLETE =
 /** An empty or unreadable data directory (spec ha.md 3.7). `null`: there is one. */
 export async function missingData(c: Cycle): Promise<CycleResult | null> {
   const { dataDirectory, postgres, lifecycle, fence, log, problems } = c
-  const directory = await dataDirectory.look()
+  const directory = (await unlessDiskHangs(c, () => dataDirectory.look()))?.value
+  if (!directory) return result('waiting-for-disk')
   if (directory.kind === 'present') return null
   const isClosed = directory.kind === 'inaccessible'
   problems.report('data_unusable', isClosed ? `its data directory cannot be read: ${directory.reason}` : null)

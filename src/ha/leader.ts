@@ -7,6 +7,7 @@ import { isPrimary, isPrimaryOrPromoting } from './local-server.ts'
 import { deleteLock, renewLockWithStatus } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { enforcePrimary } from './primary-role.ts'
+import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion.ts'
 import { follow } from './recovery/follow.ts'
 import { enforceStandbyLeader } from './standby-leader.ts'
@@ -31,7 +32,7 @@ async function withLock(c: Cycle): Promise<CycleResult> {
   const answer = await renewLockWithStatus(c)
   if (answer === 'unknown') return storeOutage(c)
   if (answer === 'refused') return renewalRefused(c)
-  return (await endIdlePrimary(c)) ?? asLockOwner(c)
+  return (await endStalledPrimary(c)) ?? (await endIdlePrimary(c)) ?? asLockOwner(c)
 }
 
 /** The store says that the lock is somebody else's, or gone for good: this server must not be a primary any more. */

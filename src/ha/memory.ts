@@ -8,6 +8,7 @@ import { type FreeLock, NO_FREE_LOCK } from './leadership/free-lock.ts'
 import { NO_LEASE, type OwnLease } from './lease.ts'
 import { NO_POSITION, type OwnPosition } from './local-server.ts'
 import { NO_REPORT, type OwnReport } from './member-key.ts'
+import { NO_PROGRESS_SEEN, type Progress } from './progress/watch.ts'
 import { NO_PROMOTION, type Promotion } from './promotion.ts'
 import { type Divergence, NO_DIVERGENCE } from './recovery/divergence.ts'
 import { NO_START, type ServerStart } from './recovery/start.ts'
@@ -25,6 +26,7 @@ export interface Memory {
   settings: ClusterSettings
   lease: OwnLease
   idleness: Idleness
+  progress: Progress
   position: OwnPosition
   report: OwnReport
   freeLock: FreeLock
@@ -48,6 +50,7 @@ export function newMemory(
     settings: clusterSettings(dynamicConfig, timing),
     lease: NO_LEASE,
     idleness: NOT_IDLE,
+    progress: NO_PROGRESS_SEEN,
     position: NO_POSITION,
     report: NO_REPORT,
     freeLock: NO_FREE_LOCK,

@@ -100,6 +100,8 @@ const TEXTS = {
     'stopped PostgreSQL because its promotion is stuck and another member has the same WAL',
   'lock-released-promotion': () => 'released leader key voluntarily as PostgreSQL ended while it was promoted',
   'lock-released-found': (reason: string) => `released the leader key, which was not of our taking: ${reason}`,
+  'stopped-stalled-primary': () => 'stopped PostgreSQL because it made no progress as the primary',
+  'waiting-for-disk': () => 'waiting for the disk of the data directory',
   'stopped-idle-primary': () => 'stopped PostgreSQL because it holds the lock and serves nobody',
   'paused-primary-without-lock': () => 'continue to run as primary without lock',
   'no-action': (name: string) => `no action. I am (${name})`,

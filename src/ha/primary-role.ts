@@ -5,6 +5,7 @@ import { whyNotPromoteOnInheritedLock } from './leadership/inherited-lock.ts'
 import { forgetTimeline, isPrimary, isPrimaryOrPromoting } from './local-server.ts'
 import { releaseLock, stepAside } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
+import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { beginPrePromote, beginPromotion, forgetPrePromote, reserveTimeline } from './promotion.ts'
 import { finishSlowPromotion, freeStuckPromotion } from './stuck-promotion.ts'
 import { prepareSyncForPromotion, syncStep } from './sync/step.ts'
@@ -45,9 +46,14 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
     postgres.becomes('primary')
     finishSlowPromotion(c)
     coordinator.announcePrimary()
-    await syncStep(c)
-    await maintainHistory(c)
-    return reasons.already
+    const ended = await unlessDiskHangs(c, async (signal) => {
+      const step = { ...c, signal }
+      await syncStep(step)
+      await maintainHistory(step)
+      return step.view
+    })
+    c.view = ended?.value ?? c.view
+    return ended ? reasons.already : result('waiting-for-disk')
   }
   if (postgres.role === 'primary' || postgres.role === 'promoted') {
     await syncStep(c)

@@ -27,6 +27,9 @@ const ANOTHER_LEADER_MS = 2000
 export async function race(c: Cycle): Promise<CycleResult> {
   const backoff = await raceBackoff(c)
   if (backoff) return backoff
+  // A promotion would hang on this disk: an equally good member goes first.
+  if (c.postgres.role === 'replica' && c.memory.progress.stalls.some(({ cause }) => cause === 'disk_stalled'))
+    await deadlineEvent(c, ANOTHER_LEADER_MS, c.signal, ['leader'])
   if (!(await shouldTakeLock(c))) return standBack(c)
   const answer = await acquireLock(c)
   if (answer === 'unknown') return storeOutage(c)

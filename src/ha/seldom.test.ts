@@ -128,7 +128,7 @@ const CASES: Partial<Record<RuleId, Case>> = {
   },
   'stopped-idle-primary': {
     scene(s) {
-      s.primary().peer('b').server.reachable = false
+      Object.assign(s.primary().peer('b').server, { role: 'promoted', reachable: false })
       s.remembers('idleness', { since: later(s.nowMs as Instant, -300_000) })
     },
     did: ['stop immediate', 'release'],

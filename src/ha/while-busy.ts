@@ -6,6 +6,7 @@ import { demote, endLongAction } from './demotion.ts'
 import { isFailoverPossible, type SuccessorSearch } from './leadership/successors.ts'
 import { renewLock } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
+import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { cancelPromotion } from './promotion.ts'
 import { storeOutage } from './store-outage.ts'
 import { type Cycle, holdsLock, logLockOwner } from './world.ts'
@@ -20,6 +21,9 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
   const lock = holdsLock(c) ? await renewLock(c) : 'refused'
   if (lock === 'unknown') return storeOutage(c)
   if (lock === 'done') {
+    // An upgrade in place has steps of its own for a primary that fails.
+    const stalled = action.kind === 'upgrade' ? null : await endStalledPrimary(c)
+    if (stalled) return stalled
     if (await crashRecoveryIsTooSlow(c, action)) {
       log.info('Demoting self because crash recovery is taking too long')
       await c.actions.cancel()
@@ -33,7 +37,7 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
     // `promoted` as well: a promotion that goes on without the lock ends in a second primary.
     if (roleClass(postgres.role) === 'primary') {
       log.info(`Demoting primary during ${action.text}`)
-      if (LAUNCHES.includes(action.kind)) await endLongAction(c)
+      if (LAUNCHES.includes(action.kind) || action.kind === 'wait-for-disk') await endLongAction(c)
       await demote(c, 'immediate-nolock', c.signal)
       return result('lock-lost-during-action', action.text)
     }

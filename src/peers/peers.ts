@@ -17,7 +17,16 @@ import { loadTls } from '../http/tls.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { Insight, MemberReply, MemberRequest } from '../ports/insight.ts'
 import type { Log } from '../ports/log.ts'
-import type { FailsafeAnswer, FailsafeBody, PeerAddress, PeerStatus, Peers } from '../ports/peers.ts'
+import {
+  type FailsafeAnswer,
+  type FailsafeBody,
+  type PeerAddress,
+  type PeerStatus,
+  type Peers,
+  PROBE_ANSWERS,
+  type ProbeAnswer,
+  type ProbeQuestion,
+} from '../ports/peers.ts'
 
 /** How this member calls the REST servers of the others (spec rest-api.md 14.1). */
 export interface PeersOptions {
@@ -65,6 +74,14 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
 
   askFailsafe(members: readonly PeerAddress[], body: FailsafeBody, budget: Budget): Promise<readonly FailsafeAnswer[]> {
     return Promise.all(members.map((member) => this.#askFailsafe(member, body, budget)))
+  }
+
+  async probe({ apiUrl }: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer> {
+    const reply = await this.ask(apiUrl, { method: 'GET', endpoint: `probe?of=${question}` }, budget)
+    if (reply.kind === 'silent') return 'pending'
+    // Patroni and older agents take an unknown path for a health check.
+    const document = parseJson(reply.body)
+    return PROBE_ANSWERS.find((known) => isObject(document) && document['result'] === known) ?? 'unavailable'
   }
 
   async isAlive(apiUrl: string, budget: Budget): Promise<boolean> {

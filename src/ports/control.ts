@@ -18,6 +18,7 @@ import type { Budget } from './clock.ts'
 import type { Dcs } from './dcs.ts'
 import type { Insight } from './insight.ts'
 import type { CycleRecord } from './journal.ts'
+import type { ProbeAnswer, ProbeQuestion } from './peers.ts'
 import type { ObservationOutcome } from './postgres-sql.ts'
 import type { RoutingDesk } from './routers.ts'
 
@@ -137,6 +138,8 @@ export interface AgentControl {
   knownMembers?(): Readonly<Record<string, string>>
   /** For the journal: who asks for a change, and for which. */
   noteRequest?(request: NonNullable<Seen['REST request']>): void
+  /** Runs a probe for a primary that suspects a stall. */
+  probe?(question: ProbeQuestion): Promise<ProbeAnswer>
   /** Runs a cycle now. */
   wake(): void
   /** Reads the local configuration again, as SIGHUP does. */

@@ -38,12 +38,21 @@ export interface PeerAddress {
   readonly stopped?: true
 }
 
+/** `leader`: does the leader's PostgreSQL answer you? `candidate`: do your own disk and postmaster work? */
+export type ProbeQuestion = 'leader' | 'candidate'
+
+/** `pending`: no result in time. `unavailable`: the member cannot run the probe, or does not know it. */
+export const PROBE_ANSWERS = ['passed', 'failed', 'pending', 'unavailable'] as const
+export type ProbeAnswer = (typeof PROBE_ANSWERS)[number]
+
 /** Talking with the other members' REST servers. */
 export interface Peers {
   /** Asks all at once; answers in the order given. A member that does not answer in time is `unreachable`. */
   statuses(members: readonly PeerAddress[], budget: Budget): Promise<readonly PeerStatus[]>
   /** POST /failsafe on all at once. */
   askFailsafe(members: readonly PeerAddress[], body: FailsafeBody, budget: Budget): Promise<readonly FailsafeAnswer[]>
+  /** GET /probe. */
+  probe(member: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer>
   /** Whether anything answers at GET /liveness of this REST server. */
   isAlive(apiUrl: string, budget: Budget): Promise<boolean>
 }

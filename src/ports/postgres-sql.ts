@@ -38,7 +38,14 @@ export interface OpenTransaction {
 /** `unreachable`: two attempts failed, or the statement was cancelled at its deadline. */
 export type ObservationOutcome =
   | { readonly kind: 'observed'; readonly observation: Observation }
-  | { readonly kind: 'unreachable'; readonly reason: string }
+  | {
+      readonly kind: 'unreachable'
+      readonly reason: string
+      /** The server has replied with this error, so it is alive. */
+      readonly sqlState?: string
+      /** The time limit has passed without any reply. */
+      readonly silent?: boolean
+    }
 
 /** What one look into a running server shows (spec postgres.md 3.2). */
 export interface Observation {
@@ -70,6 +77,7 @@ export interface Observation {
   readonly slots: readonly SlotFact[]
   /** What clients wait for to have their commits done at this moment; `null` or not said: nothing. */
   readonly commitsWaitFor?: 'disk' | 'standby' | null
+  readonly activity?: ServerActivity
   readonly synchronousStandbyNames: string
   readonly synchronousCommit: string
   readonly hasRestoreCommand: boolean
@@ -77,6 +85,21 @@ export interface Observation {
   readonly archiver?: ArchiverFacts | null
   /** When the server last read its configuration files; an opaque text that changes with each reload. */
   readonly configurationLoadedAt?: string | null
+}
+
+/** What the processes of a server are doing. */
+export interface ServerActivity {
+  /** For roles without reserved connections. */
+  readonly freeConnections: number
+  /** A client is waiting for a read or a write. */
+  readonly waitsForIo: boolean
+  /** Wait event of the process that replays WAL. */
+  readonly startupWait: string | null
+  readonly checkpointerPid: number | null
+  /** Changes when a transaction that has written ends. */
+  readonly nextXid: string
+  /** Changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. */
+  readonly clientMark: string
 }
 
 /** One row of pg_stat_replication. */
@@ -88,6 +111,8 @@ export interface WalSender {
   readonly state: string
   readonly syncState: string
   readonly syncPriority: number
+  /** Of the last reply, by the clock of the standby. */
+  readonly repliedAt?: string | null
   readonly writeLsn: Lsn | null
   readonly flushLsn: Lsn | null
   readonly replayLsn: Lsn | null

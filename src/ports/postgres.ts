@@ -2,6 +2,7 @@ import type { InstanceState, Role } from '../cluster/instance.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 import type { Bootstrap, Copies, DataDirectory, ShutdownPositions } from './postgres-data.ts'
+import type { ServerProbes } from './postgres-probes.ts'
 import type { Recovery } from './postgres-recovery.ts'
 import type { ReplicationSlots, ServerConfiguration } from './postgres-settings.ts'
 import type { ServerSql } from './postgres-sql.ts'
@@ -16,6 +17,7 @@ export interface PostgresPorts {
   readonly postgres: LocalServer
   readonly lifecycle: ServerLifecycle
   readonly sql: ServerSql
+  readonly probes: ServerProbes
   readonly callbacks: Callbacks
   readonly dataDirectory: DataDirectory
   readonly bootstrap: Bootstrap
@@ -29,6 +31,7 @@ export const POSTGRES_PORTS = [
   'postgres',
   'lifecycle',
   'sql',
+  'probes',
   'callbacks',
   'dataDirectory',
   'bootstrap',

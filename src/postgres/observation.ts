@@ -2,7 +2,7 @@ import type { ArchiveAttempt, ArchiverFacts } from '../cluster/archiving.ts'
 import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../cluster/lsn.ts'
 import type { Instant } from '../cluster/time.ts'
 import { parseTimeline, UNKNOWN_TIMELINE } from '../cluster/timeline.ts'
-import type { Observation, OpenTransaction, SlotFact, WalSender } from '../ports/postgres-sql.ts'
+import type { Observation, OpenTransaction, ServerActivity, SlotFact, WalSender } from '../ports/postgres-sql.ts'
 import { parseConninfo } from './conninfo.ts'
 import type { SqlRow } from './sql.ts'
 import type { ServerVersion } from './version.ts'
@@ -44,12 +44,12 @@ SELECT r.in_recovery,
     'failed_file', last_failed_wal, 'failed_at', pg_catalog.date_part('epoch', last_failed_time),
     'segment_bytes', pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')))
     FROM pg_catalog.pg_stat_archiver, pg_catalog.current_setting('archive_mode') m(mode)) AS archiver,
-  (SELECT pg_catalog.max(pg_catalog.lower(wait_event)) FROM pg_catalog.pg_stat_activity
-    WHERE pg_catalog.lower(wait_event) IN ('syncrep', 'walsync', 'walwrite', 'walwritelock')
-      AND backend_type = 'client backend') AS commits_wait_for,
+  clients.*, others.*,
+  pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())::text AS next_xid,
+  ${since(150000, '(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)', 'NULL')}::text AS sessions,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
     SELECT pid, application_name, usename AS user_name, client_addr, state, sync_state,
-      sync_priority, write_lsn::text AS write_lsn, flush_lsn::text AS flush_lsn, replay_lsn::text AS replay_lsn
+      reply_time, sync_priority, write_lsn::text AS write_lsn, flush_lsn::text AS flush_lsn, replay_lsn::text AS replay_lsn
     FROM pg_catalog.pg_stat_replication) s) AS wal_senders,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
     SELECT slot_name::text AS name, slot_type AS type, database::text AS database, plugin::text AS plugin, active,
@@ -58,7 +58,17 @@ SELECT r.in_recovery,
       ${since(130000, 'wal_status', 'NULL::text')} AS wal_status,
       ${since(170000, 'failover', 'false')} AS failover, ${since(170000, 'synced', 'false')} AS synced
     FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s) AS slots
-FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_stat_get_wal_receiver() w`
+FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_stat_get_wal_receiver() w,
+  (SELECT pg_catalog.max(pg_catalog.lower(wait_event)) FILTER (
+      WHERE pg_catalog.lower(wait_event) IN ('syncrep', 'walsync', 'walwrite', 'walwritelock')) AS commits_wait_for,
+    pg_catalog.bool_or(wait_event_type = 'IO') AS waits_for_io,
+    (pg_catalog.max(query_start) FILTER (WHERE application_name NOT LIKE 'Patroni%'))::text AS last_statement_at,
+    pg_catalog.current_setting('max_connections')::int - pg_catalog.current_setting('superuser_reserved_connections')::int
+      - ${since(160000, "pg_catalog.current_setting('reserved_connections')::int", '0')} - pg_catalog.count(*)::int AS free_connections
+    FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') clients,
+  (SELECT pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_wait,
+    pg_catalog.max(pid) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_pid
+    FROM pg_catalog.pg_stat_get_activity(NULL)) others`
 }
 
 /** What clients have begun and not ended. Processes of the server itself have no client port. */
@@ -109,11 +119,23 @@ export function readObservation(row: SqlRow, at: Instant): Observation | null {
     walSenders: row['wal_senders'].map((one) => walSender(one as SqlRow)),
     slots: row['slots'].map((one) => slotFact(one as SqlRow)),
     commitsWaitFor: waitOf(text(row['commits_wait_for'])),
+    activity: activity(row),
     synchronousStandbyNames: text(row['synchronous_standby_names']) ?? '',
     synchronousCommit: text(row['synchronous_commit']) ?? 'on',
     hasRestoreCommand: (text(row['restore_command']) ?? '') !== '',
     archiver: archiver(row['archiver']),
     configurationLoadedAt: text(row['configuration_loaded_at']),
+  }
+}
+
+function activity(row: SqlRow): ServerActivity {
+  return {
+    freeConnections: Number(row['free_connections']),
+    waitsForIo: row['waits_for_io'] === true,
+    startupWait: text(row['startup_wait']),
+    checkpointerPid: Number(row['checkpointer_pid']) || null,
+    nextXid: text(row['next_xid']) ?? '',
+    clientMark: `${text(row['last_statement_at'])} ${text(row['sessions'])}`,
   }
 }
 
@@ -153,6 +175,7 @@ function walSender(row: SqlRow): WalSender {
     state: text(row['state']) ?? '',
     syncState: text(row['sync_state']) ?? '',
     syncPriority: Number(row['sync_priority'] ?? 0),
+    repliedAt: text(row['reply_time']),
     writeLsn: position(row['write_lsn']),
     flushLsn: position(row['flush_lsn']),
     replayLsn: position(row['replay_lsn']),

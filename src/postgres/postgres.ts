@@ -9,6 +9,7 @@ import { type Context, createContext, type Surroundings } from './context.ts'
 import { LocalDataDirectory } from './data-directory.ts'
 import { dataDirectoryModes, errorText } from './files.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
+import { LocalProbes } from './probes.ts'
 import { ServerRecovery } from './rewind/server-recovery.ts'
 import { StartGuard } from './rewind/start-guard.ts'
 import { ServerSlots } from './slots/slots.ts'
@@ -69,6 +70,7 @@ function createPorts(context: Context, guard: StartGuard) {
     postgres: server,
     lifecycle,
     sql,
+    probes: new LocalProbes(context, server, sql),
     callbacks,
     dataDirectory,
     bootstrap: new ClusterBootstrap(parts),

@@ -58,6 +58,8 @@ export class SqlSessions implements ServerSql {
   #seen: Promise<ObservationOutcome> | null = null
   /** Told of what the loop sees. */
   onObserved: (seen: Observation, signal: AbortSignal) => Promise<void> = async () => {}
+  /** While it is, each attempt to connect would hold up the cycle until its time limit. */
+  isPostmasterSilent: () => boolean = () => false
 
   constructor(context: Context, server: WatchedServer) {
     this.#context = context
@@ -147,7 +149,8 @@ export class SqlSessions implements ServerSql {
   /** Whether each attempt to connect would only leave a FATAL line in the log of the server. */
   isNotThereYet(): boolean {
     const { dataDir } = this.#context.config().postgresql
-    return isNotThereYet(this.#server.file(), this.#server.state, dataDirectoryVersion(dataDir))
+    const file = this.#server.file()
+    return file?.status !== 'ready' && isNotThereYet(file, this.#server.state, dataDirectoryVersion(dataDir))
   }
 
   // -- looks
@@ -197,6 +200,8 @@ export class SqlSessions implements ServerSql {
     if (!this.#server.isAlive()) return hopeless('PostgreSQL is not running')
     if (this.#server.state === 'restarting') return hopeless('cluster is being restarted')
     if (this.isNotThereYet()) return hopeless('PostgreSQL is starting')
+    if (!connection.isOpen && this.isPostmasterSilent())
+      return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
     const { clock } = this.#context
     const startedAt = clock.now()
     const budget = budgetOf(clock, LOOK_LIMIT_MS, signal)
@@ -208,11 +213,13 @@ export class SqlSessions implements ServerSql {
     }
     // Asking again would not help: the server is slow, or refuses the statement itself.
     const isCancelled = outcome.kind === 'error' && outcome.sqlState === QUERY_CANCELLED
+    const isLate = clock.now() - startedAt > LOOK_LIMIT_MS - 500
     return {
       kind: 'unreachable',
       reason: failureText(outcome),
       refused: isLoginRefused(outcome),
-      final: isCancelled || clock.now() - startedAt > LOOK_LIMIT_MS - 500,
+      ...(outcome.sqlState === undefined ? { silent: isLate } : { sqlState: outcome.sqlState }),
+      final: isCancelled || isLate,
     }
   }
 

@@ -5,6 +5,7 @@ import { DEFAULT_TIMING } from '../../cluster/settings.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { NO_COORDINATOR } from '../../ports/citus.ts'
 import type { CycleRecording } from '../../ports/journal.ts'
+import { NO_PROBES } from '../../ports/postgres-probes.ts'
 import { NO_ROUTERS } from '../../ports/routers.ts'
 import { Alarm } from '../alarm.ts'
 import { runCycle } from '../cycle.ts'
@@ -106,6 +107,8 @@ function replayedWorld(recording: CycleRecording, answers: Answers): World {
   const log = { debug: silent, info: silent, warning: silent, error: silent, critical: silent }
   return {
     ...Object.fromEntries(RECORDED.map((name) => [name, port(name)])),
+    // Recordings of earlier versions have no probes.
+    ...(answers.kindOf('probes.read') === null ? { probes: NO_PROBES } : {}),
     routers: NO_ROUTERS,
     coordinator: NO_COORDINATOR,
     name: typeof recording['name'] === 'string' ? recording['name'] : '',

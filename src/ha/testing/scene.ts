@@ -16,6 +16,7 @@ import type { CycleRecording } from '../../ports/journal.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { PostgresPorts } from '../../ports/postgres.ts'
 import type { ControlData, DataDirectoryContent } from '../../ports/postgres-data.ts'
+import { NO_PROBES } from '../../ports/postgres-probes.ts'
 import type { RewindSource, ServerRole } from '../../ports/postgres-recovery.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { Observation, ObservationOutcome, OpenTransaction } from '../../ports/postgres-sql.ts'
@@ -163,6 +164,7 @@ export class Scene {
           statuses: async (members) => members.map(({ name }) => this.peers.get(name) ?? { kind: 'unreachable', name }),
           askFailsafe: async (members) =>
             members.map(({ name }) => ({ name, accepted: this.peers.get(name)?.kind === 'reachable', lsn: null })),
+          probe: async () => 'passed',
           isAlive: async () => false,
         },
         fence: this.#fence(),
@@ -522,6 +524,7 @@ export class Scene {
         unblockReplay: async () => act('unblock replay', []),
         nudgeWal: async () => {},
       },
+      probes: { ...NO_PROBES },
       callbacks: {
         get attempted() {
           return server.callbackAttempted

@@ -1,0 +1,38 @@
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import type { Finding } from './findings.ts'
+
+export interface Crashes {
+  /** Within the window, oldest first. */
+  readonly at: readonly Instant[]
+  /** The server as last seen running; `null`: it has gone down since. */
+  readonly last: { readonly startTime: string; readonly checkpointerPid: number | null } | null
+}
+
+export const NO_CRASHES: Crashes = { at: [], last: null }
+
+const WINDOW_MS = 300_000
+const LOOP_CRASHES = 3
+
+/** After the crash of one backend the postmaster restarts all its children, often between two cycles: the checkpointer is a new one. */
+export function seenRunning(before: Crashes, seen: Observation): Crashes {
+  const last = { startTime: seen.postmasterStartTime, checkpointerPid: seen.activity?.checkpointerPid ?? null }
+  const earlierPid = before.last?.startTime === last.startTime ? before.last.checkpointerPid : null
+  const hasCrashed = earlierPid !== null && last.checkpointerPid !== null && earlierPid !== last.checkpointerPid
+  return { at: [...recent(before, seen.at), ...(hasCrashed ? [seen.at] : [])], last }
+}
+
+export function seenDown(before: Crashes, now: Instant, isPlanned: boolean): Crashes {
+  return { at: [...recent(before, now), ...(before.last && !isPlanned ? [now] : [])], last: null }
+}
+
+export function crashLoop(crashes: Crashes, now: Instant): readonly Finding[] {
+  const at = recent(crashes, now)
+  if (at[0] === undefined || at.length < LOOP_CRASHES) return []
+  const detail = `PostgreSQL has crashed at least ${at.length} times in the last 5 minutes`
+  return [{ cause: 'crash_loop', since: at[0], confirmed: true, detail }]
+}
+
+function recent({ at }: Crashes, now: Instant): readonly Instant[] {
+  return at.filter((one) => elapsedMs(one, now) < WINDOW_MS)
+}

@@ -1,0 +1,132 @@
+import type { StallCause } from '../../cluster/progress.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { ProbeState } from '../../ports/postgres-probes.ts'
+import { lastedMs, type Sample, type Signals, type Standstill, seenIn } from './signals.ts'
+
+/** A stall as one sample shows it. */
+export interface Finding {
+  readonly cause: StallCause
+  readonly since: Instant
+  readonly confirmed: boolean
+  readonly detail: string
+}
+
+/** Shorter waits are normal under load. */
+const STALL_MS = 3000
+const LONG_STALL_MS = 5000
+const PROBE_LATE_MS = 1500
+/** An idle standby replies every 10 s (`wal_receiver_status_interval`). */
+const REPLY_LATE_MS = 12_000
+/** Between test writes while a standstill lasts that the disk does not explain. */
+const DISK_PAUSE_MS = { primary: 5000, standby: 30_000 }
+
+export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
+  return openSince !== null && elapsedMs(openSince, now) >= PROBE_LATE_MS
+}
+
+/** A server that makes progress, or has nothing to do, gets no test write. */
+export function needsDiskProbe({ io }: Signals, { at, disk, isPrimary }: Sample): boolean {
+  const pausedMs = elapsedMs(disk.settledAt, at)
+  if (disk.openSince !== null) return true
+  // Otherwise the report would outlast its cause.
+  if (disk.last?.kind === 'unavailable' && pausedMs >= DISK_PAUSE_MS.standby) return true
+  if (io === null || lastedMs(io, at) < PROBE_LATE_MS) return false
+  return disk.settledAt < io.since || pausedMs >= DISK_PAUSE_MS[isPrimary ? 'primary' : 'standby']
+}
+
+/** Whether the other members should try to connect to this primary. */
+export function needsPeers({ replies }: Signals, sample: Sample): boolean {
+  const { at, connection, process, disk } = sample
+  if (isOverdue(connection, at)) return process === 'sleeping'
+  if (replies === null || isOverdue(disk, at)) return false
+  if (replies.peers === 'fail') return true
+  return lastedMs(replies, at) >= (replies.isOwed && replies.peers === null ? STALL_MS : REPLY_LATE_MS)
+}
+
+/** @param peersFail every member that answered has just failed to connect; `null`: none answered */
+export function withPeers(signals: Signals, peersFail: boolean | null, at: Instant): Signals {
+  const { replies } = signals
+  if (replies === null || (peersFail === null && replies.peers === 'fail')) return signals
+  return { ...signals, replies: peersFail ? { ...replies, peers: 'fail' } : { ...replies, peers: 'reach', since: at } }
+}
+
+/** What is wrong with the server, by its signals and their second witnesses. */
+export function findStalls(signals: Signals, sample: Sample, peersFail: boolean): readonly Finding[] {
+  const { at, answer } = sample
+  const lasting = (cause: StallCause, signal: Standstill | null, leastMs: number, detail: string): Finding | null =>
+    signal && lastedMs(signal, at) >= leastMs ? { cause, since: signal.since, confirmed: true, detail } : null
+  const disk = diskStall(signals, sample)
+  const silent = noResponse(signals, sample, peersFail)
+  const wait = seenIn(sample)?.activity?.startupWait
+  const replay = `received WAL is not replayed${wait ? ` (the startup process waits for ${wait})` : ''}`
+  const full = answer?.kind === 'unreachable' ? answer.reason : 'too many clients for max_connections'
+  return [
+    disk,
+    // A hung disk explains a silent server.
+    (disk && !silent?.confirmed ? null : silent) ?? unreachable(signals, sample, peersFail),
+    disk ? null : walStall(signals, sample),
+    lasting('commits_wait', signals.syncStandby, STALL_MS, 'commits wait for a synchronous standby'),
+    disk ? null : lasting('replay_stuck', signals.replay, LONG_STALL_MS, replay),
+    lasting(
+      'connections_full',
+      signals.slotsFull,
+      answer?.kind === 'unreachable' ? 0 : PROBE_LATE_MS,
+      `all connection slots are in use: ${full}`,
+    ),
+    unavailable('disk', sample.disk) ?? (answer && unavailable('connection', sample.connection)),
+  ].filter((finding) => finding !== null)
+}
+
+function diskStall({ io }: Signals, { at, disk }: Sample): Finding | null {
+  if (io === null || lastedMs(io, at) < STALL_MS || disk.openSince === null || !isOverdue(disk, at)) return null
+  const test = disk.last?.kind === 'failed' ? `fails: ${disk.last.reason}` : 'hangs'
+  // A test write that has passed is progress too.
+  const since = disk.settledAt > io.since ? disk.openSince : io.since
+  return {
+    cause: 'disk_stalled',
+    since,
+    confirmed: true,
+    detail: `WAL does not advance, and a test write to the disk ${test}`,
+  }
+}
+
+function walStall({ flush }: Signals, { at, disk }: Sample): Finding | null {
+  if (flush === null || lastedMs(flush, at) < STALL_MS || disk.settledAt < flush.since) return null
+  const detail = `commits wait for a WAL flush; a test write to the disk ${disk.last?.kind === 'passed' ? 'succeeds' : 'cannot run'}`
+  return { cause: 'wal_stalled', since: flush.since, confirmed: false, detail }
+}
+
+function noResponse({ silence }: Signals, { at, connection, process }: Sample, peersFail: boolean): Finding | null {
+  const cause = 'not_responding'
+  if (connection.openSince !== null && elapsedMs(connection.openSince, at) >= STALL_MS) {
+    const witness = {
+      stopped: 'its process is stopped (state T)',
+      blocked: 'its process is blocked in the kernel (state D)',
+      sleeping: peersFail ? 'the other members get no answer either' : null,
+      // It is working through a flood of connections, which would follow a failover.
+      running: null,
+    }[process]
+    const detail = `the postmaster does not answer new connections${witness ? `, and ${witness}` : ''}`
+    return { cause, since: connection.openSince, confirmed: witness !== null, detail }
+  }
+  if (silence === null || lastedMs(silence, at) < LONG_STALL_MS) return null
+  return { cause, since: silence.since, confirmed: false, detail: "PostgreSQL does not answer the agent's queries" }
+}
+
+function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): Finding | null {
+  if (replies?.peers !== 'fail' || lastedMs(replies, sample.at) < STALL_MS) return null
+  const isIdle = !replies.hasServed && seenIn(sample) !== null
+  const clients = isIdle ? 'no client commits' : 'clients may have commits that no standby has'
+  const detail = `no standby replies, and the other members cannot connect to its PostgreSQL port; ${clients}`
+  return { cause: 'unreachable', since: replies.since, confirmed: isIdle && peersFail, detail }
+}
+
+function unavailable(probe: string, { last, settledAt }: ProbeState): Finding | null {
+  if (last?.kind !== 'unavailable') return null
+  return {
+    cause: 'probe_unavailable',
+    since: settledAt,
+    confirmed: true,
+    detail: `the ${probe} probe cannot run: ${last.reason}`,
+  }
+}

@@ -1,0 +1,145 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { ProbeReadings } from '../../ports/postgres-probes.ts'
+import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.ts'
+
+/** What one cycle has learned about the local server. */
+export interface Sample extends ProbeReadings {
+  readonly isPrimary: boolean
+  /** `null`: the server is stopping, and was not asked. */
+  readonly answer: ObservationOutcome | null
+  /** As the leader has published it. */
+  readonly leaderLsn: Lsn
+}
+
+/** Work is waiting, and the position that should advance has been `mark` ever since. */
+export interface Standstill {
+  readonly mark: string
+  readonly since: Instant
+}
+
+/** What a primary hears from its standbys. */
+export interface Replies {
+  /** One for each standby; it changes with every reply. */
+  readonly marks: readonly string[]
+  /** Of the last sign that other hosts reach this server. */
+  readonly since: Instant
+  /** No standby has all the WAL, so a reply is due at once. */
+  readonly isOwed: boolean
+  /** What the other members said about connecting; `null`: not asked since the last reply. */
+  readonly peers: 'reach' | 'fail' | null
+  readonly clients: { readonly nextXid: string; readonly mark: string } | null
+  /** Samples since the last reply in which a transaction had ended. */
+  readonly commitSamples: number
+  /** Clients may have committed since the last reply: a failover would lose that. */
+  readonly hasServed: boolean
+}
+
+/** First signs of a stall. Any progress clears them. */
+export interface Signals {
+  /** Anything that a hung disk would explain. */
+  readonly io: Standstill | null
+  readonly flush: Standstill | null
+  readonly syncStandby: Standstill | null
+  readonly replay: Standstill | null
+  /** The agent's query gets no reply, not even an error. */
+  readonly silence: Standstill | null
+  readonly slotsFull: Standstill | null
+  readonly replies: Replies | null
+}
+
+export const NO_SIGNALS: Signals = {
+  io: null,
+  flush: null,
+  syncStandby: null,
+  replay: null,
+  silence: null,
+  slotsFull: null,
+  replies: null,
+}
+
+const TOO_MANY_CONNECTIONS = '53300'
+const WAL_PAGE_BYTES = 8192
+const WAL_PAGE_HEADER_BYTES = 40
+/** Wait events of a startup process that has no complete record to replay, or is told to wait. */
+const REPLAY_RESTS = /^Recovery(ApplyDelay|Pause|WalAll|WalStream|RetrieveRetryInterval)$/i
+/** Autovacuum ends a transaction now and then; this many samples with one are clients whose sessions are too short to be seen. */
+const COMMIT_SAMPLES = 3
+
+export function seenIn({ answer }: Pick<Sample, 'answer'>): Observation | null {
+  return answer?.kind === 'observed' ? answer.observation : null
+}
+
+export function lastedMs(signal: { readonly since: Instant } | null, now: Instant): number {
+  return signal ? elapsedMs(signal.since, now) : 0
+}
+
+export function nextSignals(before: Signals, sample: Sample): Signals {
+  const { at, answer } = sample
+  const track = (last: Standstill | null, waits: boolean, position: string | number = ''): Standstill | null => {
+    if (!waits) return null
+    return last?.mark === String(position) ? last : { mark: String(position), since: at }
+  }
+  if (answer?.kind !== 'observed') {
+    return {
+      ...NO_SIGNALS,
+      io: before.io ?? track(null, true),
+      silence: track(before.silence, answer?.silent === true),
+      slotsFull: track(before.slotsFull, answer?.sqlState === TOO_MANY_CONNECTIONS),
+      replies: before.replies,
+    }
+  }
+  const seen = answer.observation
+  const slotsFull = track(before.slotsFull, seen.activity !== undefined && seen.activity.freeConnections <= 0)
+  const isDiskInDoubt = sample.disk.openSince !== null
+  if (seen.inRecovery) {
+    const { receivedLsn, replayedLsn } = seen
+    const rests = seen.replayPaused || REPLAY_RESTS.test(seen.activity?.startupWait ?? '')
+    return {
+      ...NO_SIGNALS,
+      slotsFull,
+      io: track(before.io, isDiskInDoubt || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
+      replay: track(before.replay, receivedLsn > replayedLsn && !rests, replayedLsn),
+    }
+  }
+  const needsDisk = hasUnflushedWal(seen) || seen.commitsWaitFor === 'disk' || seen.activity?.waitsForIo === true
+  return {
+    ...NO_SIGNALS,
+    slotsFull,
+    io: track(before.io, isDiskInDoubt || needsDisk, seen.primaryLsn),
+    flush: track(before.flush, seen.commitsWaitFor === 'disk', seen.primaryLsn),
+    syncStandby: track(before.syncStandby, seen.commitsWaitFor === 'standby', confirmedPosition(seen)),
+    replies: nextReplies(before.replies, seen, at),
+  }
+}
+
+/** At a page boundary the insert position lies behind the next page header, although there is nothing to write. */
+function hasUnflushedWal({ primaryLsn, insertLsn = primaryLsn }: Observation): boolean {
+  return insertLsn - primaryLsn > (primaryLsn % WAL_PAGE_BYTES === 0 ? WAL_PAGE_HEADER_BYTES : 0)
+}
+
+/** The position up to which enough synchronous standbys have confirmed. */
+function confirmedPosition({ walSenders, synchronousStandbyNames, synchronousCommit }: Observation): number {
+  const needed = Number(/^\s*(?:ANY|FIRST)?\s*(\d+)\s*\(/i.exec(synchronousStandbyNames)?.[1] ?? 1)
+  const field =
+    synchronousCommit === 'remote_apply' ? 'replayLsn' : synchronousCommit === 'remote_write' ? 'writeLsn' : 'flushLsn'
+  const positions = walSenders
+    .filter(({ syncState }) => syncState === 'sync' || syncState === 'quorum')
+    .map((sender) => sender[field] ?? 0)
+  return positions.toSorted((a, b) => b - a)[needed - 1] ?? 0
+}
+
+function nextReplies(before: Replies | null, seen: Observation, at: Instant): Replies {
+  const remote = seen.walSenders.filter(({ clientAddr }) => clientAddr !== null)
+  const marks = remote.map(({ pid, writeLsn, repliedAt }) => `${pid} ${writeLsn} ${repliedAt}`)
+  const isOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)
+  const clients = seen.activity ? { nextXid: seen.activity.nextXid, mark: seen.activity.clientMark } : null
+  const now = { marks, isOwed, clients }
+  // Before the first reply the agent cannot know what clients have committed without a standby.
+  if (before === null || marks.some((mark) => !before.marks.includes(mark)))
+    return { ...now, since: at, peers: null, commitSamples: 0, hasServed: before === null && isOwed }
+  const hasCommitted = clients?.nextXid !== before.clients?.nextXid
+  const commitSamples = before.commitSamples + Number(hasCommitted)
+  const byClients = hasCommitted && (clients?.mark !== before.clients?.mark || commitSamples >= COMMIT_SAMPLES)
+  return { ...before, ...now, commitSamples, hasServed: before.hasServed || byClients }
+}

@@ -1,0 +1,284 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JournalEvent } from '../../cluster/journal-event.ts'
+import { type JsonObject, printJson } from '../../cluster/json.ts'
+import { longAction } from '../../cluster/long-action.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { PROGRESSING, parseProgress, progressJson } from '../../cluster/progress.ts'
+import { printStatus, type Status } from '../../cluster/status.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
+import { Probe, type ProbeOutcome, type ProbeReadings } from '../../ports/postgres-probes.ts'
+import type { Observation, ObservationOutcome, ServerActivity } from '../../ports/postgres-sql.ts'
+import { Scene } from '../testing/scene.ts'
+import { progressVerdict } from './watch.ts'
+
+const PASSES = Promise.resolve<ProbeOutcome>({ kind: 'passed' })
+const HANGS = new Promise<never>(() => {})
+const CALM: ServerActivity = {
+  freeConnections: 9,
+  waitsForIo: false,
+  startupWait: null,
+  checkpointerPid: 1,
+  nextXid: '1',
+  clientMark: '',
+}
+const STANDBY = {
+  pid: 7,
+  applicationName: 'b',
+  userName: 'r',
+  clientAddr: 'b',
+  state: 'streaming',
+  syncState: 'async',
+  syncPriority: 0,
+  writeLsn: lsn(1000),
+  flushLsn: lsn(1000),
+  replayLsn: lsn(1000),
+}
+
+/** An idle, healthy primary with a cycle every 2 s; each test breaks one thing. */
+class Primary {
+  readonly scene = new Scene()
+  readonly journal: JournalEvent[] = []
+  disk = PASSES
+  diskTests = 0
+  connection = PASSES
+  process: ProbeReadings['process'] = 'sleeping'
+  seen: Partial<Observation> = {}
+  activity: Partial<ServerActivity> = {}
+  refusal: ObservationOutcome | null = null
+  peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed' }
+
+  constructor(config: JsonObject = {}) {
+    const { scene } = this
+    const { ha } = scene
+      .config({ ttl: 20, loop_wait: 2, retry_timeout: 3, ...config })
+      .primary()
+      .peer('b')
+    const now = (): Instant => scene.nowMs as Instant
+    const disk = new Probe(now, () => {
+      this.diskTests++
+      return this.disk
+    })
+    const connection = new Probe(now, () => this.connection)
+    Object.assign(ha.probes, {
+      read: () => ({ at: now(), process: this.process, disk: disk.state, connection: connection.state }),
+      testDisk: () => disk.start(),
+      isDiskTestPending: () => disk.isRunning,
+      testConnection: () => connection.start(),
+    })
+    ha.peers.probe = async (_, question) => this.peers[question]
+    ha.journal.record = (event) => void this.journal.push(event)
+    ha.dcs.writeStatus = async (status: Status) => {
+      scene.keys.set('status', printJson(printStatus(status)))
+      return { kind: 'done', value: undefined }
+    }
+    ha.sql.observe = async (signal) => {
+      const answer = this.refusal ?? (await ha.sql.look(signal))
+      if (answer.kind !== 'observed') return answer
+      const changes = { walSenders: [STANDBY], activity: { ...CALM, ...this.activity }, ...this.seen }
+      return { ...answer, observation: { ...answer.observation, ...changes } }
+    }
+  }
+
+  hangDisk(): this {
+    return Object.assign(this, { disk: HANGS, seen: { commitsWaitFor: 'disk' } })
+  }
+
+  /** @returns after how many seconds it failed over; `null`: it did not */
+  async run(seconds: number, each: (second: number) => void = () => {}): Promise<number | null> {
+    for (let second = 0; second < seconds; second += 2) {
+      each(second)
+      if ((await this.scene.cycle()).rule === 'stopped-stalled-primary') return second
+      assert.ok(!this.scene.did('stop') && !this.scene.said('Unexpected'), this.scene.log.join('\n'))
+      this.scene.nowMs += 2000
+    }
+    return null
+  }
+
+  get causes(): readonly string[] {
+    return progressVerdict(this.scene.ha).stalls.map(({ cause }) => cause)
+  }
+
+  get blockedBy(): string | null | undefined {
+    return progressVerdict(this.scene.ha).failover?.blockedBy
+  }
+}
+
+test('an idle primary gets no test write, also when its WAL ends at a segment boundary', async () => {
+  const p = new Primary()
+  p.seen = { primaryLsn: lsn(2 ** 24), insertLsn: lsn(2 ** 24 + 40) }
+  assert.equal(await p.run(60), null)
+  assert.deepEqual([p.diskTests, progressVerdict(p.scene.ha)], [0, PROGRESSING])
+})
+
+test('a primary with a hung disk is stopped before it releases the lock, and the DCS has the time', async () => {
+  const p = new Primary().hangDisk()
+  await p.run(8)
+  const verdict = progressVerdict(p.scene.ha)
+  assert.deepEqual([p.causes, verdict.stalls[0]?.forMs, verdict.failover?.inMs], [['disk_stalled'], 8000, 12_000])
+  assert.deepEqual(parseProgress(progressJson(verdict)['progress']), verdict)
+  assert.equal(await p.run(60), 12)
+  assert.deepEqual(
+    p.scene.calls.filter((call) => /^(stop|release)/.test(call)),
+    ['stop immediate', 'release'],
+  )
+  assert.match(p.scene.keys.get('status') ?? '', /"stall_failover_at": ?1767355200/)
+  assert.equal(p.diskTests, 1)
+})
+
+for (const [config, seconds] of [
+  [{ ttl: 30 }, 30],
+  [{ primary_stall_timeout: 40 }, 40],
+  [{ primary_stall_timeout: 5 }, 20],
+  [{ primary_start_timeout: 50 }, 50],
+  [{ master_start_timeout: 50 }, 50],
+  [{ primary_start_timeout: 0 }, 20],
+  [{ primary_start_timeout: 300, primary_stall_timeout: 24 }, 24],
+  [{ primary_start_timeout: 0, primary_stall_timeout: 0 }, null],
+  [{ pause: true }, null],
+] as const)
+  test(`with ${JSON.stringify(config)} a hung disk ${seconds ? `fails over after ${seconds} s` : 'is only reported'}`, async () => {
+    const p = new Primary(config).hangDisk()
+    assert.equal(await p.run(60), seconds)
+    assert.deepEqual(p.causes, ['disk_stalled'])
+  })
+
+test('"too many clients" is an answer: it is named, and never a reason to fail over', async () => {
+  const p = new Primary({ primary_start_timeout: 0 })
+  p.refusal = { kind: 'unreachable', reason: 'sorry, too many clients already', sqlState: '53300' }
+  assert.equal(await p.run(60), null)
+  assert.deepEqual(p.causes, ['connections_full'])
+  p.refusal = null
+  await p.run(2)
+  const stalls = p.journal.filter(({ what }) => what.startsWith('stall'))
+  assert.deepEqual(
+    stalls.map(({ what }) => what),
+    ['stall began', 'stall ended'],
+  )
+  assert.deepEqual(stalls[1]?.detail, { cause: 'connections_full', forMs: 60_000 })
+})
+
+test('any progress of the WAL restarts the clock', async () => {
+  const p = new Primary().hangDisk()
+  assert.equal(await p.run(80, (second) => (p.scene.server.lsn = 1000 + Math.floor(second / 18))), null)
+})
+
+test('a probe that cannot run is reported, and is no witness', async () => {
+  const p = new Primary().hangDisk()
+  p.disk = Promise.resolve({ kind: 'unavailable', reason: 'spawn dd ENOENT' })
+  assert.equal(await p.run(60), null)
+  assert.deepEqual(p.causes, ['wal_stalled', 'probe_unavailable'])
+  Object.assign(p, { disk: PASSES, seen: {} })
+  await p.run(36)
+  assert.deepEqual(p.causes, [])
+})
+
+for (const [process, leader, seconds] of [
+  ['stopped', 'passed', 20],
+  ['blocked', 'unavailable', 20],
+  ['sleeping', 'failed', 20],
+  ['sleeping', 'passed', 40],
+  ['sleeping', 'pending', 40],
+  ['running', 'failed', 40],
+] as const)
+  test(`a silent postmaster that is ${process}, with the peers' probe ${leader}, fails over after ${seconds} s`, async () => {
+    const p = new Primary({ primary_start_timeout: 40, primary_stall_timeout: 20 })
+    Object.assign(p, { connection: HANGS, process }).peers.leader = leader
+    assert.equal(await p.run(60), seconds)
+  })
+
+for (const [title, each, seconds] of [
+  ['nothing commits', () => ({}), 20],
+  ['autovacuum commits once', (at: number) => ({ nextXid: `${at > 5}` }), 20],
+  ['a local monitor reads', (at: number) => ({ clientMark: `${at}` }), 20],
+  ['a client commits once', (at: number) => ({ nextXid: `${at > 5}`, clientMark: `${at > 5}` }), null],
+  ['sessions too short to be seen commit', (at: number) => ({ nextXid: `${at}` }), null],
+] as const)
+  test(`a primary that no member reaches ${seconds ? 'fails over' : 'stays'} when ${title}`, async () => {
+    const p = new Primary()
+    p.peers.leader = 'failed'
+    assert.equal(await p.run(60, (second) => (p.activity = each(second))), seconds)
+    assert.deepEqual(p.causes, ['unreachable'])
+  })
+
+test('a candidate with a hung disk blocks the failover, also for a while after its disk is back', async () => {
+  const p = new Primary().hangDisk()
+  p.peers.candidate = 'failed'
+  assert.deepEqual([await p.run(40), p.blockedBy], [null, 'candidate_stalled'])
+  p.peers.candidate = 'passed'
+  assert.equal(await p.run(40), 10)
+})
+
+test('a candidate that cannot test its disk takes over only after primary_start_timeout', async () => {
+  const p = new Primary({ primary_start_timeout: 40, primary_stall_timeout: 20 }).hangDisk()
+  p.peers.candidate = 'unavailable'
+  assert.equal(await p.run(60), 40)
+})
+
+test('without a candidate the primary keeps the lock', async () => {
+  const p = new Primary().hangDisk()
+  p.scene.peers.clear()
+  assert.deepEqual([await p.run(40), p.blockedBy], [null, 'no_candidate'])
+})
+
+test('a second stall within 10 minutes waits for their end', async () => {
+  const p = new Primary().hangDisk()
+  p.scene.keys.set('status', printJson({ optime: 1000, stall_failover_at: p.scene.wallMs / 1000 - 60 }))
+  assert.deepEqual([await p.run(40), p.blockedBy], [null, 'rate_limit'])
+  p.scene.wallMs += 540_000
+  assert.equal(await p.run(4), 0)
+})
+
+test('time in which the agent did not run does not count', async () => {
+  const p = new Primary().hangDisk()
+  await p.run(6)
+  p.scene.nowMs += 60_000
+  assert.equal(await p.run(40), 6)
+})
+
+test('the rule also ends a demotion that hangs', async () => {
+  const p = new Primary().hangDisk()
+  p.scene.server.state = 'stopping'
+  const hang = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', resolve))
+  p.scene.ha.actions.begin(longAction('demote-for-request', 'switchover'), hang)
+  assert.equal(await p.run(40), 20)
+})
+
+test('three crashes in five minutes are reported, until they are five minutes old', async () => {
+  const p = new Primary()
+  await p.run(6, (second) => (p.activity = { checkpointerPid: second }))
+  assert.deepEqual(p.causes, [])
+  p.activity = { checkpointerPid: 99 }
+  assert.deepEqual([await p.run(30), p.causes], [null, ['crash_loop']])
+  p.scene.nowMs += 280_000
+  assert.deepEqual([await p.run(2), p.causes], [null, []])
+})
+
+test('commits that wait for a standby are only reported', async () => {
+  const p = new Primary({ primary_start_timeout: 0 })
+  p.seen = { commitsWaitFor: 'standby' }
+  assert.deepEqual([await p.run(40), p.causes], [null, ['commits_wait']])
+})
+
+test('a replay that waits for a lock is stuck; a delayed one is not', async () => {
+  const p = new Primary()
+  Object.assign(p.scene.leader('b').server, { role: 'replica', inRecovery: true })
+  Object.assign(p, { seen: { receivedLsn: lsn(5000) }, activity: { startupWait: 'RecoveryApplyDelay' } })
+  assert.deepEqual([await p.run(10), p.causes], [null, []])
+  p.activity = { startupWait: 'relation' }
+  assert.deepEqual([await p.run(10), p.causes], [null, ['replay_stuck']])
+})
+
+test('a cycle that hangs on the disk ends, and the next ones renew the lock and fail over', async () => {
+  const p = new Primary().hangDisk()
+  const { ha } = p.scene
+  ha.dataDirectory.look = () => HANGS
+  ha.journal.endCycle = () => {}
+  const clock = { ...ha.clock }
+  ha.clock.deadline = () => ({ signal: AbortSignal.abort(), done: () => {} })
+  assert.equal((await p.scene.cycle()).rule, 'waiting-for-disk')
+  Object.assign(ha.clock, clock)
+  assert.equal((await p.scene.cycle()).text, 'updated leader lock during waiting for the disk')
+  assert.equal(await p.run(40), 20)
+})

@@ -1,0 +1,122 @@
+import { isStarting } from '../../cluster/instance.ts'
+import type { FailoverBlocker } from '../../cluster/progress.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import type { ProbeAnswer } from '../../ports/peers.ts'
+import { demote, endLongAction } from '../demotion.ts'
+import { askMembers } from '../leadership/ask-members.ts'
+import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
+import type { SuccessorSearch } from '../leadership/successors.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { recordStallFailover } from '../status.ts'
+import { type Cycle, considered, decided } from '../world.ts'
+import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs } from './stalls.ts'
+import { type FailoverPlan, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
+import { askWitnesses } from './witness.ts'
+
+/** If the next primary stalls as well, the cause is probably the load, and each further failover only loses commits. */
+const RATE_LIMIT_MS = 600_000
+const NO_PLAN: FailoverPlan = { at: null, blockedBy: null, sharedAt: null, recordedAt: null }
+
+const BLOCKER_TEXTS: Readonly<Record<FailoverBlocker, string>> = {
+  disabled: 'primary_stall_timeout is 0',
+  paused: 'the cluster is paused',
+  rate_limit: 'a stalled primary has already failed over in the last 10 minutes',
+  no_candidate: 'no other member can take over',
+  candidate_stalled: 'no member that could take over has passed its own probe',
+}
+
+type Planner = SuccessorSearch & Pick<Cycle, 'memory'>
+
+/** A primary that has made no progress for `primary_stall_timeout` is killed, and then gives up the lock. `null`: it stays. */
+export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
+  const { memory, settings, postgres, clock, log, alarm } = c
+  await watchProgress(c)
+  const deadline = firstDeadline(memory.progress.stalls, settings)
+  if (deadline === null || postgres.role !== 'primary' || isStarting(postgres.state)) {
+    noteFailoverPlan(memory, null)
+    return null
+  }
+  const { cause, detail, beganAt } = deadline.stall
+  const before = memory.progress.plan ?? NO_PLAN
+  const { isDue, ...plan } = await planFailover(c, deadline, before)
+  noteFailoverPlan(memory, plan)
+  if (plan.blockedBy !== null && plan.blockedBy !== before.blockedBy) {
+    log.warning(`The stalled primary keeps the leader lock: ${BLOCKER_TEXTS[plan.blockedBy]}`)
+    decided(c, 'keep stalled primary', { cause, blockedBy: plan.blockedBy })
+  }
+  if (plan.at !== null && plan.at > clock.now()) alarm.set(plan.at)
+  if (plan.blockedBy === null) alarm.set(later(clock.now(), STALL_CYCLE_MS))
+  if (!isDue || hasJustRecovered(c, deadline.stall)) return null
+  const recordedAt = Math.floor(clock.wallMs() / 1000)
+  noteFailoverPlan(memory, { ...plan, recordedAt })
+  if (!(await recordStallFailover(c, recordedAt))) return null
+  const forMs = Math.round(elapsedMs(beganAt, clock.now()))
+  log.warning(`Failing over: PostgreSQL has made no progress for ${Math.round(forMs / 1000)} s: ${detail}`)
+  decided(c, 'fail over stalled primary', { cause, forMs, detail })
+  if (c.actions.running) await endLongAction(c)
+  await demote(c, 'immediate', c.signal)
+  return result('stopped-stalled-primary')
+}
+
+async function planFailover(
+  c: Planner,
+  deadline: Deadline,
+  before: FailoverPlan,
+): Promise<FailoverPlan & { readonly isDue: boolean }> {
+  const { settings, clock } = c
+  const now = clock.now()
+  const waiting = { ...before, at: null, blockedBy: null, isDue: false }
+  if (settings.primaryStallTimeoutMs === 0) return { ...waiting, blockedBy: 'disabled' }
+  if (settings.paused) return { ...waiting, blockedBy: 'paused' }
+  // Shared storage does not come back for all members in the same moment.
+  const graceMs = settings.primaryStallTimeoutMs / 2
+  const at = Math.max(deadline.at, later(before.sharedAt ?? LONG_AGO, graceMs + settings.loopWaitMs)) as Instant
+  const allowedAt = later(now, before.recordedAt === null ? rateLimitLeftMs(c) : 0)
+  if (allowedAt > Math.max(at, now)) return { ...waiting, at: allowedAt, blockedBy: 'rate_limit' }
+  // Candidates are asked early: a hung test write takes seconds to tell from a slow one.
+  if (elapsedMs(now, deadline.at) > graceMs) return { ...waiting, at }
+  const candidates = await judgeCandidates(c, deadline.stall)
+  if (candidates === 'none') return { ...waiting, blockedBy: 'no_candidate' }
+  if (candidates === 'stalled') return { ...waiting, blockedBy: 'candidate_stalled', sharedAt: now }
+  const uncheckedAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
+  if (candidates === 'unchecked' && uncheckedAt > Math.max(at, now)) return { ...waiting, at: uncheckedAt }
+  return { ...waiting, at, isDue: candidates !== 'pending' && deadline.hasEnoughSamples && clock.now() >= at }
+}
+
+/** The record has the wall clock of another host. One from the far future must not bar failovers for ever. */
+function rateLimitLeftMs({ view, settings, clock }: Pick<Cycle, 'view' | 'settings' | 'clock'>): number {
+  const { stallFailoverAt } = view.status
+  if (stallFailoverAt === undefined || !settings.limitsStallFailovers) return 0
+  const ageMs = clock.wallMs() - stallFailoverAt * 1000
+  return Math.abs(ageMs) < RATE_LIMIT_MS ? RATE_LIMIT_MS - ageMs : 0
+}
+
+/** `unchecked`: the candidates cannot test their disks (Patroni, an older agent), and may share the storage that hangs. */
+async function judgeCandidates(
+  c: Planner,
+  stall: OpenStall,
+): Promise<'ready' | 'unchecked' | 'pending' | 'stalled' | 'none'> {
+  const question = { view: c.view, settings: c.settings, name: c.name }
+  const members = successorsToAsk(question)
+  const [statuses, probes] = await Promise.all([askMembers(c, members), askWitnesses(c, members, 'candidate')])
+  const succession = judgeSuccession(question, statuses)
+  for (const { member, verdict, detail } of succession.considered) considered(c, member, verdict, detail)
+  const isPossibleWith = (...answers: readonly ProbeAnswer[]): boolean =>
+    succession.possible &&
+    succession.considered.some(
+      ({ member, verdict }) =>
+        verdict === 'fit' && answers.includes(probes[members.findIndex(({ name }) => name === member)] ?? 'pending'),
+    )
+  if (isPossibleWith('passed')) return 'ready'
+  if (isPossibleWith('pending')) return 'pending'
+  const isDiskSuspect = c.memory.progress.stalls.some(({ cause }) => cause === 'disk_stalled')
+  if (isPossibleWith('unavailable')) return isDiskSuspect || !stall.confirmed ? 'unchecked' : 'ready'
+  return probes.includes('failed') ? 'stalled' : 'none'
+}
+
+/** Asking the candidates has taken time since the sample. */
+function hasJustRecovered({ probes }: Pick<Cycle, 'probes'>, { cause, confirmed }: OpenStall): boolean {
+  const readings = probes.read()
+  if (readings === null || !confirmed || cause === 'unreachable') return false
+  return readings[cause === 'disk_stalled' ? 'disk' : 'connection'].openSince === null
+}

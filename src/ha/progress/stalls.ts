@@ -1,0 +1,66 @@
+import { STALL_CAUSES } from '../../cluster/progress.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { type Instant, later } from '../../cluster/time.ts'
+import type { Finding } from './findings.ts'
+
+/** A finding over the cycles in which it has held. */
+export interface OpenStall extends Finding {
+  /** The earliest `since` that it has had: what users are told. */
+  readonly beganAt: Instant
+  readonly samples: number
+  readonly confirmedSamples: number
+  /** Time in which the agent itself did not run, and so saw nothing. */
+  readonly blindMs: number
+}
+
+/** When a stall makes a primary give up the leader lock. */
+export interface Deadline {
+  readonly stall: OpenStall
+  readonly at: Instant
+  readonly hasEnoughSamples: boolean
+}
+
+const SAMPLES = 3
+
+/** @param blindMs of the time since the last sample */
+export function nextStalls(
+  before: readonly OpenStall[],
+  findings: readonly Finding[],
+  blindMs: number,
+): readonly OpenStall[] {
+  return STALL_CAUSES.flatMap((cause): OpenStall[] => {
+    const finding = findings.find((one) => one.cause === cause)
+    if (!finding) return []
+    const open = before.find((one) => one.cause === cause)
+    const same = open?.since === finding.since ? open : undefined
+    return [
+      {
+        ...finding,
+        beganAt: open && open.beganAt < finding.since ? open.beganAt : finding.since,
+        samples: (same?.samples ?? 0) + 1,
+        confirmedSamples: (same?.confirmedSamples ?? 0) + Number(finding.confirmed),
+        blindMs: (same?.blindMs ?? 0) + blindMs,
+      },
+    ]
+  })
+}
+
+/** Without a second witness a primary gets as long as a start may take. */
+export function unconfirmedLimitMs(settings: ClusterSettings): number {
+  return Math.max(settings.primaryStartTimeoutMs, settings.primaryStallTimeoutMs, settings.ttlMs)
+}
+
+/** The earliest deadline; `null`: all stalls are only reported, because their cause would follow the clients to the next primary. */
+export function firstDeadline(stalls: readonly OpenStall[], settings: ClusterSettings): Deadline | null {
+  const deadlines = stalls.filter(leadsToFailover).map((stall): Deadline => {
+    const limitMs = stall.confirmed ? settings.primaryStallTimeoutMs : unconfirmedLimitMs(settings)
+    const samples = stall.confirmed ? stall.confirmedSamples : stall.samples
+    return { stall, at: later(stall.since, limitMs + stall.blindMs), hasEnoughSamples: samples >= SAMPLES }
+  })
+  return deadlines.toSorted((a, b) => a.at - b.at)[0] ?? null
+}
+
+function leadsToFailover({ cause, confirmed }: Finding): boolean {
+  if (cause === 'unreachable') return confirmed
+  return cause === 'disk_stalled' || cause === 'not_responding' || cause === 'wal_stalled'
+}

@@ -1,0 +1,161 @@
+import { type InstanceState, isStarting } from '../../cluster/instance.ts'
+import { ZERO_LSN } from '../../cluster/lsn.ts'
+import { type FailoverBlocker, PROGRESSING, type ProgressVerdict } from '../../cluster/progress.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import type { ProbeReadings } from '../../ports/postgres-probes.ts'
+import { addressesOf } from '../leadership/known-members.ts'
+import { isLeader } from '../lease.ts'
+import type { Memory } from '../memory.ts'
+import { type Cycle, type Ha, saw } from '../world.ts'
+import { type Crashes, crashLoop, NO_CRASHES, seenDown, seenRunning } from './crashes.ts'
+import { type Finding, findStalls, needsDiskProbe, needsPeers, withPeers } from './findings.ts'
+import { NO_SIGNALS, nextSignals, type Sample, type Signals, seenIn } from './signals.ts'
+import { nextStalls, type OpenStall } from './stalls.ts'
+import { askWitnesses } from './witness.ts'
+
+/** What the stall rule has decided so far. */
+export interface FailoverPlan {
+  readonly at: Instant | null
+  readonly blockedBy: FailoverBlocker | null
+  /** When the candidates were last found stalled as well. */
+  readonly sharedAt: Instant | null
+  /** What this member has written into the DCS for this stall: its own record does not bar a second attempt. */
+  readonly recordedAt: number | null
+}
+
+/** Whether the local server makes progress. Written here only. */
+export interface Progress {
+  /** This cycle has not taken its sample yet. */
+  readonly isSampleDue: boolean
+  readonly sampledAt: Instant | null
+  readonly signals: Signals
+  readonly crashes: Crashes
+  readonly stalls: readonly OpenStall[]
+  readonly plan: FailoverPlan | null
+}
+
+export const NO_PROGRESS_SEEN: Progress = {
+  isSampleDue: false,
+  sampledAt: null,
+  signals: NO_SIGNALS,
+  crashes: NO_CRASHES,
+  stalls: [],
+  plan: null,
+}
+
+type Reporter = Pick<Ha, 'memory' | 'clock' | 'journal' | 'log'>
+type Watcher = Reporter & Pick<Ha, 'postgres' | 'probes' | 'actions'>
+
+/** A start, and crash recovery with it, is limited by `primary_start_timeout` instead. */
+const WATCHED: readonly InstanceState[] = ['running', 'stopping', 'restarting', 'stop failed', 'restart failed']
+/** Each connection costs PostgreSQL a fork. A stopped or blocked postmaster is probed at once. */
+const CONNECTION_PAUSE_MS = 10_000
+/** A cycle that comes later than this after its time means that the agent did not run. */
+const LATE_CYCLE_MS = 8000
+/** Between cycles while a failover may be near. */
+export const STALL_CYCLE_MS = 2000
+
+function change(memory: Pick<Memory, 'progress'>, changes: Partial<Progress>): void {
+  memory.progress = { ...memory.progress, ...changes }
+}
+
+/** The verdict that REST, metrics and routers publish. */
+export function progressVerdict({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): ProgressVerdict {
+  const { stalls, plan } = memory.progress
+  if (stalls.length === 0) return PROGRESSING
+  const now = clock.now()
+  const between = (from: Instant, to: Instant): number => Math.max(0, Math.round(elapsedMs(from, to)))
+  return {
+    stalls: stalls.map(({ cause, beganAt, confirmed, detail }) => ({
+      cause,
+      forMs: between(beganAt, now),
+      confirmed,
+      detail,
+    })),
+    failover: plan && { inMs: plan.at === null ? null : between(now, plan.at), blockedBy: plan.blockedBy },
+  }
+}
+
+export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: FailoverPlan | null): void {
+  change(memory, { plan })
+}
+
+/** First in a cycle: before a query can use up its time limit, and before a crashed server is started again. */
+export function beginProgressWatch(ha: Watcher): void {
+  const { memory, postgres, probes } = ha
+  change(memory, { isSampleDue: true })
+  const readings = watchedReadings(ha)
+  if (readings === null) return
+  const { at, process, connection } = readings
+  const isSuspect = process === 'stopped' || process === 'blocked' || memory.progress.signals.silence !== null
+  const isUnsettled = connection.last !== null && connection.last.kind !== 'passed'
+  const isDue = postgres.role === 'primary' && elapsedMs(connection.settledAt, at) >= CONNECTION_PAUSE_MS
+  if (isSuspect || isUnsettled || isDue) probes.testConnection()
+}
+
+/** Takes the one sample of this cycle. A leader renews its lock first: this may wait for PostgreSQL and for other members. */
+export async function watchProgress(
+  c: Watcher & Pick<Cycle, 'name' | 'signal' | 'sql' | 'peers' | 'alarm'>,
+): Promise<void> {
+  const { memory, postgres, probes, sql, signal } = c
+  if (!memory.progress.isSampleDue) return
+  change(memory, { isSampleDue: false })
+  if (watchedReadings(c) === null) return
+  const answer = postgres.state === 'running' ? await sql.observe(signal) : null
+  const readings = watchedReadings(c)
+  if (readings === null || signal.aborted) return
+  const { view } = memory.store
+  const isPrimary = postgres.role === 'primary'
+  const sample: Sample = { ...readings, answer, isPrimary, leaderLsn: view?.status.lastLsn ?? ZERO_LSN }
+  let signals = nextSignals(memory.progress.signals, sample)
+  if (needsDiskProbe(signals, sample)) probes.testDisk()
+  let peersFail: boolean | null = null
+  if (isPrimary && view && needsPeers(signals, sample) && isLeader(c)) {
+    const answers = await askWitnesses(c, addressesOf(view.members.filter(({ name }) => name !== c.name)), 'leader')
+    peersFail = answers.includes('passed') ? false : answers.includes('failed') || null
+    signals = withPeers(signals, peersFail, sample.at)
+  }
+  const seen = seenIn(sample)
+  change(memory, { signals, ...(seen ? { crashes: seenRunning(memory.progress.crashes, seen) } : {}) })
+  report(c, findStalls(signals, sample, peersFail === true), sample.at)
+  const isInDoubt = signals.flush !== null && signals.flush.since < sample.at
+  if (isPrimary && (isInDoubt || sample.process === 'stopped')) c.alarm.set(later(sample.at, STALL_CYCLE_MS))
+}
+
+/** `null`: there is no server to watch now; what was known about its progress is dropped. */
+function watchedReadings(ha: Watcher): ProbeReadings | null {
+  const { memory, postgres, actions, probes, clock } = ha
+  const readings = probes.read()
+  if (readings !== null && WATCHED.includes(postgres.state)) return readings
+  const { sampledAt, crashes, stalls } = memory.progress
+  if (sampledAt === null) return null
+  const now = clock.now()
+  const shouldRun = postgres.state === 'running' || postgres.state === 'crashed' || isStarting(postgres.state)
+  const isPlanned = !shouldRun || actions.running !== null || memory.settings.paused
+  change(memory, { signals: NO_SIGNALS, plan: null, crashes: seenDown(crashes, now, isPlanned) })
+  // A hung disk outlasts the server that was killed because of it, and explains why that does not start.
+  const stillHung = stalls.filter(({ cause }) => cause === 'disk_stalled' && probes.isDiskTestPending())
+  report(ha, stillHung, now)
+  return null
+}
+
+function report(ha: Reporter, findings: readonly Finding[], now: Instant): void {
+  const { memory, log } = ha
+  const { stalls: before, sampledAt, crashes, plan } = memory.progress
+  const blindMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)
+  const stalls = nextStalls(before, [...findings, ...crashLoop(crashes, now)], blindMs)
+  change(memory, { stalls, sampledAt: now, plan: stalls.length > 0 ? plan : null })
+  for (const { cause, beganAt } of without(before, stalls)) {
+    const forMs = Math.round(elapsedMs(beganAt, now))
+    log.info(`Stall ended after ${Math.round(forMs / 1000)} s (${cause})`)
+    saw(ha, 'stall ended', { cause, forMs })
+  }
+  for (const { cause, beganAt, detail } of without(stalls, before)) {
+    log.warning(`Stall detected (${cause}): ${detail}`)
+    saw(ha, 'stall began', { cause, forMs: Math.round(elapsedMs(beganAt, now)), detail })
+  }
+}
+
+function without(stalls: readonly OpenStall[], others: readonly OpenStall[]): readonly OpenStall[] {
+  return stalls.filter(({ cause }) => !others.some((other) => other.cause === cause))
+}

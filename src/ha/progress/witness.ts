@@ -1,0 +1,68 @@
+import { elapsedMs, later } from '../../cluster/time.ts'
+import { leaderMember } from '../../cluster/view.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
+import type { Cycle, Ha } from '../world.ts'
+
+const ASK_MS = 2000
+/** Fits into the shortest `retry_timeout`, which limits the member that asks. */
+const ANSWER_MS = 700
+const POLL_MS = 20
+/** A test write that has passed counts for so long; one that takes so long has failed. */
+const DISK_MS = 5000
+
+/** Has other members run a probe. Answers come in the order of `members`. */
+export function askWitnesses(
+  c: Pick<Cycle, 'clock' | 'memory' | 'signal' | 'peers'>,
+  members: readonly PeerAddress[],
+  question: ProbeQuestion,
+): Promise<readonly ProbeAnswer[]> {
+  return withBudget(c.clock, Math.min(ASK_MS, c.memory.settings.retryTimeoutMs), c.signal, (budget) =>
+    Promise.all(members.map((member) => c.peers.probe(member, question, budget))),
+  )
+}
+
+type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes'>
+
+/** Answers the questions of a primary that suspects a stall. Callers at the same time share one probe. */
+export class Witness {
+  readonly #ha: WitnessScope
+  readonly #running = new Map<ProbeQuestion, Promise<ProbeAnswer>>()
+
+  constructor(ha: WitnessScope) {
+    this.#ha = ha
+  }
+
+  readonly answer = (question: ProbeQuestion): Promise<ProbeAnswer> => {
+    const probe = question === 'leader' ? reachLeader : testCandidate
+    const running =
+      this.#running.get(question) ??
+      probe(this.#ha, new AbortController().signal).finally(() => this.#running.delete(question))
+    this.#running.set(question, running)
+    return running
+  }
+}
+
+/** The address comes from the DCS, never from the caller. */
+async function reachLeader({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
+  const { view } = memory.store
+  const connUrl = view && leaderMember(view)?.data.connUrl
+  if (!connUrl) return 'unavailable'
+  const isReached = await withBudget(clock, ANSWER_MS, signal, (budget) => probes.reaches(connUrl, budget))
+  return isReached === null ? 'unavailable' : isReached ? 'passed' : 'failed'
+}
+
+async function testCandidate({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
+  // A stuck replay is no objection: a promotion ends the sessions that block it.
+  if (memory.progress.stalls.some(({ cause }) => cause === 'not_responding')) return 'failed'
+  const deadline = later(clock.now(), ANSWER_MS)
+  for (let readings = probes.read(); readings !== null; readings = probes.read()) {
+    const { at, disk } = readings
+    if (disk.last?.kind === 'failed' || elapsedMs(disk.openSince ?? at, at) >= DISK_MS) return 'failed'
+    if (disk.last && elapsedMs(disk.settledAt, at) < DISK_MS) return disk.last.kind
+    if (at >= deadline) return 'pending'
+    probes.testDisk()
+    await clock.sleep(POLL_MS, signal)
+  }
+  return 'unavailable'
+}

@@ -1,0 +1,83 @@
+import { type Instant, LONG_AGO } from '../cluster/time.ts'
+import type { Budget } from './clock.ts'
+
+/** Tests of the local server and its disks. They run beside the HA cycle, which never waits for one: it may hang for hours. */
+export interface ServerProbes {
+  /** `null`: no postmaster runs. */
+  read(): ProbeReadings | null
+  /** Begins a synced write to the WAL and data directories, unless one is under way. */
+  testDisk(): void
+  isDiskTestPending(): boolean
+  /** Begins a new local connection, unless one is under way. */
+  testConnection(): void
+  /** Whether the PostgreSQL of another member answers a new connection. An error is an answer. `null`: the test cannot run. */
+  reaches(connUrl: string, budget: Budget): Promise<boolean | null>
+}
+
+export interface ProbeReadings {
+  readonly at: Instant
+  /** Of the postmaster. `stopped`: by a signal or a debugger (T); `blocked`: in the kernel (D). */
+  readonly process: 'sleeping' | 'running' | 'stopped' | 'blocked'
+  readonly disk: ProbeState
+  readonly connection: ProbeState
+}
+
+export interface ProbeState {
+  /** Start of the first attempt, failed or still under way, since the last one that passed or could not run. */
+  readonly openSince: Instant | null
+  /** End of the last attempt that passed or could not run. */
+  readonly settledAt: Instant
+  /** Of the last attempt that ended. */
+  readonly last: ProbeOutcome | null
+}
+
+/** `unavailable` says nothing about the server: the probe lacks a program, a permission or space. */
+export type ProbeOutcome =
+  | { readonly kind: 'passed' }
+  | { readonly kind: 'failed' | 'unavailable'; readonly reason: string }
+
+export const NEVER_PROBED: ProbeState = { openSince: null, settledAt: LONG_AGO, last: null }
+
+export const NO_PROBES: ServerProbes = {
+  read: () => null,
+  testDisk: () => {},
+  isDiskTestPending: () => false,
+  testConnection: () => {},
+  reaches: async () => null,
+}
+
+/** Runs one attempt at a time, so that a hung disk or postmaster holds one process or socket and no more. */
+export class Probe {
+  readonly #now: () => Instant
+  readonly #attempt: () => Promise<ProbeOutcome>
+  #state = NEVER_PROBED
+  #isRunning = false
+
+  constructor(now: () => Instant, attempt: () => Promise<ProbeOutcome>) {
+    this.#now = now
+    this.#attempt = attempt
+  }
+
+  get state(): ProbeState {
+    return this.#state
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning
+  }
+
+  start(): void {
+    if (this.#isRunning) return
+    this.#isRunning = true
+    this.#state = { ...this.#state, openSince: this.#state.openSince ?? this.#now() }
+    void this.#attempt().then(
+      (outcome) => this.#end(outcome),
+      (error: unknown) => this.#end({ kind: 'unavailable', reason: String(error) }),
+    )
+  }
+
+  #end(last: ProbeOutcome): void {
+    this.#isRunning = false
+    this.#state = last.kind === 'failed' ? { ...this.#state, last } : { openSince: null, settledAt: this.#now(), last }
+  }
+}

@@ -1,0 +1,129 @@
+import { Socket } from 'node:net'
+import { join } from 'node:path'
+import { type Budget, withBudget } from '../ports/clock.ts'
+import { Probe, type ProbeOutcome, type ProbeReadings, type ServerProbes } from '../ports/postgres-probes.ts'
+import type { Commands } from './command-runner.ts'
+import type { Context } from './context.ts'
+import { processStat } from './process-table.ts'
+import { askReadiness } from './readiness.ts'
+import type { SqlSessions } from './sql-sessions.ts'
+import type { WatchedServer } from './watched-server.ts'
+
+/** pg_basebackup and pg_rewind do not copy files with this prefix. */
+const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
+const CONNECTION_LIMIT_MS = 5000
+/** A postmaster that has been silent for so long will not let the agent in either. */
+const HOPELESS_MS = 2000
+const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
+  R: 'running',
+  D: 'blocked',
+  T: 'stopped',
+  t: 'stopped',
+}
+
+export class LocalProbes implements ServerProbes {
+  readonly #context: Pick<Context, 'clock' | 'config' | 'commands'>
+  readonly #server: WatchedServer
+  readonly #disk: Probe
+  readonly #connection: Probe
+
+  constructor(context: Pick<Context, 'clock' | 'config' | 'commands'>, server: WatchedServer, sql: SqlSessions) {
+    const { clock, config, commands } = context
+    this.#context = context
+    this.#server = server
+    this.#disk = new Probe(
+      () => clock.now(),
+      () => probeDisk(commands, config().postgresql.dataDir, server.life),
+    )
+    this.#connection = new Probe(
+      () => clock.now(),
+      () =>
+        withBudget(clock, CONNECTION_LIMIT_MS, server.life, ({ signal }) =>
+          probePostmaster(sql.address.superuser, signal),
+        ),
+    )
+    sql.isPostmasterSilent = () => {
+      const { openSince } = this.#connection.state
+      if (openSince === null || openSince < server.stateSince) return false
+      this.#connection.start()
+      return clock.now() - openSince > HOPELESS_MS
+    }
+  }
+
+  read(): ProbeReadings | null {
+    const postmaster = this.#server.current()
+    if (postmaster === null || postmaster.singleUser) return null
+    return {
+      at: this.#context.clock.now(),
+      process: PROCESS_STATES[processStat(postmaster.pid)?.state ?? ''] ?? 'sleeping',
+      disk: this.#disk.state,
+      connection: this.#connection.state,
+    }
+  }
+
+  testDisk(): void {
+    this.#disk.start()
+  }
+
+  isDiskTestPending(): boolean {
+    return this.#disk.isRunning
+  }
+
+  testConnection(): void {
+    this.#connection.start()
+  }
+
+  async reaches(connUrl: string, budget: Budget): Promise<boolean | null> {
+    const url = URL.canParse(connUrl) ? new URL(connUrl) : null
+    if (!url?.hostname) return null
+    const { clock, config } = this.#context
+    const { replication, database } = config().postgresql
+    const address = { host: url.hostname.replace(/^\[|\]$/g, ''), port: url.port || '5432' }
+    return (await askReadiness(address, replication.username ?? 'postgres', database, budget, clock)) !== 'no-response'
+  }
+}
+
+/** Writes in a child process: a hung write of the agent itself would hold one of its few I/O threads, and keep it from exiting. */
+export async function probeDisk(
+  commands: Pick<Commands, 'run'>,
+  dataDir: string,
+  signal: AbortSignal,
+): Promise<ProbeOutcome> {
+  for (const directory of [join(dataDir, 'pg_wal'), dataDir]) {
+    const argv = ['dd', 'if=/dev/zero', `of=${join(directory, PROBE_FILE)}`, 'bs=4096', 'count=1', 'conv=notrunc,fsync']
+    const { code, stderr, failure } = await commands.run(argv, { env: { LC_ALL: 'C' }, signal })
+    if (code === 0) continue
+    const reason = stderr.split('\n')[0] || `dd ended with ${code ?? failure}`
+    // A full disk is no reason to fail over: the standbys receive the same WAL.
+    const isBroken = /(Input\/output error|I\/O error|Read-only file system)$/.test(reason)
+    return { kind: isBroken ? 'failed' : 'unavailable', reason }
+  }
+  return { kind: 'passed' }
+}
+
+/**
+ * Connects and sends nothing. The postmaster accepts and forks, and the new process closes the connection without an error in the
+ * log. This takes no login and no connection slot.
+ */
+export function probePostmaster(
+  { host, port }: { readonly host: string; readonly port: string },
+  signal: AbortSignal,
+): Promise<ProbeOutcome> {
+  return new Promise((resolve) => {
+    const socket = new Socket()
+    const end = (outcome: ProbeOutcome): void => {
+      socket.destroy()
+      resolve(outcome)
+    }
+    signal.addEventListener('abort', () => end({ kind: 'failed', reason: 'no answer in time' }), { once: true })
+    socket.on('error', ({ code, message }: NodeJS.ErrnoException) =>
+      // EAGAIN: the queue of a Unix socket is full of connections that the postmaster has not accepted.
+      end({ kind: code === 'EAGAIN' ? 'failed' : 'unavailable', reason: message }),
+    )
+    socket.on('connect', () => socket.end())
+    socket.on('data', () => end({ kind: 'passed' }))
+    socket.on('end', () => end({ kind: 'passed' }))
+    if (host.startsWith('/')) socket.connect(`${host}/.s.PGSQL.${port}`)
+    else socket.connect(Number(port), host)
+  })
+}
