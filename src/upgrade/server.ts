@@ -8,6 +8,8 @@ export interface Server {
    * @throws {ServerRefused}
    */
   rows(database: string, sql: string): Promise<Rows>
+  /** As `rows`, in a session of its own, for work that can take minutes. Only servers that keep their sessions need it. */
+  rowsApart?(database: string, sql: string): Promise<Rows>
 }
 
 /** What a server said no to, or that it did not answer. */
@@ -32,6 +34,7 @@ export const SESSION_OPTIONS = [
   'standard_conforming_strings=on',
   'default_transaction_read_only=off',
   'statement_timeout=0',
+  'idle_in_transaction_session_timeout=0',
   'matriarch_upgrade.ddl=on',
   // Event triggers that audit DDL would note the password, and write rows that the other side has too.
   'session_replication_role=replica',
@@ -43,3 +46,37 @@ export const SESSION_OPTIONS = [
 ]
   .map((setting) => `-c ${setting}`)
   .join(' ')
+
+/** These cannot be among the options: a version that does not know one refuses the connection. */
+export const LIFT_TIMEOUTS = `SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
+  WHERE name IN ('transaction_timeout', 'idle_session_timeout')`
+
+/** The same for vacuumdb and its like. */
+export function environmentWithoutTimeouts(major: number): Readonly<Record<string, string>> {
+  return { PGOPTIONS: `-c statement_timeout=0${major < 17 ? '' : ' -c transaction_timeout=0'}` }
+}
+
+/** For a transaction that compares: both sides print a value alike, no lock is awaited for ever, and no time goes into compiling. */
+export const SAME_TEXT = [
+  "timezone = 'UTC'",
+  "datestyle = 'iso, mdy'",
+  'intervalstyle = postgres',
+  'extra_float_digits = 3',
+  'bytea_output = hex',
+  "lc_monetary = 'C'",
+  'quote_all_identifiers = off',
+  "lock_timeout = '60s'",
+  'jit = off',
+]
+  .map((setting) => `SET LOCAL ${setting}`)
+  .join('; ')
+
+/** `150020` is 15.20. @throws {ServerRefused} */
+export async function versionOf(server: Server): Promise<number> {
+  return Number((await server.rows('postgres', 'SHOW server_version_num'))[0]?.[0])
+}
+
+export function literal(text: string): string {
+  const doubled = text.replaceAll("'", "''")
+  return text.includes('\\') ? `E'${doubled.replaceAll('\\', '\\\\')}'` : `'${doubled}'`
+}

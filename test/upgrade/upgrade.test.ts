@@ -9,6 +9,8 @@ import { query } from '../../lab/sql.ts'
 import { NewVersion } from '../../lab/upgrade/new-version.ts'
 import { until } from '../../lab/wait.ts'
 import { story, withLogs } from '../support/story.ts'
+import { ends } from './scene.ts'
+import { VARIETY } from './variety.ts'
 
 /** Given by ./check, which says so where there is none. */
 const NEWER = process.env['MATRIARCH_NEWER_PG'] ?? ''
@@ -35,6 +37,7 @@ before(async () => {
   try {
     await cluster.bootstrap(LIMIT_MS)
     await cluster.member('db1').sql('CREATE TABLE numbered (id serial PRIMARY KEY, note text)')
+    await query(cluster.member('db1').server, `CREATE ROLE app; ${VARIETY}`, [], LIMIT_MS)
     pooler = await Pooler.start(cluster)
     clients = await CountingClients.start(pooler.address, ['keep', 'keep', 'new', 'tx'])
     await newer.follow()
@@ -135,10 +138,35 @@ told('a tool that is killed while clients wait leaves one side open, and never b
   await assert.rejects(next.sql('INSERT INTO late VALUES (2)'), /read-only transaction/)
 })
 
+told(
+  'a commit of a superuser on the closed side is reported, verify names its row, and the upgrade waits for the repair',
+  async () => {
+    const [old, next] = [cluster.member('db1'), await newer.leader()]
+    await moves('switch')
+    await old.sql("BEGIN READ WRITE; INSERT INTO numbered VALUES (-1, 'by a job'); COMMIT")
+    for (const action of ['back', 'finish'])
+      await ends(newer.upgrade(action), 1, /superuser wrote to orders while it was closed.*postgres: public.numbered/)
+    await ends(
+      newer.upgrade('verify', '--limit', '8'),
+      3,
+      /numbered differs: .*; orders has 4 rows, with a difference at \(id\) = \(-1\)/,
+    )
+    await old.sql('BEGIN READ WRITE; DELETE FROM numbered WHERE id = -1; COMMIT')
+    await next.sql("INSERT INTO numbered VALUES (-1, 'by a job')")
+    for (const action of ['back', 'finish'])
+      await ends(
+        newer.upgrade(action),
+        1,
+        /Last verify, .*: 1 difference \(postgres: public.numbered\)[^]*found a difference/,
+      )
+    await ends(newer.upgrade('verify', '--limit', '8'), 0, /Success: 7 tables with \d+ rows equal, \d+ indexes intact/)
+  },
+)
+
 told('finish leaves the new version as a cluster like any other, and the old one closed', async () => {
-  await moves('switch')
   const { code, stdout, stderr } = await newer.upgrade('finish')
   assert.equal(code, 0, `${stdout}${stderr}`)
+  assert.match(stdout, /^Last verify, .*: 7 tables/)
   const next = await newer.leader()
   await next.sql('CREATE TABLE later (id int PRIMARY KEY)')
   assert.deepEqual(await next.sql("SELECT rolname FROM pg_roles WHERE rolname ~ 'matriarch'"), [])

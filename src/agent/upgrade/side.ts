@@ -12,7 +12,7 @@ import type { LocalPostgres } from '../../postgres/postgres.ts'
 import { failureText, nullableText, type SqlConnection } from '../../postgres/sql.ts'
 import { UpgradeKeeper } from '../../upgrade/moving/keeper.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
-import { SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
+import { type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
 
 interface Parts {
   readonly ha: Ha
@@ -25,6 +25,8 @@ interface Parts {
 }
 
 const STATEMENT_LIMIT_MS = 5000
+/** Longer than the limits that such statements set for themselves. */
+const APART_LIMIT_MS = 1_200_000
 
 /** What keeps this side of an upgrade as it should be, with the eyes of this agent. */
 export function upgradeKeeper(parts: Parts): UpgradeKeeper {
@@ -88,27 +90,31 @@ function openTrees({ ha, config, log, userAgent }: Parts): (scope: string, budge
 export function ownServer({ ha, server }: Pick<Parts, 'ha' | 'server'>): Server {
   const connector = sqlConnector(ha.clock)
   const connections = new Map<string, SqlConnection>()
-  const connectionTo = (database: string): SqlConnection => {
-    const known = connections.get(database)
-    if (known) return known
-    const made = connector.connection(() => ({
+  const connect = (database: string): SqlConnection =>
+    connector.connection(() => ({
       ...server.ports.sql.superuserKeywords,
       dbname: database,
       application_name: 'matriarch upgrade',
       options: SESSION_OPTIONS,
       connect_timeout: '3',
     }))
-    connections.set(database, made)
-    return made
+  const run = async (connection: SqlConnection, sql: string, limitMs: number): Promise<Rows> => {
+    const outcome = await withBudget(ha.clock, limitMs, new AbortController().signal, (budget) =>
+      connection.query(sql, [], budget),
+    )
+    if (outcome.kind !== 'rows')
+      throw new ServerRefused(failureText(outcome), outcome.kind === 'error' ? outcome.sqlState : null)
+    return outcome.rows.map((row) => Object.keys(row).map((name) => nullableText(row, name)))
   }
   return {
-    rows: async (database, sql) => {
-      const outcome = await withBudget(ha.clock, STATEMENT_LIMIT_MS, new AbortController().signal, (budget) =>
-        connectionTo(database).query(sql, [], budget),
-      )
-      if (outcome.kind !== 'rows')
-        throw new ServerRefused(failureText(outcome), outcome.kind === 'error' ? outcome.sqlState : null)
-      return outcome.rows.map((row) => Object.keys(row).map((name) => nullableText(row, name)))
+    rows: (database, sql) => {
+      const connection = connections.get(database) ?? connect(database)
+      connections.set(database, connection)
+      return run(connection, sql, STATEMENT_LIMIT_MS)
+    },
+    rowsApart: (database, sql) => {
+      const connection = connect(database)
+      return run(connection, sql, APART_LIMIT_MS).finally(() => connection.close())
     },
   }
 }

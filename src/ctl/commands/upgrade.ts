@@ -18,6 +18,8 @@ import { prepare } from '../upgrade/prepare.ts'
 import { rehearse } from '../upgrade/rehearse.ts'
 import { recordOf, withSides } from '../upgrade/sides.ts'
 import { agentRoles, oneSideText, statusText, upgradeStatus } from '../upgrade/status.ts'
+import { verify } from '../upgrade/verify.ts'
+import { warnOfSetup } from '../upgrade/warnings.ts'
 
 /** As `--strict`: the answer is no. */
 const REFUSED = 3
@@ -28,6 +30,7 @@ const ACTIONS = [
   'member',
   'copy',
   'status',
+  'verify',
   'switch',
   'back',
   'finish',
@@ -37,9 +40,10 @@ const ACTIONS = [
 
 export default defineCommand({
   description:
-    'Moves a cluster to a new major version of PostgreSQL, and back. check reads only, and ends with 3 where something has to be mended first; ' +
+    'Moves a cluster to a new major version of PostgreSQL, and back. check reads only, and ends with 3 if an issue blocks the upgrade; ' +
     'rehearse upgrades a full copy and throws it away. prepare has a cluster of the new version follow this one, member writes the configuration ' +
-    'of its members, and their agents run copy. status says how far it is. switch lets clients wait for a moment and go on at the new version, ' +
+    'of its members, and their agents run copy. status says how far it is. verify compares the rows of both clusters and checks their indexes, and ends with 3 unless all is in order. ' +
+    'switch lets clients wait for a moment and go on at the new version, ' +
     'back takes them back with all that they have written. finish and abort end the upgrade on the one side or the other. ' +
     'in-place needs no second cluster: clients wait while the leader converts its data, and one replica keeps the old data until finish; back then loses what was written since.',
   arguments: { action: word(ACTIONS), cluster: optional('CLUSTER_NAME') },
@@ -59,8 +63,15 @@ export default defineCommand({
       '--after-switchover',
       'A new leader of either side came by a planned switchover: no rows are missing',
     ),
+    acceptDifferences: flag(
+      '--accept-differences',
+      'switch, back and finish go on although rows or definitions of the clusters differ',
+    ),
     limit: withDefault(
-      float('--limit', 'Seconds that clients wait at most; then they stay where they are (default 2)'),
+      float(
+        '--limit',
+        'Seconds that clients wait at most in switch and back, and the writers of a table in verify (default 2)',
+      ),
       2,
     ),
   },
@@ -96,6 +107,9 @@ export default defineCommand({
         return copyCluster(session, { ...options, to: major(options.to) })
       case 'status':
         return inPlace ? session.terminal.write(inPlaceText(inPlace)) : status(session, cluster)
+      case 'verify':
+        if (!(await verify(session, cluster, limit * 1000))) session.exitWith(REFUSED)
+        return
       case 'switch':
       case 'back':
         if (inPlace) return backInPlace(session, inPlace, options.force)
@@ -103,10 +117,13 @@ export default defineCommand({
           to: action === 'switch' ? 'new' : 'old',
           limitMs: limit * 1000,
           isAfterSwitchover: options.afterSwitchover,
+          acceptsDifferences: options.acceptDifferences,
           endsTransactions: options.force,
         })
       case 'finish':
-        return inPlace ? finishInPlace(session, inPlace, options.force) : finish(session, cluster)
+        return inPlace
+          ? finishInPlace(session, inPlace, options.force)
+          : finish(session, cluster, options.acceptDifferences)
       case 'abort':
         return inPlace ? abortInPlace(session, inPlace) : abort(session, cluster)
     }
@@ -163,6 +180,7 @@ async function status(session: Session, cluster: string): Promise<void> {
         `Clients are on ${cluster}\n  ${record.peer} does not follow yet: run upgrade prepare again\n`,
       )
     session.terminal.write(statusText(cluster, await upgradeStatus(record, sides, agentRoles(session))))
+    await warnOfSetup(session, cluster, record)
   })
 }
 

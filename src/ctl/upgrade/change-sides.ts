@@ -1,25 +1,26 @@
 import { later } from '../../cluster/time.ts'
 import { otherSide, type Side } from '../../upgrade/core/record.ts'
+import { lastVerificationText } from '../../upgrade/core/verification.ts'
 import { unfollowedTables } from '../../upgrade/following/compare.ts'
 import { resubscribe } from '../../upgrade/following/following.ts'
 import { acceptLeader, carryRights } from '../../upgrade/following/side.ts'
 import { moveClients } from '../../upgrade/moving/move.ts'
+import { lastVerification } from '../../upgrade/verify/result.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import type { Session } from '../session.ts'
 import { openTree, recordOf, withSides } from './sides.ts'
-import { agentRoles, obstaclesOf, upgradeStatus } from './status.ts'
+import { agentRoles, obstaclesOf, upgradeStatus, type Waivers } from './status.ts'
+import { warnOfContents, warnOfSetup } from './warnings.ts'
 
 /** A subscription that has just begun to follow needs up to 5 s for it. */
 const READY_MS = 60_000
 const POLL_MS = 250
 
-export interface ChangeOptions {
+export interface ChangeOptions extends Waivers {
   /** Where clients are to be. */
   readonly to: Side
   readonly limitMs: number
-  /** Whoever asks knows that new leaders came by planned switchovers, which lose nothing. */
-  readonly isAfterSwitchover: boolean
   readonly endsTransactions: boolean
 }
 
@@ -27,7 +28,7 @@ export interface ChangeOptions {
 export async function changeSides(
   session: Session,
   scope: string,
-  { to, limitMs, isAfterSwitchover, endsTransactions }: ChangeOptions,
+  { to, limitMs, endsTransactions, ...waivers }: ChangeOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = session
   const known = await recordOf(session, scope)
@@ -39,10 +40,11 @@ export async function changeSides(
     return
   }
   await withSides(session, scope, record, async (sides) => {
+    terminal.write(`${lastVerificationText(scope, await lastVerification([sides.old.server, sides.new.server]))}\n`)
     await withProgress(session, 'Waiting for the other side', READY_MS, async () => {
       const deadline = later(clock.now(), READY_MS)
       for (;;) {
-        const obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), isAfterSwitchover)
+        const obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), waivers)
         if (obstacles.length === 0) return
         if (clock.now() > deadline || obstacles.some(({ passes }) => !passes))
           throw new CtlError(
@@ -51,11 +53,13 @@ export async function changeSides(
         await clock.sleep(POLL_MS, signal)
       }
     })
-    if (isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
+    if (waivers.isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
     // The side that clients leave follows next: it has to know the tables that were made meanwhile.
     const { server: left } = sides[record.clients]
     for (const database of Object.keys(record.slots))
       if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)
+    if (to === 'new') await warnOfSetup(session, scope, record)
+    await warnOfContents(session, left, record)
     await carryRights(left, sides[to].server)
     const routers = await sides[record.clients].routers()
     const stored = await recordOf(session, scope)

@@ -28,6 +28,7 @@ export async function checkUpgrade(
   server: LeaderServer,
   { to, binDir, inPlace }: { readonly to: number; readonly binDir: string | null; readonly inPlace?: boolean },
 ): Promise<Checked> {
+  session.terminal.writeError('Reading the catalogs, and trying the definitions on the new version ...\n')
   const source = await inspectSource(server).catch((error: unknown) => {
     throw error instanceof ServerRefused ? new CtlError(`The primary cannot be asked: ${error.message}`) : error
   })
@@ -75,7 +76,7 @@ export function checkText(cluster: string, { source, target, findings }: Checked
   const verdict =
     stops.length === 0
       ? 'Nothing stands in the way.'
-      : `${stops.length} ${stops.length === 1 ? 'thing has' : 'things have'} to be mended first.`
+      : `${stops.length} ${stops.length === 1 ? 'issue blocks' : 'issues block'} the upgrade.`
   return `${head}${part('Stands in the way', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Will be different', differs)}\n${verdict}\n`
 }
 

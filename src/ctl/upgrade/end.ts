@@ -3,16 +3,29 @@ import type { DynamicConfig } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { printUpgradeRecord, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { withoutUpgradeSettings } from '../../upgrade/core/settings.ts'
+import { hasDifference, lastVerificationText } from '../../upgrade/core/verification.ts'
 import { removeTraces, unsubscribe } from '../../upgrade/following/following.ts'
 import { setSide, sideState } from '../../upgrade/following/side.ts'
+import { lastVerification } from '../../upgrade/verify/result.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { type ClusterSide, openSide, openTree, recordOf } from './sides.ts'
+import { KNOWN_DIFFERENCE, localWriteTexts } from './status.ts'
+import { warnOfSetup } from './warnings.ts'
 
 /** Ends the upgrade on the new version: from then on there is no way back. The old cluster stays closed, with its data. */
-export async function finish(session: Session, scope: string): Promise<void> {
-  const record = await lastRecord(session, scope, 'new')
+export async function finish(session: Session, scope: string, acceptsDifferences: boolean): Promise<void> {
+  const record = await lastRecord(session, scope, 'new', async (known) => {
+    const last = await withSide(session, known.peer, ({ server }) => lastVerification([server]))
+    session.terminal.write(`${lastVerificationText(scope, last)}\n`)
+    const writes = await abandonedWrites(session, scope, known)
+    const reasons = [...writes, ...(hasDifference(last) ? [KNOWN_DIFFERENCE] : [])]
+    if (reasons.length > 0 && !acceptsDifferences)
+      throw new CtlError(`The upgrade was not finished: ${reasons.join('; ')}`)
+    for (const text of writes) session.log.warning(text)
+    await warnOfSetup(session, scope, known)
+  })
   await keepSide(session, record.peer, record, record.routedAs ?? scope)
   const databases = Object.keys(record.slots)
   // The old cluster may be gone already.
@@ -27,15 +40,34 @@ export async function finish(session: Session, scope: string): Promise<void> {
 
 /** Ends the upgrade on the old version, as if there had been none. */
 export async function abort(session: Session, scope: string): Promise<void> {
-  const record = await lastRecord(session, scope, 'old')
+  const record = await lastRecord(session, scope, 'old', async (known) => {
+    const { view } = (await readSnapshot(session, known.peer, null)).groups[0]
+    if (view.initialize) for (const text of await abandonedWrites(session, known.peer, known)) session.log.warning(text)
+  })
   await keepSide(session, scope, record, record.routedAs ?? scope)
   session.terminal.write(
     `Success: ${scope} is as before. ${record.peer} is not needed any more: stop its agents, then matriarchctl remove ${record.peer}\n`,
   )
 }
 
-/** Writes down that clients stay on that side. This comes first: a move that begins at the same time either wins or is refused. */
-async function lastRecord(session: Session, scope: string, side: Side): Promise<UpgradeRecord> {
+/** Commits that only the cluster has that is given up. An upgrade has to end also when that cluster is gone. */
+function abandonedWrites(session: Session, scope: string, record: UpgradeRecord): Promise<readonly string[]> {
+  return withSide(session, scope, (side) => localWriteTexts(side, record)).catch((error: unknown) => {
+    session.log.warning(`${scope} was not checked for writes of superusers: ${messageOf(error)}`)
+    return []
+  })
+}
+
+/**
+ * Writes down that clients stay on that side. This comes first: a move that begins at the same time either wins or is refused.
+ * @param review runs while the upgrade can still go on, and throws if it has to
+ */
+async function lastRecord(
+  session: Session,
+  scope: string,
+  side: Side,
+  review: (record: UpgradeRecord) => Promise<void>,
+): Promise<UpgradeRecord> {
   const stored = await recordOf(session, scope)
   if (!stored) throw new CtlError(`${scope} is not being upgraded`)
   const { record, config } = stored
@@ -47,6 +79,7 @@ async function lastRecord(session: Session, scope: string, side: Side): Promise<
         : `Clients are on ${record.peer}: matriarchctl upgrade back ${scope}, or upgrade finish ${scope}`,
     )
   if (record.isFinished) return record
+  await review(record)
   const last = { ...record, step: record.step + 1, isFinished: true }
   await writeSection(session, scope, config, last, printUpgradeRecord(last))
   return last
@@ -65,10 +98,10 @@ function keepSide(session: Session, scope: string, record: UpgradeRecord, routed
   })
 }
 
-async function withSide(session: Session, scope: string, work: (side: ClusterSide) => Promise<void>): Promise<void> {
+async function withSide<T>(session: Session, scope: string, work: (side: ClusterSide) => Promise<T>): Promise<T> {
   const side = await openSide(session, scope)
   try {
-    await work(side)
+    return await work(side)
   } finally {
     side.server.close()
   }

@@ -1,7 +1,7 @@
 import { memberAddress } from '../../cluster/member-rows.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
-import { type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
+import { LIFT_TIMEOUTS, type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
@@ -25,6 +25,11 @@ export class LeaderServer implements Server {
     const answer = this.#last.get(database)?.then(run, run) ?? run()
     this.#last.set(database, answer)
     return answer
+  }
+
+  rowsApart(database: string, sql: string): Promise<Rows> {
+    const own = new LeaderServer(this.#session, this.login)
+    return own.rows(database, sql).finally(() => own.close())
   }
 
   async #run(database: string, sql: string): Promise<Rows> {
@@ -55,6 +60,7 @@ export class LeaderServer implements Server {
     if (connected.kind === 'failed')
       throw new ServerRefused(`${host}:${port}, database ${database}: ${connected.message}`, connected.sqlState)
     this.#open.set(database, connected.session)
+    await this.#run(database, LIFT_TIMEOUTS)
     return connected.session
   }
 

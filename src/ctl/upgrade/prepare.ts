@@ -8,6 +8,7 @@ import { newScope } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { withUpgrade } from '../../upgrade/core/settings.ts'
 import {
+  exemptFromTimeout,
   missingSlots,
   movedSlots,
   prepareSource,
@@ -78,6 +79,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     if ((await unsubscribed(next.server, record.slots)).length > 0) await connect(record, old, next)
     else if ((await unsubscribed(old.server, record.slots)).length > 0) await connect(record, old, next)
     for (const side of [old, next]) {
+      await exemptFromTimeout(side.server)
       const problem = await side.follow()
       if (problem !== null) throw new CtlError(`${side.scope} does not do what the store says: ${problem}`)
     }
@@ -110,6 +112,7 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
     // Routers remember the steps of earlier upgrades.
     step: Math.max(inPlace?.step ?? 0, earlier?.finishedAt ?? 0) + 1,
     clients: 'old',
+    clientsSince: 0,
     isMoving: false,
     slots,
     isFinished: false,

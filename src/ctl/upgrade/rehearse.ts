@@ -10,6 +10,7 @@ import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { isFree } from '../../upgrade/copy/base-copy.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
+import { environmentWithoutTimeouts } from '../../upgrade/server.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
@@ -107,7 +108,12 @@ export async function rehearse(
           // It came with PostgreSQL 14.
           if (!existsSync(amcheck)) return null
           const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', superuser, '--all', '--install-missing']
-          const read = await runTool(argv, { limitMs: DAY_MS, signal, inBackground: true })
+          const read = await runTool(argv, {
+            limitMs: DAY_MS,
+            signal,
+            inBackground: true,
+            env: environmentWithoutTimeouts(target.major),
+          })
           return read.kind === 'done' ? null : read.reason
         },
       },

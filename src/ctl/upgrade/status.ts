@@ -1,11 +1,16 @@
 import { isObject } from '../../cluster/json.ts'
 import { bytesText } from '../../cluster/quantities.ts'
 import type { ClusterView } from '../../cluster/view.ts'
+import { pathFunctions } from '../../upgrade/check/stored-expressions.ts'
 import type { Differences } from '../../upgrade/core/differences.ts'
+import type { PathFunction } from '../../upgrade/core/facts.ts'
 import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import { hasDifference, lastVerificationText, type Verification } from '../../upgrade/core/verification.ts'
 import { compareSides } from '../../upgrade/following/compare.ts'
 import { type Follower, followers } from '../../upgrade/following/following.ts'
+import { localWrites } from '../../upgrade/following/local-writes.ts'
 import { hasNewLeader } from '../../upgrade/following/side.ts'
+import { lastVerification } from '../../upgrade/verify/result.ts'
 import type { Session } from '../session.ts'
 import type { ClusterSide } from './sides.ts'
 
@@ -20,10 +25,20 @@ export interface UpgradeStatus {
   /** Of the side where clients are not. */
   readonly followers: readonly Follower[]
   readonly differences: readonly Differences[]
+  readonly verification: Verification | null
+  /** Other reasons to believe that the rows of the sides differ. */
+  readonly doubts: readonly string[]
   /** Clusters that were promoted since clients last moved: they may lack rows. */
   readonly newLeaders: readonly string[]
   /** Routers that lead clients now, and do not hear the leader of the other side. */
   readonly strandedRouters: readonly string[]
+}
+
+/** What the operator answers for. */
+export interface Waivers {
+  /** New leaders came by planned switchovers, which lose nothing. */
+  readonly isAfterSwitchover?: boolean
+  readonly acceptsDifferences?: boolean
 }
 
 export interface Obstacle {
@@ -43,7 +58,12 @@ export async function upgradeStatus(
     [sides.old, sides.new].map(async ({ scope, server }) => ((await hasNewLeader(server)) ? [scope] : [])),
   )
   const [leading, hearing] = [await sides[record.clients].routers(), await sides[otherSide(record.clients)].routers()]
+  const doubts = [...(await localWriteTexts(sides.old, record)), ...(await localWriteTexts(sides.new, record))]
+  for (const database of Object.keys(record.slots))
+    for (const one of await pathFunctions(there, database)) doubts.push(pathFunctionText(database, one))
   return {
+    doubts,
+    verification: await lastVerification([there, here]),
     strandedRouters: leading.filter((router) => !hearing.includes(router)),
     newLeaders: promoted.flat(),
     record,
@@ -52,12 +72,36 @@ export async function upgradeStatus(
   }
 }
 
+export async function localWriteTexts(
+  { scope, server }: ClusterSide,
+  record: UpgradeRecord,
+): Promise<readonly string[]> {
+  // While clients are moved, the side that they leave is closed and still has their commits to send.
+  const tables = await localWrites(server, record.isMoving ? {} : record.slots, record.step)
+  if (tables.length === 0) return []
+  return [
+    `a superuser wrote to ${scope} while it was closed, and that is not replicated (${tables.join(', ')}). upgrade verify shows the rows`,
+  ]
+}
+
+export function pathFunctionText(database: string, { name, schemas }: PathFunction): string {
+  return `${database}: ${name} needs search_path, and replication runs without it. On both sides: ALTER FUNCTION ${name} SET search_path = ${schemas}. Then run upgrade verify`
+}
+
+export const KNOWN_DIFFERENCE =
+  'the last verify found a difference. Repair it and verify again, or add --accept-differences'
+
 /** @returns why clients cannot move now; empty: they can */
 export function obstaclesOf(
-  { record, followers: known, differences, newLeaders, strandedRouters }: UpgradeStatus,
-  isAfterSwitchover = false,
+  { record, followers: known, differences, newLeaders, strandedRouters, verification, doubts }: UpgradeStatus,
+  { isAfterSwitchover, acceptsDifferences }: Waivers = {},
 ): readonly Obstacle[] {
   const idle = known.filter(({ isActive }) => !isActive).map(({ database }) => database)
+  const unequal = [
+    ...differences.map(({ database }) => `${database ?? 'roles'}: the definitions of both sides differ`),
+    ...doubts,
+    ...(hasDifference(verification) ? [KNOWN_DIFFERENCE] : []),
+  ]
   return [
     ...(record.isMoving ? [{ text: 'a move is under way', passes: true }] : []),
     ...(record.isFinished ? [{ text: 'the upgrade is finished', passes: false }] : []),
@@ -69,12 +113,9 @@ export function obstaclesOf(
       .map(({ database }) => ({ text: `${database}: the other side is too far behind`, passes: true })),
     ...(hasLostSlot(known) ? [{ text: LOST_SLOT, passes: false }] : []),
     ...strandedRouters.map((router) => ({ text: strandedText(router), passes: true })),
-    ...differences.map(({ database }) => ({
-      text: `${database ?? 'roles'}: the definitions of both sides differ`,
-      passes: false,
-    })),
+    ...(acceptsDifferences ? [] : unequal).map((text) => ({ text, passes: false })),
     ...(isAfterSwitchover ? [] : newLeaders).map((scope) => ({
-      text: `${scope} has a new leader, and rows may be missing. Was that a planned switchover? Then nothing is: add --after-switchover`,
+      text: `${scope} has a new leader, and rows may be missing. Run upgrade verify, or after a planned switchover add --after-switchover`,
       passes: false,
     })),
   ]
@@ -97,14 +138,11 @@ export function statusText(scope: string, status: UpgradeStatus): string {
     lines.push(
       `  ${database}: ${other} ${isActive ? `follows, ${bytesText(lagBytes ?? 0)} behind` : 'does not follow'}`,
     )
-  for (const { database, onlyThere, onlyHere } of differences) {
-    lines.push(`  ${database ?? 'roles and databases'}: the sides differ`)
-    lines.push(...shown(`only on ${at}`, onlyThere), ...shown(`only on ${other}`, onlyHere))
-  }
+  lines.push(...differenceLines(differences, at, other), ...status.doubts.map((text) => `  ${text}`))
   const obstacles = obstaclesOf(status)
   for (const name of status.newLeaders)
     lines.push(
-      `  ${name} has a new leader: after a failover rows may be missing. After a planned switchover, move with --after-switchover`,
+      `  ${name} has a new leader: after a failover rows may be missing. Run upgrade verify, or after a planned switchover move with --after-switchover`,
     )
   for (const router of status.strandedRouters) lines.push(`  ${strandedText(router)}`)
   const command = record.clients === 'old' ? 'switch' : 'back'
@@ -116,7 +154,17 @@ export function statusText(scope: string, status: UpgradeStatus): string {
     lines.push(
       `${at} keeps ${bytesText(Math.max(...known.map(({ lagBytes }) => lagBytes ?? 0)))} of WAL for ${other}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${other}`,
     )
+  lines.push(lastVerificationText(scope, status.verification))
   return `${lines.join('\n')}\n`
+}
+
+/** @param at the cluster that has the clients */
+export function differenceLines(differences: readonly Differences[], at: string, other: string): readonly string[] {
+  return differences.flatMap(({ database, onlyThere, onlyHere }) => [
+    `  ${database ?? 'roles and databases'}: the sides differ`,
+    ...shown(`only on ${at}`, onlyThere),
+    ...shown(`only on ${other}`, onlyHere),
+  ])
 }
 
 /** What the store alone says: the upgrade has ended, or the new cluster has no leader to ask. */

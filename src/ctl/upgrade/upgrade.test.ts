@@ -38,7 +38,7 @@ test('upgrade check asks the primary, names what stands in the way, and ends wit
   assert.match(out, /^orders: PostgreSQL 15.20 to 99, 23 GB in shop\n\nStands in the way:\n/)
   assert.match(out, / {2}- PostgreSQL 99 is not installed on this host: /)
   assert.match(out, / {2}- shop: 1 table has .*\n {6}ALTER TABLE public.log REPLICA IDENTITY FULL;\n/)
-  assert.match(out, /\n2 things have to be mended first.\n$/)
+  assert.match(out, /\n2 issues block the upgrade.\n$/)
 })
 
 test('upgrade says what it needs: a version, a leader, a server that answers', async () => {

@@ -120,7 +120,10 @@ test('policies and functions that would stop a subscription are found', async ()
     ALTER TABLE app.bait ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
     ALTER TABLE good ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`)
   const [database] = (await inspectSource(server)).databases
-  assert.deepEqual([database?.pathFunctions.names, database?.forcedPolicies.names], [['loose(integer)'], ['app.bait']])
+  assert.deepEqual(
+    [database?.pathFunctions.map(({ name }) => name), database?.forcedPolicies.names],
+    [['loose(integer)'], ['app.bait']],
+  )
 })
 
 test('a generated column counts only in the replica identity', async () => {
@@ -129,4 +132,41 @@ test('a generated column counts only in the replica identity', async () => {
     `CREATE TABLE inside (a int, ${generated} PRIMARY KEY); CREATE TABLE beside (a serial PRIMARY KEY, ${generated})`,
   )
   assert.deepEqual((await inspectSource(server)).databases[0]?.generatedKeys.names, ['public.inside'])
+})
+
+test('each kind of name that a function resolves by search_path is found, with its schema', async () => {
+  const loose = {
+    operator: "$1 = 'admin'",
+    implied: "$1 IN ('a', 'b')",
+    overload: "strpos($1, 'a') IS NULL",
+    type: '$1::citext IS NULL',
+    table: 'EXISTS (SELECT FROM "Roles")',
+    configuration: "to_tsvector('mine', $1) IS NULL",
+  }
+  const exact = { qualified: "$1 OPERATOR(ext.=) 'a'::ext.citext", caller: 'ext.by_callee($1)' }
+  const define = (name: string, body: string): string =>
+    `CREATE FUNCTION by_${name}(citext) RETURNS bool IMMUTABLE LANGUAGE sql AS $$ SELECT ${body} $$;`
+  const used = Object.entries({ ...loose, ...exact }).map(
+    ([name, body]) =>
+      `${define(name, body)} ALTER TABLE "Roles" ADD is_${name} bool GENERATED ALWAYS AS (by_${name}(role)) STORED;`,
+  )
+  await cluster.sql(`CREATE SCHEMA ext; SET search_path = ext; CREATE EXTENSION citext; CREATE TABLE "Roles" (id int PRIMARY KEY, role citext);
+    CREATE TEXT SEARCH CONFIGURATION mine (COPY = english); ${define('callee', "$1 = 'a'")} ${define('unused', "$1 = 'a'")} ${used.join('')}
+    CREATE FUNCTION by_number(good int) RETURNS bool IMMUTABLE LANGUAGE sql AS 'SELECT good = 1'; CREATE INDEX ON "Roles" (by_number(id))`)
+  assert.deepEqual(
+    (await inspectSource(server)).databases[0]?.pathFunctions.filter(({ name }) => name.startsWith('ext.')),
+    [...Object.keys(loose), 'callee'].sort().map((name) => ({ name: `ext.by_${name}(ext.citext)`, schemas: 'ext' })),
+  )
+})
+
+test('stored results of text search are found, also behind a function, and so is a table that TRUNCATE cannot follow', async () => {
+  await cluster.sql(`CREATE TABLE posts (body text, words tsvector, a int REFERENCES good) PARTITION BY LIST (a);
+    CREATE INDEX searched ON good USING gin (to_tsvector('english', t))`)
+  const [database] = (await inspectSource(server)).databases
+  assert.deepEqual(database?.versionDependent.names, [
+    'column ext."Roles".is_configuration',
+    'column posts.words',
+    'index searched',
+  ])
+  assert.deepEqual(database?.referredByPartitioned.names, ['good'])
 })

@@ -2,6 +2,7 @@ import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/j
 import { textForm } from '../../cluster/values.ts'
 import type { DatabaseFacts, Named, SourceFacts } from '../core/facts.ts'
 import { type Server, ServerRefused } from '../server.ts'
+import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 
 /** The database in which questions about the whole cluster are asked. */
 export const MAINTENANCE_DATABASE = 'postgres'
@@ -60,14 +61,6 @@ const INCOMPARABLE_COLUMN = `(WITH RECURSIVE part(name, type) AS (
     WHERE opcdefault AND amname IN ('btree', 'hash') AND (opcintype = type OR opcintype IN (
       SELECT casttarget FROM pg_catalog.pg_cast WHERE castsource = type AND castmethod = 'b' AND castcontext = 'i'))))`
 
-/** Only its text says what a function calls: a name without a schema, before a parenthesis, that is no built-in function. */
-const PATH_FUNCTIONS = `SELECT own.oid::regprocedure::text AS name FROM pg_catalog.pg_proc AS own
-  WHERE own.oid >= 16384 AND coalesce(proconfig::text, '') !~ 'search_path=' AND EXISTS (
-    SELECT FROM pg_catalog.pg_depend WHERE refclassid = 'pg_proc'::regclass AND refobjid = own.oid
-      AND (classid IN ('pg_class'::regclass, 'pg_constraint'::regclass) OR classid = 'pg_attrdef'::regclass AND provolatile = 'i')) AND EXISTS (
-    SELECT FROM regexp_matches(own.prosrc, '(?<![.[:alnum:]_])([[:alnum:]_]+) *[(]', 'g') AS call
-    WHERE (SELECT bool_and(pronamespace <> 'pg_catalog'::regnamespace) FROM pg_catalog.pg_proc WHERE proname = lower(call[1])::name))`
-
 const WITH_GENERATED = `SELECT DISTINCT ${FULL_NAME} AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_attribute AS part ON attrelid = pg_class.oid
   WHERE relkind = 'r' AND relpersistence = 'p' AND atthasdef AND NOT attisdropped AND to_json(part)->>'attgenerated' <> ''`
 
@@ -92,7 +85,10 @@ const DATABASE = `SELECT json_build_object(
   'generated_keys', ${named(`${WITH_GENERATED} AND EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = attrelid AND attnum = ANY (indkey)
     AND (indisreplident OR indisprimary AND relreplident <> 'i'))`)},
   'generated_in_full', ${named(`${WITH_GENERATED} AND relreplident = 'f'`)},
-  'path_functions', ${named(PATH_FUNCTIONS)},
+  'path_functions', (SELECT json_agg(found) FROM (${PATH_FUNCTIONS}) AS found),
+  'version_dependent', ${named(VERSION_DEPENDENT)},
+  'referred', ${named(`SELECT DISTINCT confrelid::regclass::text AS name FROM pg_catalog.pg_constraint
+    JOIN pg_catalog.pg_class AS class ON class.oid = conrelid WHERE contype = 'f' AND relkind = 'p'`)},
   'extensions', (SELECT json_agg(extname ORDER BY extname) FROM pg_catalog.pg_extension),
   'subscriptions', ${named(`SELECT subname AS name FROM pg_catalog.pg_subscription
     WHERE subdbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()) AND subname NOT LIKE '${OWN_PREFIX}%'`)},
@@ -151,7 +147,12 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
     forcedPolicies: namedOf(facts['forced_policies']),
     generatedKeys: namedOf(facts['generated_keys']),
     generatedInFull: namedOf(facts['generated_in_full']),
-    pathFunctions: namedOf(facts['path_functions']),
+    pathFunctions: objects(facts['path_functions']).map((one) => ({
+      name: text(one['name']),
+      schemas: text(one['schemas']),
+    })),
+    versionDependent: namedOf(facts['version_dependent']),
+    referredByPartitioned: namedOf(facts['referred']),
     extensions: texts(facts['extensions']),
     subscriptions: namedOf(facts['subscriptions']),
     icuIndexes: namedOf(facts['icu_indexes']),

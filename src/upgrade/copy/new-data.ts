@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import type { Login } from '../check/schema-trial.ts'
 import type { Installation } from '../check/target.ts'
-import type { Server } from '../server.ts'
+import { environmentWithoutTimeouts, type Server } from '../server.ts'
 import { recoverTo, takeBaseCopy } from './base-copy.ts'
 import { convert } from './convert.ts'
 import { withPrivateServer } from './private-server.ts'
@@ -101,7 +101,12 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
     ]
     const vacuum = async (program: string, ...words: readonly string[]): Promise<string | null> => {
       const argv = [join(target.binDir, program), '-h', socketDir, '-p', PORT, '-U', superuser, '-w', '-q', ...words]
-      const done = await runTool(argv, { limitMs: DAY_MS, signal, inBackground: true })
+      const done = await runTool(argv, {
+        limitMs: DAY_MS,
+        signal,
+        inBackground: true,
+        env: environmentWithoutTimeouts(target.major),
+      })
       return done.kind === 'done' ? null : done.reason
     }
     const inNewServer = async (work: () => Promise<string | null>): Promise<string | null> => {

@@ -15,6 +15,13 @@ export interface Named {
   readonly names: readonly string[]
 }
 
+/** A function in an index, a constraint or a generated column that resolves a name by `search_path`. */
+export interface PathFunction {
+  readonly name: string
+  /** Where these names are, as a value for `search_path`. */
+  readonly schemas: string
+}
+
 /** What one database has that matters to an upgrade. */
 export interface DatabaseFacts {
   readonly name: string
@@ -31,8 +38,11 @@ export interface DatabaseFacts {
   readonly generatedKeys: Named
   /** Tables with a generated column and `REPLICA IDENTITY FULL`. */
   readonly generatedInFull: Named
-  /** Functions in indexes, constraints and generated columns that call others by way of `search_path`. */
-  readonly pathFunctions: Named
+  readonly pathFunctions: readonly PathFunction[]
+  /** Columns and indexes with results of functions that change between major versions. */
+  readonly versionDependent: Named
+  /** Tables to which a foreign key of a partitioned table refers. */
+  readonly referredByPartitioned: Named
   readonly extensions: readonly string[]
   readonly subscriptions: Named
   /** Indexes whose order depends on a collation of the operating system. */

@@ -15,7 +15,9 @@ const APP: DatabaseFacts = {
   materializedViews: NONE,
   eagerTriggers: NONE,
   forcedPolicies: NONE,
-  pathFunctions: NONE,
+  pathFunctions: [],
+  versionDependent: NONE,
+  referredByPartitioned: NONE,
   generatedKeys: NONE,
   generatedInFull: NONE,
   extensions: ['plpgsql'],
@@ -71,10 +73,20 @@ const CASES: readonly Case[] = [
   ['forced policies', { weight: 'stops', what: /SECURITY: tenant$/ }, within({ forcedPolicies: some('tenant') })],
   [
     'search_path',
-    { weight: 'stops', what: /search_path/, todo: /FUNCTION f\(\) SET/ },
-    within({ pathFunctions: some('f()') }),
+    { weight: 'stops', what: /search_path/, todo: /FUNCTION f\(\) SET search_path = extensions;/ },
+    within({ pathFunctions: [{ name: 'f()', schemas: 'extensions' }] }),
   ],
   ['a generated key', { weight: 'stops', what: /generated column .*: sums$/ }, within({ generatedKeys: some('sums') })],
+  [
+    'text search',
+    { weight: 'differs', what: /other results .*: index words$/ },
+    within({ versionDependent: some('index words') }),
+  ],
+  [
+    'TRUNCATE',
+    { weight: 'differs', what: /TRUNCATE stops .*: shops$/ },
+    within({ referredByPartitioned: some('shops') }),
+  ],
   ['workers', { weight: 'stops', what: /workers is 0, .* needs 1$/ }, { maxWorkers: 0 }],
   ['tablespaces', { weight: 'stops', what: /cannot have tablespaces: fast/ }, { tablespaces: some('fast') }],
   ['the same version', { weight: 'stops', what: /has PostgreSQL 17 already/ }, { version: 170_002 }],
@@ -134,13 +146,13 @@ const CASES: readonly Case[] = [
   ],
   [
     'definitions that the new release refuses',
-    { weight: 'stops', what: /17.12 does not take over .*: unrecognized parameter/ },
+    { weight: 'stops', what: /17.12 does not take over .*: type abstime/ },
     {},
     {
       trial: {
         kind: 'tried',
         icuVersion: '153.120',
-        errors: [{ database: 'app', message: 'unrecognized parameter "pg_attver"' }],
+        errors: [{ database: 'app', message: 'type abstime does not exist' }],
       },
     },
   ],
@@ -174,4 +186,12 @@ test('what stops the upgrade comes first, and a version that is not installed is
   const found = findingsOf({ ...SOURCE, consumers: some('debezium') }, missing)
   assert.match(found[0]?.what ?? '', /not installed on this host: \/usr\/lib\/postgresql\/17\/bin/)
   assert.equal(found[1]?.weight, 'differs')
+})
+
+test('an option that the new release lacks is one finding for all databases', () => {
+  const errors = ['a', 'b'].map((database) => ({ database, message: 'unrecognized parameter "later"' }))
+  assert.deepEqual(
+    findingsOf(SOURCE, { ...TARGET, trial: { ...TARGET.trial, errors } }).map(({ weight, what }) => [weight, what]),
+    [['stops', 'PostgreSQL 17.12 is too old for the release that the cluster runs: unrecognized parameter "later"']],
+  )
 })

@@ -1,4 +1,4 @@
-import type { DatabaseFacts, Named, SourceFacts, TargetFacts } from './facts.ts'
+import type { DatabaseFacts, Named, SourceFacts, TargetFacts, TrialError } from './facts.ts'
 
 /** `stops`: it has to be mended first. `differs`: it works, and something will be different. */
 export type Weight = 'stops' | 'differs'
@@ -37,6 +37,8 @@ export function findingsOf(source: SourceFacts, target: TargetFacts): readonly F
       ...ofSearchPath(database, 'stops', 'Replication'),
       ...ofExtensions(database, target),
       ...ofJobs(database),
+      ...ofStoredResults(database),
+      ...ofTruncate(database),
     ]),
   ]
   return [...found.filter(({ weight }) => weight === 'stops'), ...found.filter(({ weight }) => weight !== 'stops')]
@@ -50,6 +52,7 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts): reado
     ...ofCollation(source, target, 'Build them anew: reindexdb --all --concurrently'),
     ...ofAnyWay(source),
     ...source.databases.flatMap((database) => ofExtensions(database, target)),
+    ...source.databases.flatMap(ofStoredResults),
     ...(target.major < 17 ? [] : source.databases).flatMap((database) =>
       ofSearchPath(database, 'differs', 'From PostgreSQL 17 on, ANALYZE'),
     ),
@@ -73,16 +76,50 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
     ]
   const found: Finding[] = []
   const { trial } = target
-  if (trial?.kind === 'tried')
-    for (const { database, message } of trial.errors)
-      found.push(
-        stops(database, `PostgreSQL ${target.release} does not take over the definitions: ${message}`, [
-          'Change or drop what it names. If it names nothing that you have made, install a newer minor release',
-        ]),
-      )
+  if (trial?.kind === 'tried') found.push(...ofTrial(trial.errors, target.release))
   if (trial?.kind === 'impossible')
     found.push(differs(null, `Whether it takes over the definitions was not tried: ${trial.reason}`, []))
   return found
+}
+
+/** A minor release can bring a storage option that an earlier release of the next major version does not have. */
+function ofTrial(errors: readonly TrialError[], release: string): readonly Finding[] {
+  const unknown = errors.filter(({ message }) => message.startsWith('unrecognized parameter '))
+  const messages = [...new Set(unknown.map(({ message }) => message))].join('; ')
+  const tooOld = stops(null, `PostgreSQL ${release} is too old for the release that the cluster runs: ${messages}`, [
+    'Install a newer minor release of the new version. If you set this option yourself, RESET it',
+  ])
+  const others = errors
+    .filter((error) => !unknown.includes(error))
+    .map(({ database, message }) =>
+      stops(database, `PostgreSQL ${release} does not take over the definitions: ${message}`, [
+        'Change or drop what it names. If it names nothing that you have made, install a newer minor release',
+      ]),
+    )
+  return unknown.length > 0 ? [tooOld, ...others] : others
+}
+
+function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Finding[] {
+  if (versionDependent.count === 0) return []
+  return [
+    differs(
+      name,
+      `Text search, unaccent and Unicode functions can give other results in the new version. Stored results: ${named(versionDependent)}`,
+      ['After the upgrade, compute these columns again with UPDATE, and REINDEX these indexes'],
+    ),
+  ]
+}
+
+/** The partitions are sent without their parent, which has the foreign key too. */
+function ofTruncate({ name, referredByPartitioned }: DatabaseFacts): readonly Finding[] {
+  if (referredByPartitioned.count === 0) return []
+  return [
+    differs(
+      name,
+      `TRUNCATE stops replication if a partitioned table refers to the table: ${named(referredByPartitioned)}`,
+      ['Until the upgrade is finished, use TRUNCATE ... CASCADE or DELETE'],
+    ),
+  ]
 }
 
 function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): readonly Finding[] {
@@ -259,9 +296,9 @@ function ofPolicies({ name, forcedPolicies }: DatabaseFacts, target: TargetFacts
 }
 
 function ofSearchPath({ name, pathFunctions }: DatabaseFacts, weight: Weight, actor: string): readonly Finding[] {
-  if (pathFunctions.count === 0) return []
-  const what = `${actor} runs without your search_path, and functions in indexes or constraints need it. Name the schemas that they use`
-  const todo = pathFunctions.names.map((one) => `ALTER FUNCTION ${one} SET search_path = public;`)
+  if (pathFunctions.length === 0) return []
+  const what = `${actor} runs without your search_path, and functions in indexes, constraints or generated columns need it. Name the schemas that they use`
+  const todo = pathFunctions.map((one) => `ALTER FUNCTION ${one.name} SET search_path = ${one.schemas};`)
   return [{ weight, database: name, what, todo }]
 }
 
@@ -305,11 +342,11 @@ function differs(database: string | null, what: string, todo: readonly string[])
   return { weight: 'differs', database, what, todo }
 }
 
-function count(number: number, one: string, many: string): string {
+export function count(number: number, one: string, many: string): string {
   return `${number} ${number === 1 ? one : many}`
 }
 
-function named({ count: all, names }: Named): string {
+export function named({ count: all, names }: Named): string {
   const shown = names.slice(0, NAMES_SHOWN)
   return all > shown.length ? `${shown.join(', ')} and ${all - shown.length} more` : shown.join(', ')
 }

@@ -23,6 +23,8 @@ export interface UpgradeRecord {
   readonly routedAs?: string
   /** `wal_writer_delay` is the upgrade's setting and not the operator's: it ends with the upgrade. */
   readonly ownsWalWriterDelay?: true
+  /** The step since which clients are on their side. Earlier releases drop it whenever they write the record. */
+  readonly clientsSince?: number
   /** Of the last move. */
   readonly patience?: Patience
 }
@@ -48,7 +50,16 @@ const SLOT = /^matriarch_upgrade_\d{1,9}$/
 
 export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | null {
   if (!isObject(section)) return null
-  const { peer, step, clients, moving, slots, routed_as: routedAs, wait_ms: waitMs } = section
+  const {
+    peer,
+    step,
+    clients,
+    moving,
+    slots,
+    routed_as: routedAs,
+    wait_ms: waitMs,
+    clients_since: clientsSince,
+  } = section
   if (typeof peer !== 'string' || !NAME.test(peer) || !Number.isSafeInteger(step)) return null
   if ((clients !== 'old' && clients !== 'new') || typeof moving !== 'boolean' || !isObject(slots)) return null
   const named = Object.entries(slots).filter((entry): entry is [string, string] => typeof entry[1] === 'string')
@@ -60,6 +71,7 @@ export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | n
     isMoving: moving,
     slots: Object.fromEntries(named),
     isFinished: section['finished'] === true,
+    ...(typeof clientsSince === 'number' ? { clientsSince } : {}),
     ...(typeof routedAs === 'string' ? { routedAs } : {}),
     ...(section['owns_wal_writer_delay'] === true ? { ownsWalWriterDelay: true } : {}),
     ...(typeof waitMs === 'number' && waitMs > 0 ? { patience: { waitMs, endsThem: section['force'] === true } } : {}),
@@ -75,6 +87,7 @@ export function printUpgradeRecord(record: UpgradeRecord): JsonObject {
     moving: isMoving,
     slots,
     ...(isFinished ? { finished: true } : {}),
+    ...(record.clientsSince === undefined ? {} : { clients_since: record.clientsSince }),
     ...(routedAs ? { routed_as: routedAs } : {}),
     ...(ownsWalWriterDelay ? { owns_wal_writer_delay: true } : {}),
     ...(patience ? { wait_ms: patience.waitMs, force: patience.endsThem } : {}),
@@ -92,6 +105,11 @@ export function isOpen({ clients, isMoving }: UpgradeRecord, side: Side): boolea
   return !isMoving && clients === side
 }
 
+/** From this step on, the side without the clients has not been open. */
+export function closedSince({ step, clientsSince = step }: UpgradeRecord): number {
+  return clientsSince - 1
+}
+
 export function otherSide(side: Side): Side {
   return side === 'old' ? 'new' : 'old'
 }
@@ -103,7 +121,13 @@ export function moveBegun(record: UpgradeRecord): UpgradeRecord {
 
 /** They go on at the other side. */
 export function moveDone(record: UpgradeRecord): UpgradeRecord {
-  return { ...record, step: record.step + 1, isMoving: false, clients: otherSide(record.clients) }
+  return {
+    ...record,
+    step: record.step + 1,
+    isMoving: false,
+    clients: otherSide(record.clients),
+    clientsSince: record.step + 1,
+  }
 }
 
 /** They go on where they were. */

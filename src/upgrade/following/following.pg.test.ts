@@ -191,11 +191,65 @@ test('rights, owners and settings that only one side has are found', async () =>
   }
 })
 
+test('whole definitions are compared: an object that keeps its name and changes in any part is found', async () => {
+  await onBoth(
+    'shop',
+    `CREATE VIEW s.v AS SELECT 1 AS a; CREATE SEQUENCE s.n; CREATE DOMAIN s.d AS int CHECK (VALUE > 0); CREATE POLICY p ON s.t USING (a > 0);
+    CREATE TABLE s.u (a int DEFAULT 1 CONSTRAINT c CHECK (a > 0), b text); CREATE INDEX part ON s.u (a) WHERE a > 0; CREATE INDEX down ON s.u (a);
+    CREATE INDEX computed ON s.u (lower(b)); CREATE RULE r AS ON DELETE TO s.u DO NOTHING; GRANT pg_monitor TO reader;
+    CREATE TRIGGER g BEFORE UPDATE ON s.u FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger(); ALTER ROLE app SET my.tenant = 'a'`,
+  )
+  const changes: readonly (readonly [string, RegExp])[] = [
+    ['ALTER ROLE app CONNECTION LIMIT 150', /role app .*connlimit 150/],
+    ['ALTER ROLE reader REPLICATION', /role reader .*replication/],
+    ["ALTER ROLE app SET my.tenant = 'A'", /setting my.tenant of app/],
+    ['ALTER ROLE reader SET default_transaction_read_only = on', /read_only of reader/],
+    ['GRANT pg_monitor TO reader WITH ADMIN OPTION', /reader is in pg_monitor, admin/],
+    ['ALTER DATABASE shop CONNECTION LIMIT 20', /shop .*limit 20/],
+    ['DROP INDEX s.part; CREATE INDEX part ON s.u (a) WHERE a > 5', /INDEX part .*a > 5/],
+    ['DROP INDEX s.down; CREATE INDEX down ON s.u (a DESC)', /a DESC/],
+    ['DROP INDEX s.computed; CREATE INDEX computed ON s.u (upper(b))', /upper\(b\)/],
+    ['ALTER INDEX s.i SET (fillfactor = 50)', /INDEX i .*fillfactor/],
+    ['ALTER TABLE s.u ALTER a SET DEFAULT 2', /column a default 2/],
+    ['ALTER TABLE s.u DROP CONSTRAINT c, ADD CONSTRAINT c CHECK (a > 1)', /constraint c .*a > 1/],
+    ['ALTER TABLE s.u DISABLE TRIGGER g', /TRIGGER g .*enabled D/],
+    ['ALTER POLICY p ON s.t USING (true)', /policy p .*true/],
+    ['CREATE OR REPLACE VIEW s.v AS SELECT 2 AS a', /view s.v: definition/],
+    ['CREATE OR REPLACE RULE r AS ON DELETE TO s.u DO INSTEAD NOTHING', /rule r on s.u/],
+    ['ALTER FUNCTION s.f SECURITY DEFINER', /function s.f\(\)/],
+    ['ALTER SEQUENCE s.n INCREMENT 2', /sequence s.n/],
+    ['ALTER DOMAIN s.d SET NOT NULL', /s.d integer not null/],
+    ['REVOKE USAGE ON TYPE s.d FROM PUBLIC', /s.d: USAGE revoked from PUBLIC/],
+    ['GRANT USAGE ON SCHEMA s TO reader WITH GRANT OPTION', /schema s: USAGE with grant option/],
+    ['GRANT EXECUTE ON FUNCTION pg_stat_reset TO reader', /pg_stat_reset/],
+    ['ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reader', /default acl .*reader/],
+  ]
+  const compare = async (): Promise<string> =>
+    (await compareSides(old, next, { databases: ['shop'], agents: ['postgres'] }))
+      .flatMap(({ onlyThere }) => onlyThere)
+      .join('\n')
+  const change = async (side: Server): Promise<void> => {
+    await side.rows('shop', changes.map(([sql]) => sql).join('; '))
+    await side.rows('template1', 'CREATE TABLE public.seed ()')
+  }
+  const alike = await compare()
+  await change(old)
+  const found = await compare()
+  assert.deepEqual(
+    changes.filter(([, line]) => !line.test(found)),
+    [],
+  )
+  assert.match(found, /table public.seed/)
+  await change(next)
+  assert.equal(await compare(), alike)
+})
+
 test('a side opens with the rights to connect that the other one had', async () => {
   await whileClosed(next, async () => {
-    await old.rows('postgres', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC')
+    await old.rows('postgres', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC; ALTER DATABASE frozen RESET ALL')
     await carryRights(old, next)
   })
   await assert.rejects(serverOf(1, { user: 'reader' }).rows('shop', 'SELECT'), /permission denied/)
   await serverOf(1, { user: 'app' }).rows('shop', 'SELECT')
+  assert.deepEqual(await serverOf(1, { user: 'app' }).rows('frozen', 'SHOW transaction_read_only'), [['off']])
 })

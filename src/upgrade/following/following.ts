@@ -1,7 +1,7 @@
 import { memberAddress } from '../../cluster/member-rows.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import type { Server } from '../server.ts'
+import { literal, type Server } from '../server.ts'
 import { GUARD, NO_GUARD } from './guard.ts'
 import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE, unlessOver } from './side.ts'
 
@@ -87,6 +87,17 @@ export async function movedSlots(server: Server, slots: Slots, position: string)
   const sql = `SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE confirmed_flush_lsn > '${position}'`
   const moved = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
   return Object.entries(slots).flatMap(([database, slot]) => (moved.has(slot) ? [database] : []))
+}
+
+/** A site's transaction_timeout would end the apply worker in each large transaction, again and again. @throws {ServerRefused} */
+export async function exemptFromTimeout(server: Server): Promise<void> {
+  const sql = `DO $exempt$ BEGIN
+  IF EXISTS (SELECT FROM pg_catalog.pg_settings WHERE name = 'transaction_timeout' AND (reset_val <> '0'
+    OR EXISTS (SELECT FROM pg_catalog.pg_db_role_setting WHERE setconfig::text ~ '[{,"]transaction_timeout='))) THEN
+    ALTER ROLE ${NAME} SET transaction_timeout = 0;
+  END IF;
+END $exempt$`
+  await server.rows(MAINTENANCE_DATABASE, sql)
 }
 
 export async function setPassword(server: Server, password: string): Promise<void> {
@@ -241,9 +252,4 @@ function keywords(words: Readonly<Record<string, string>>): string {
     ([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`,
   )
   return quoted.join(' ')
-}
-
-function literal(text: string): string {
-  const doubled = text.replaceAll("'", "''")
-  return text.includes('\\') ? `E'${doubled.replaceAll('\\', '\\\\')}'` : `'${doubled}'`
 }

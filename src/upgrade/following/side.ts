@@ -1,6 +1,6 @@
 import { isObject, parseJson } from '../../cluster/json.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import type { Server } from '../server.ts'
+import { literal, type Server } from '../server.ts'
 
 /** Role of the subscriptions on both sides. What its comment says about the side is in every standby too, and no subscription carries it. */
 export const UPGRADE_ROLE = 'matriarch_upgrade'
@@ -19,7 +19,7 @@ export interface SideFound extends SideState {
 }
 
 /** The timeline of a primary: another one since it was promoted. */
-const TIMELINE = `('x' || substr(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 1, 8))::bit(32)::int`
+export const TIMELINE = `('x' || substr(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 1, 8))::bit(32)::int`
 
 export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authid') FROM pg_catalog.pg_roles WHERE rolname = '${UPGRADE_ROLE}')`
 /** Whoever changes the side, and whoever relies on it for a moment, takes this lock; each database has its own. */
@@ -59,13 +59,21 @@ export async function acceptLeader(server: Server): Promise<void> {
   await note(server, 'timeline', TIMELINE)
 }
 
-/** @param value in SQL */
-async function note(server: Server, key: string, value: string): Promise<void> {
-  const sql = `DO $note$ BEGIN
+/** Keeps a value in the comment. @param value in SQL */
+export async function note(server: Server, key: string, value: string): Promise<void> {
+  await server.rows(MAINTENANCE_DATABASE, noteSql(key, value))
+}
+
+function noteSql(key: string, value: string): string {
+  return `DO ${literal(`BEGIN
   PERFORM ${SIDE_LOCK};
   EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', ${SIDE_COMMENT}::jsonb || jsonb_build_object('${key}', ${value}));
-END $note$`
-  await server.rows(MAINTENANCE_DATABASE, sql)
+END`)}`
+}
+
+/** In SQL: where the clients of this side last stopped writing, or where it was last found equal to the other side. */
+export function notedLsn(key: 'closed_lsn' | 'verified_lsn'): string {
+  return `coalesce(${SIDE_COMMENT}::jsonb->>'${key}', '0/0')::pg_lsn`
 }
 
 /**
@@ -92,10 +100,12 @@ const READ_ONLY = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_role_setting 
 
 /** The closed side will open with the rights on databases that the open one has now: they cannot be changed there. @throws {ServerRefused} */
 export async function carryRights(open: Server, closed: Server): Promise<void> {
-  const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex') FROM pg_catalog.pg_database
+  const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex'), (${READ_ONLY}) FROM pg_catalog.pg_database
     WHERE datallowconn AND (${SIDE_COMMENT}::jsonb->>'open')::boolean`
   const [row] = await open.rows(MAINTENANCE_DATABASE, sql)
-  if (row?.[0]) await note(closed, 'rights', `convert_from(decode('${row[0]}', 'hex'), 'UTF8')::jsonb`)
+  if (!row?.[0]) return
+  await note(closed, 'rights', `convert_from(decode('${row[0]}', 'hex'), 'UTF8')::jsonb`)
+  await note(closed, 'read_only', `${literal(row[1] ?? '[]')}::jsonb`)
 }
 
 /** Tells upgrades of one cluster apart: each makes the role anew, and pg_upgrade keeps its number. @throws {ServerRefused} */
@@ -163,8 +173,12 @@ export async function lastPosition(server: Server, step: number): Promise<string
     WHEN (${SIDE_COMMENT}::jsonb->>'step')::bigint = ${step} AND NOT (${SIDE_COMMENT}::jsonb->>'open')::boolean
       AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
     THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position`
-  const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
-  return row?.[0] ?? null
+  const position = (await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? null
+  if (position === null) return null
+  // Later commits are local writes. Clients do not wait for the disk here: the next step of the move flushes this too.
+  const noted = noteSql('closed_lsn', `greatest('${position}', ${notedLsn('closed_lsn')})`)
+  await server.rows(MAINTENANCE_DATABASE, `SET LOCAL synchronous_commit = off; ${noted}`)
+  return position
 }
 
 /**
@@ -178,18 +192,4 @@ export async function closedPosition(server: Server, step: number): Promise<stri
       THEN NULL ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS position`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
   return row?.[0] ?? null
-}
-
-/**
- * What the other side has sent must not be sent back: the slots of a closed side skip what it has written until now.
- */
-export async function skipOwnWal(server: Server, slots: Readonly<Record<string, string>>, step: number): Promise<void> {
-  const position = await closedPosition(server, step)
-  if (position === null) return
-  for (const [database, slot] of Object.entries(slots))
-    await server.rows(
-      database,
-      `SELECT pg_catalog.pg_replication_slot_advance(slot_name, '${position}') FROM pg_catalog.pg_replication_slots
-       WHERE slot_name = '${slot}' AND NOT active AND confirmed_flush_lsn < '${position}'`,
-    )
 }

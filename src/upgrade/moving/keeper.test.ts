@@ -6,7 +6,7 @@ import type { Instant } from '../../cluster/time.ts'
 import { EMPTY_VIEW } from '../../cluster/view.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { DONE } from '../../ports/dcs.ts'
-import { moveBegun, moveDone, printUpgradeRecord, type UpgradeRecord } from '../core/record.ts'
+import { moveBegun, moveCalledOff, moveDone, printUpgradeRecord, type UpgradeRecord } from '../core/record.ts'
 import { UpgradeKeeper } from './keeper.ts'
 import { sideServer } from './side-server.ts'
 
@@ -161,8 +161,20 @@ test('a standby that has missed the move is not promoted until it knows that its
   assert.equal(await keeper.allowsPromotion(signal), true)
   world.record = moveDone(moveBegun(RECORD))
   assert.equal(await keeper.allowsPromotion(signal), false)
-  world.isOpen = false
+  Object.assign(world, { isOpen: false, step: 2 })
   assert.equal(await keeper.allowsPromotion(signal), true)
+  world.record = moveCalledOff(moveBegun(world.record))
+  assert.equal(await keeper.allowsPromotion(signal), true, 'a move that was called off has not opened it')
+})
+
+test('a standby that is closed as it was two moves ago is not promoted: WAL that it has not replayed may open it', async () => {
+  const { keeper, world } = agent({ of: 'orders' }, 'orders-17')
+  const ofEarlierRelease = { ...RECORD, step: 5 }
+  for (const record of [moveDone(moveBegun(moveDone(moveBegun(RECORD)))), ofEarlierRelease])
+    for (const step of [1, 2, 4, 5]) {
+      Object.assign(world, { record, step })
+      assert.equal(await keeper.allowsPromotion(signal), step >= 4, `step ${step}`)
+    }
 })
 
 test('a promotion on the side that clients are leaving calls the move off first', async () => {

@@ -6,6 +6,7 @@ import type { RequestAnswer } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Routers } from '../../ports/routers.ts'
 import {
+  closedSince,
   isOpen,
   moveCalledOff,
   type Patience,
@@ -77,6 +78,7 @@ export class UpgradeKeeper {
   #moving: { readonly step: number; readonly since: Instant } | null = null
   #held: { readonly step: number; readonly open: number } | null = null
   #skippedAt: Instant | null = null
+  #isSkipping = false
   #told = ''
   #isSubscribed = false
   /** Servers of the other side of which the subscriptions were told by this leader. */
@@ -143,22 +145,34 @@ export class UpgradeKeeper {
   }
 
   async #objection(budget: Budget): Promise<string | null> {
-    const { facts, tree, server } = this.#parts
+    const { facts, tree } = this.#parts
     const { scope, section } = facts()
     const pointer = parseUpgradePointer(section)
     const home = await tree(pointer?.of ?? scope, budget)
     const read = await readRecord(home, budget)
     if (read.kind !== 'done') return `the store does not answer: ${read.reason}`
-    if (!read.value) return null
+    if (!read.value) return pointer ? this.#objectionWithoutRecord(home, budget) : null
     const { record } = read.value
-    if (record.clients !== (pointer ? 'new' : 'old'))
-      return (await server.state())?.isOpen === false
-        ? null
-        : 'it has missed that the clients moved to the other side, and would let them write. Start the former leader'
+    if (record.clients !== (pointer ? 'new' : 'old')) return this.#unlessClosedSince(closedSince(record))
     if (!record.isMoving) return null
     // Either this write wins, or the move does.
     await writeRecord(home, read.value, moveCalledOff(record), budget)
     return this.#objection(budget)
+  }
+
+  /** After an abort the old cluster has the clients. If that cluster was removed, this one may have them. */
+  async #objectionWithoutRecord(home: Tree, budget: Budget): Promise<string | null> {
+    const loaded = await home.load(budget)
+    if (loaded.kind !== 'done') return `the store does not answer: ${loaded.reason}`
+    const abortedAt = parseUpgradePointer(loaded.value.config?.document['upgrade'])?.finishedAt ?? null
+    return abortedAt === null ? null : this.#unlessClosedSince(abortedAt - 1)
+  }
+
+  /** Closed at an earlier step is not enough: a promotion replays the rest of the WAL, which may open the side. */
+  async #unlessClosedSince(step: number): Promise<string | null> {
+    const found = await this.#parts.server.state()
+    if (found && !found.isOpen && found.step >= step) return null
+    return 'it has missed that the clients moved to the other side, and would let them write. Start the former leader'
   }
 
   #tell(answer: RequestAnswer): RequestAnswer {
@@ -256,7 +270,7 @@ export class UpgradeKeeper {
 
   /** @returns why the server is not as it should be; `null`: it is */
   async #settle(record: UpgradeRecord, side: Side, signal: AbortSignal): Promise<string | null> {
-    const { server, clock } = this.#parts
+    const { server } = this.#parts
     const wanted = { step: record.step, isOpen: isOpen(record, side) }
     const found = await server.state()
     if (!found) return 'this cluster is not prepared yet'
@@ -271,12 +285,21 @@ export class UpgradeKeeper {
     if (record.isMoving || record.isFinished) return null
     // An open side still follows if its last leader was lost in the middle of a move: each row would go round for ever.
     if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
-    if (wanted.isOpen) return null
-    if (this.#skippedAt === null || elapsedMs(this.#skippedAt, clock.now()) >= SKIP_EVERY_MS) {
-      this.#skippedAt = clock.now()
-      await server.skipOwnWal(record)
-    }
+    if (!wanted.isOpen) void this.#skipOwnWal(record)
     return null
+  }
+
+  /** Beside the looks: it decodes the WAL that it skips, and a move must not queue behind that. */
+  async #skipOwnWal(record: UpgradeRecord): Promise<void> {
+    const { server, clock, log } = this.#parts
+    if (this.#isSkipping || (this.#skippedAt !== null && elapsedMs(this.#skippedAt, clock.now()) < SKIP_EVERY_MS))
+      return
+    this.#isSkipping = true
+    this.#skippedAt = clock.now()
+    await server
+      .skipOwnWal(record)
+      .catch((error: unknown) => log.warning(`Upgrade: the slots for the way back were not advanced: ${String(error)}`))
+    this.#isSkipping = false
   }
 
   /** Asks the routers once in each move. @returns why this side stays open */

@@ -8,6 +8,7 @@ import {
   setFollowing,
   setHosts,
 } from '../following/following.ts'
+import { skipOwnWal } from '../following/local-writes.ts'
 import { readSequences, type Sequences, setSequences } from '../following/sequences.ts'
 import {
   closedPosition,
@@ -17,7 +18,6 @@ import {
   type SideState,
   setSide,
   sideState,
-  skipOwnWal,
 } from '../following/side.ts'
 import type { Server } from '../server.ts'
 

@@ -4,19 +4,10 @@ import { query, Session } from '../../../lab/sql.ts'
 import type { UpgradeScene } from '../../../lab/upgrade/scene.ts'
 import { until } from '../../../lab/wait.ts'
 import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
+import { VARIETY } from '../variety.ts'
 
 const APP = { user: 'app', password: 'of-app' }
 const INSISTING = { default_transaction_read_only: 'off', 'matriarch_upgrade.ddl': 'on' }
-/** The comparison must not take what pg_upgrade makes of these for a difference. */
-const VARIETY = `CREATE EXTENSION citext; CREATE SCHEMA sales AUTHORIZATION app; SET ROLE app; SET search_path = sales, public;
-  CREATE TYPE state AS ENUM ('new', 'paid');
-  CREATE TABLE bills (gone int, id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, state state DEFAULT 'new', mail citext CHECK (mail <> ''),
-    twice int GENERATED ALWAYS AS (id * 2) STORED) PARTITION BY RANGE (id);
-  CREATE TABLE early PARTITION OF bills FOR VALUES FROM (0) TO (9); ALTER TABLE bills DROP gone;
-  CREATE INDEX ON bills (lower(mail), state) WHERE id > 0; CREATE TABLE items (id serial PRIMARY KEY, bill int REFERENCES bills);
-  CREATE TABLE gifts (PRIMARY KEY (id)) INHERITS (items); ALTER TABLE items ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON items USING (true);
-  CREATE MATERIALIZED VIEW sums AS SELECT count(*) FROM bills; GRANT SELECT ON sums TO PUBLIC;
-  CREATE VIEW paid AS SELECT id FROM bills; REVOKE ALL ON paid FROM PUBLIC`
 
 const told = stories(
   { members: ['db1', 'db2'], dcs: { ignore_slots: [{ name: 'debezium' }] } },

@@ -53,7 +53,9 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   terminal.write(checkText(scope, checked))
   if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
   const { leader, kept, copied } = plan
-  const hasRouters = (leaderMember(view)?.data.routers.length ?? 0) > 0
+  // The check can take minutes.
+  const { view: latest } = (await readSnapshot(session, scope, null)).groups[0]
+  const hasRouters = (leaderMember(latest)?.data.routers.length ?? 0) > 0
   const lines = [
     `${leader} stops and converts its data. ${hasRouters ? 'Clients of the routers wait' : 'There is no router: clients see errors'} meanwhile.`,
     kept === null

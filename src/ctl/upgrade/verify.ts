@@ -1,0 +1,188 @@
+import { pathFunctions } from '../../upgrade/check/stored-expressions.ts'
+import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
+import {
+  hasPassed,
+  newVerification,
+  replaces,
+  type Verdict,
+  type Verification,
+  verificationText,
+  withVerdict,
+} from '../../upgrade/core/verification.ts'
+import { compareSides, sharedTemplates } from '../../upgrade/following/compare.ts'
+import { unsubscribed } from '../../upgrade/following/following.ts'
+import { ServerRefused } from '../../upgrade/server.ts'
+import { checkIndex, type Index, indexesOf, loadAmcheck } from '../../upgrade/verify/indexes.ts'
+import {
+  clearDoubts,
+  isFollowerAhead,
+  lastVerification,
+  saveVerification,
+  startOf,
+} from '../../upgrade/verify/result.ts'
+import { compareRows, type Table, tablesOf } from '../../upgrade/verify/rows.ts'
+import { awaitFollower, CATCH_UP_MS, type DatabasePair } from '../../upgrade/verify/snapshots.ts'
+import { CtlError } from '../errors.ts'
+import { withProgress } from '../progress.ts'
+import type { Session } from '../session.ts'
+import { LeaderServer } from './leader-server.ts'
+import { ProgressBar } from './progress-bar.ts'
+import { type ClusterSide, recordOf, withSides } from './sides.ts'
+import { agentRoles, differenceLines, pathFunctionText } from './status.ts'
+
+/** The side that has the clients, and the one that follows. */
+type Sides = readonly [ClusterSide, ClusterSide]
+
+/** What there is to check in one database. */
+interface Work {
+  readonly database: string
+  readonly slot: string | null
+  readonly tables: readonly Table[]
+  readonly indexes: readonly (readonly [ClusterSide, readonly Index[]])[]
+}
+
+/** For the progress bar: an empty table takes about as long as reading this. */
+const OVERHEAD_BYTES = 200_000
+
+/**
+ * Compares definitions and rows of both clusters and checks their indexes, while clients work.
+ * @param limitMs the writers of a table wait so long at most
+ * @returns whether everything was checked and is in order
+ */
+export async function verify(session: Session, scope: string, limitMs: number): Promise<boolean> {
+  const record = (await recordOf(session, scope))?.record
+  if (!record || record.isFinished)
+    throw new CtlError(`verify compares the two clusters of an upgrade, and ${scope} has no second cluster now`)
+  if (record.isMoving) throw new CtlError('Clients are being moved: try again in a moment')
+  return withSides(session, scope, record, async (both) => {
+    if ((await unsubscribed(both.new.server, record.slots)).length > 0)
+      throw new CtlError(`${record.peer} does not follow yet: run upgrade prepare again`)
+    const sides: Sides = [both[record.clients], both[otherSide(record.clients)]]
+    const areAlike = await verifyDefinitions(session, record, sides)
+    const result = await verifyData(session, record, sides, limitMs)
+    const isFine = areAlike && hasPassed(result)
+    session.terminal.write(
+      `${isFine ? 'Success' : 'Failed'}: ${areAlike ? '' : 'see the definitions above; '}${verificationText(result)}\n`,
+    )
+    return isFine
+  }).catch((error: unknown) => {
+    throw error instanceof ServerRefused
+      ? new CtlError(`verify did not finish: ${error.message}. See matriarchctl upgrade status ${scope}`)
+      : error
+  })
+}
+
+/** Not part of the saved result: each move compares them again. */
+async function verifyDefinitions(session: Session, record: UpgradeRecord, [source, follower]: Sides): Promise<boolean> {
+  session.terminal.write(`Comparing ${follower.scope} with ${source.scope}, which has the clients\n`)
+  const databases = Object.keys(record.slots)
+  const differences = await compareSides(source.server, follower.server, { databases, agents: agentRoles(session) })
+  const lines = [...differenceLines(differences, source.scope, follower.scope)]
+  for (const database of databases)
+    for (const one of await pathFunctions(source.server, database)) lines.push(`  ${pathFunctionText(database, one)}`)
+  for (const line of lines) session.terminal.write(`${line}\n`)
+  return lines.length === 0
+}
+
+async function verifyData(
+  session: Session,
+  record: UpgradeRecord,
+  sides: Sides,
+  limitMs: number,
+): Promise<Verification> {
+  const { terminal, clock } = session
+  const [source, follower] = sides
+  const servers = [source.server, follower.server]
+  const starts = await Promise.all(servers.map(startOf))
+  if (await isFollowerAhead(source.server, follower.server))
+    throw new CtlError(
+      `${follower.scope} has received WAL that ${source.scope} lost in a failover, and skips new commits. End the upgrade where the clients are`,
+    )
+  const plan = await planOf(record, sides)
+  const items = plan.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
+  const bar = new ProgressBar(
+    session,
+    items.reduce((sum, { bytes }) => sum + bytes + OVERHEAD_BYTES, 0),
+  )
+  let result = newVerification(clock.wallMs())
+  for (const work of plan) {
+    // A session in a template keeps CREATE DATABASE from using it.
+    for (const server of servers) server.close()
+    for await (const [name, verdict] of verdictsOf(session, sides, work, { limitMs, bar })) {
+      result = withVerdict(result, `${work.database}: ${name}`, verdict)
+      if ('reason' in verdict) {
+        bar.clear()
+        terminal.write(
+          `  ${work.database}: ${name} ${verdict.kind === 'different' ? 'differs' : 'was not checked'}: ${verdict.reason}\n`,
+        )
+      }
+      // A difference stays known if the command is interrupted.
+      if (verdict.kind === 'different') await saveVerification(servers, result)
+    }
+  }
+  if (replaces(result, await lastVerification(servers))) await saveVerification(servers, result)
+  if (result.tables === plan.flatMap(({ tables }) => tables).length) await Promise.all(starts.map(clearDoubts))
+  return result
+}
+
+async function planOf({ slots }: UpgradeRecord, sides: Sides): Promise<readonly Work[]> {
+  const [source, follower] = sides
+  const followed = new Map(Object.entries(slots))
+  const plan: Work[] = []
+  for (const database of new Set([...followed.keys(), ...(await sharedTemplates(source.server, follower.server))]))
+    plan.push({
+      database,
+      slot: followed.get(database) ?? null,
+      tables: await tablesOf(source.server, database),
+      indexes: await Promise.all(sides.map(async (side) => [side, await indexesOf(side.server, database)] as const)),
+    })
+  return plan
+}
+
+async function* verdictsOf(
+  session: Session,
+  [source, follower]: Sides,
+  { database, slot, tables, indexes }: Work,
+  { limitMs, bar }: { readonly limitMs: number; readonly bar: ProgressBar },
+): AsyncGenerator<readonly [string, Verdict]> {
+  const { clock, signal } = session
+  const locker = new LeaderServer(session, source.server.login)
+  const pair: DatabasePair = {
+    database,
+    slot,
+    source: source.server,
+    follower: follower.server,
+    locker,
+    limitMs,
+    clock,
+    signal,
+  }
+  const names = { source: source.scope, follower: follower.scope }
+  try {
+    await withProgress(session, `Waiting for the replication of ${database}`, CATCH_UP_MS, () => awaitFollower(pair))
+    for (const table of tables) {
+      const verdict = await bar.during(`${database}: ${table.name}`, table.bytes + OVERHEAD_BYTES, (onProgress) =>
+        compareRows(pair, table, { names, onProgress }),
+      )
+      yield [table.name, verdict]
+      // Ends the command if replication has stopped: each further table would wait in vain.
+      if (verdict.kind === 'unchecked') await awaitFollower(pair)
+    }
+    for (const [{ scope, server }, list] of indexes) {
+      const reason = list.length === 0 ? null : await loadAmcheck(server, database)
+      if (reason !== null) yield [`each index on ${scope}`, { kind: 'unchecked', reason }]
+      for (const index of reason === null ? list : []) {
+        const name = `index ${index.name} on ${scope}`
+        yield [
+          name,
+          await bar.during(`${database}: ${name}`, index.bytes + OVERHEAD_BYTES, () =>
+            checkIndex(server, database, index),
+          ),
+        ]
+      }
+    }
+  } finally {
+    bar.clear()
+    locker.close()
+  }
+}

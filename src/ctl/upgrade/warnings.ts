@@ -1,0 +1,64 @@
+import { MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
+import { leftBehind, type Setup } from '../../upgrade/core/left-behind.ts'
+import type { UpgradeRecord } from '../../upgrade/core/record.ts'
+import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
+import { type Server, ServerRefused } from '../../upgrade/server.ts'
+import { CtlError } from '../errors.ts'
+import { readSnapshot } from '../reading.ts'
+import type { Session } from '../session.ts'
+import type { Group } from '../snapshot.ts'
+import { leaderServer } from './leader-server.ts'
+
+const NAMES_MAX = 10
+
+/** Warns of backups, slots and settings that only the old cluster has. Its servers may be gone already. */
+export async function warnOfSetup(session: Session, scope: string, { peer }: UpgradeRecord): Promise<void> {
+  const { config, log } = session
+  const [old, next] = [await setupOf(session, scope), await setupOf(session, peer)]
+  for (const warning of leftBehind(old, next, config.scope === scope ? config.document : {})) log.warning(warning)
+}
+
+async function setupOf(session: Session, scope: string): Promise<Setup> {
+  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const server = await serverSetup(session, scope, group).catch((error: unknown) => {
+    if (error instanceof ServerRefused || error instanceof CtlError) return null
+    throw error
+  })
+  return { scope, dynamic: group.view.config?.document ?? {}, hasBackups: Boolean(group.settings.backup), server }
+}
+
+async function serverSetup(session: Session, scope: string, group: Group): Promise<Setup['server']> {
+  const server = leaderServer(session, scope, group)
+  try {
+    const [mode] = await server.rows(MAINTENANCE_DATABASE, 'SHOW archive_mode')
+    const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT lower(name), sourcefile FROM pg_file_settings')
+    return {
+      archives: mode?.[0] !== 'off',
+      parameters: rows.map(([name]) => String(name)),
+      byAlterSystem: rows.filter(([, file]) => file?.endsWith('postgresql.auto.conf')).map(([name]) => String(name)),
+    }
+  } finally {
+    server.close()
+  }
+}
+
+/** Warns of what no replication carries. @param left the side that clients leave */
+export async function warnOfContents(
+  { log }: Pick<Session, 'log'>,
+  left: Server,
+  { slots }: UpgradeRecord,
+): Promise<void> {
+  const sql = `SELECT relkind, count(*), array_to_string((array_agg(class.oid::regclass ORDER BY relname))[:${NAMES_MAX}], ', ')
+    FROM pg_class AS class JOIN pg_namespace AS schema ON schema.oid = relnamespace
+    WHERE (relkind = 'm' OR relkind = 'r' AND relpersistence = 'u') AND ${USER_SCHEMA} GROUP BY 1`
+  for (const database of Object.keys(slots))
+    for (const [kind, count, names] of await left.rows(database, sql)) {
+      const what =
+        kind === 'm'
+          ? 'Materialized views are not replicated. Refresh'
+          : 'Unlogged tables are not replicated. Empty or refill'
+      log.warning(
+        `${database}: ${what} ${names}${Number(count) > NAMES_MAX ? ` and ${Number(count) - NAMES_MAX} more` : ''}`,
+      )
+    }
+}

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { leftBehind, type Setup } from './left-behind.ts'
+
+const BARE: Setup = {
+  scope: 'new',
+  dynamic: {},
+  hasBackups: false,
+  server: { archives: false, parameters: [], byAlterSystem: [] },
+}
+const OLD: Setup = {
+  scope: 'old',
+  dynamic: { slots: { cdc: {}, matriarch_upgrade_1: {} }, postgresql: { callbacks: { on_start: 'x' } } },
+  hasBackups: true,
+  server: { archives: true, parameters: ['work_mem'], byAlterSystem: ['work_mem'] },
+}
+
+test('what only the old cluster has is named, until the new one has it too', () => {
+  const warnings = leftBehind(OLD, BARE, { virtual_ip: { ip: '192.0.2.1/24' }, watchdog: { mode: 'off' } })
+  assert.match(
+    warnings.join('\n'),
+    /^old has backups and new has none.*\n.*: cdc\n.*: on_start\n.*: work_mem\n.*copy virtual_ip\. .*$/,
+  )
+  assert.deepEqual(leftBehind(OLD, OLD, {}), [])
+})
+
+test('an archive counts also where another program makes the backups', () => {
+  assert.match(leftBehind({ ...OLD, hasBackups: false }, BARE, {})[0] ?? '', /old archives its WAL and new does not/)
+})

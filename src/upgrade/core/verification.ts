@@ -1,0 +1,75 @@
+import { isObject, type Json } from '../../cluster/json.ts'
+import { printUtcSeconds } from '../../cluster/timestamp.ts'
+import type { Named } from './facts.ts'
+import { count, named } from './findings.ts'
+
+/** What `upgrade verify` found. Both sides keep it, where any role can read it: it has names of tables and indexes, and no values. */
+export interface Verification {
+  readonly atMs: number
+  /** Those that were found equal, or intact. */
+  readonly tables: number
+  readonly rows: number
+  readonly indexes: number
+  readonly different: Named
+  readonly unchecked: Named
+}
+
+/** About one table or index. */
+export type Verdict =
+  | { readonly kind: 'equal'; readonly rows: number }
+  | { readonly kind: 'intact' }
+  | { readonly kind: 'different' | 'unchecked'; readonly reason: string }
+
+const NAMES_KEPT = 5
+const NONE: Named = { count: 0, names: [] }
+
+export function newVerification(atMs: number): Verification {
+  return { atMs, tables: 0, rows: 0, indexes: 0, different: NONE, unchecked: NONE }
+}
+
+export function withVerdict(known: Verification, name: string, verdict: Verdict): Verification {
+  if (verdict.kind === 'equal') return { ...known, tables: known.tables + 1, rows: known.rows + verdict.rows }
+  if (verdict.kind === 'intact') return { ...known, indexes: known.indexes + 1 }
+  const list = known[verdict.kind]
+  return { ...known, [verdict.kind]: { count: list.count + 1, names: [...list.names, name].slice(0, NAMES_KEPT) } }
+}
+
+export function hasPassed({ different, unchecked }: Verification): boolean {
+  return different.count + unchecked.count === 0
+}
+
+export function hasDifference(verification: Verification | null): boolean {
+  return verification !== null && verification.different.count > 0
+}
+
+/** A run that could not check everything does not clear a known difference. */
+export function replaces(next: Verification, last: Verification | null): boolean {
+  return hasPassed(next) || hasDifference(next) || !hasDifference(last)
+}
+
+export function parseVerification(value: Json | undefined): Verification | null {
+  const { atMs, tables, rows, indexes, different, unchecked } = isObject(value) ? value : {}
+  if (typeof atMs !== 'number' || typeof tables !== 'number' || typeof rows !== 'number' || typeof indexes !== 'number')
+    return null
+  return { atMs, tables, rows, indexes, different: parseNamed(different), unchecked: parseNamed(unchecked) }
+}
+
+function parseNamed(value: Json | undefined): Named {
+  const { count: all, names } = isObject(value) ? value : {}
+  if (typeof all !== 'number' || !Array.isArray(names)) return NONE
+  return { count: all, names: (names as readonly Json[]).filter((name) => typeof name === 'string') }
+}
+
+export function verificationText({ tables, rows, indexes, different, unchecked }: Verification): string {
+  return [
+    ...(different.count > 0 ? [`${count(different.count, 'difference', 'differences')} (${named(different)})`] : []),
+    ...(unchecked.count > 0 ? [`${unchecked.count} not checked (${named(unchecked)})`] : []),
+    `${count(tables, 'table', 'tables')} with ${count(rows, 'row', 'rows')} equal`,
+    `${count(indexes, 'index', 'indexes')} intact`,
+  ].join(', ')
+}
+
+export function lastVerificationText(scope: string, last: Verification | null): string {
+  if (last === null) return `The rows of the two clusters were not compared: matriarchctl upgrade verify ${scope}`
+  return `Last verify, ${printUtcSeconds(last.atMs)}: ${verificationText(last)}`
+}

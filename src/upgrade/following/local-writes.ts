@@ -1,0 +1,106 @@
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import { LIFT_TIMEOUTS, literal, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
+import { closedPosition, note, notedLsn, SIDE_COMMENT, UPGRADE_ROLE } from './side.ts'
+
+// A superuser can write to the closed side, and no subscription carries that. The slots for the way back show it: such a transaction has
+// no replication origin.
+
+type Slots = Readonly<Record<string, string>>
+/** Tables as `database: table`, each with the position of its last local commit. */
+type Writes = Readonly<Record<string, string>>
+
+const TABLES_MAX = 20
+/** A slot has one reader at a time: agent and tool take turns. */
+const IN_TURN = `${LIFT_TIMEOUTS}; SET LOCAL statement_timeout = '10min'; SET LOCAL lock_timeout = '5min'; SET LOCAL jit = off;
+  SELECT pg_catalog.pg_advisory_xact_lock(5527, 2)`
+const SLOT_IN_USE = '55006'
+/** The session was refused or ended, or did not get its turn: a later attempt can succeed. */
+const PASSING = /^(08|28|53300|55P03|57P)/
+const NOTED = `coalesce(${SIDE_COMMENT}::jsonb->'local_writes', '{}')`
+
+/**
+ * What the other side has sent must not be sent back: the slots of a closed side skip what it has written until now. Local writes among
+ * that are noted first.
+ * @throws {ServerRefused}
+ */
+export async function skipOwnWal(server: Server, slots: Slots, step: number): Promise<void> {
+  const position = await closedPosition(server, step)
+  if (position === null) return
+  for (const [database, slot] of await slotsBehind(server, slots, position)) {
+    const writes = await decode(server, database, slot, position)
+    if (writes === null) continue
+    if (Object.keys(writes).length > 0)
+      await note(
+        server,
+        'local_writes',
+        `(SELECT jsonb_object_agg(key, value) FROM (SELECT * FROM jsonb_each_text(${NOTED} || ${literal(JSON.stringify(writes))}::jsonb)
+          ORDER BY value::pg_lsn DESC LIMIT ${TABLES_MAX}) AS latest)`,
+      )
+    await inTurn(
+      server,
+      database,
+      `SELECT pg_catalog.pg_replication_slot_advance(slot_name, '${position}') FROM pg_catalog.pg_replication_slots
+       WHERE slot_name = '${slot}' AND NOT active AND confirmed_flush_lsn < '${position}'`,
+    )
+  }
+}
+
+/**
+ * The tables that were written to on this side while it was closed, since both sides were last found equal. Changes nothing.
+ * @param slots none for the side that has the clients
+ * @throws {ServerRefused}
+ */
+export async function localWrites(server: Server, slots: Slots, step: number): Promise<readonly string[]> {
+  const tables: string[] = []
+  const position = await closedPosition(server, step)
+  if (position !== null)
+    for (const [database, slot] of await slotsBehind(server, slots, position))
+      tables.push(...Object.keys((await decode(server, database, slot, position)) ?? {}))
+  // Read last: the agent may have moved a slot on meanwhile.
+  const sql = `SELECT key FROM jsonb_each_text(${NOTED}) WHERE value::pg_lsn > ${notedLsn('verified_lsn')}`
+  const noted = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([table]) => String(table))
+  return [...new Set([...tables, ...noted])].sort()
+}
+
+/** Both sides had the same rows after that position of this one. @throws {ServerRefused} */
+export async function clearLocalWrites(server: Server, position: string): Promise<void> {
+  await note(server, 'verified_lsn', literal(position))
+}
+
+async function slotsBehind(
+  server: Server,
+  slots: Slots,
+  position: string,
+): Promise<readonly (readonly [string, string])[]> {
+  const sql = `SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE confirmed_flush_lsn < '${position}'`
+  const behind = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name)
+  return Object.entries(slots).filter(([, slot]) => behind.includes(slot))
+}
+
+/** @returns `null`: the other side still reads the slot */
+async function decode(server: Server, database: string, slot: string, position: string): Promise<Writes | null> {
+  const onlyLocal = (await versionOf(server)) < 160_000 ? '' : `, 'origin', 'none'`
+  // Messages of pgoutput: Origin, Commit, Insert, Update, Delete, Truncate. After a restart a slot can be back in the time when the side was open.
+  const sql = `WITH messages AS (
+      SELECT xid, lsn, chr(get_byte(data, 0)) AS kind, substr(data, CASE chr(get_byte(data, 0)) WHEN 'T' THEN 7 ELSE 2 END, 4) AS relation
+      FROM pg_logical_slot_peek_binary_changes('${slot}', '${position}', NULL, 'proto_version', '1', 'publication_names', '${UPGRADE_ROLE}'${onlyLocal})),
+    commits AS (SELECT xid, lsn FROM messages AS own WHERE kind = 'C' AND lsn > greatest(${notedLsn('closed_lsn')}, ${notedLsn('verified_lsn')})
+      AND NOT EXISTS (SELECT FROM messages WHERE kind = 'O' AND xid = own.xid))
+    SELECT * FROM (SELECT DISTINCT ON (relation) ('x' || encode(relation, 'hex'))::bit(32)::bigint::regclass::text AS name, commits.lsn
+      FROM commits JOIN messages USING (xid) WHERE kind IN ('I', 'U', 'D', 'T') ORDER BY relation, commits.lsn DESC) AS tables
+    ORDER BY lsn DESC LIMIT ${TABLES_MAX}`
+  try {
+    // The planner takes millions of messages for a few.
+    const rows = await inTurn(server, database, `SET LOCAL enable_nestloop = off; ${sql}`)
+    return Object.fromEntries(rows.map(([table, lsn]) => [`${database}: ${table}`, String(lsn)]))
+  } catch (error) {
+    if (!(error instanceof ServerRefused) || error.sqlState === null || PASSING.test(error.sqlState)) throw error
+    // WAL that cannot be decoded must not fill the disk. It counts as a write, which `verify` can clear.
+    return error.sqlState === SLOT_IN_USE ? null : { [`${database}: unknown tables (${error.message})`]: position }
+  }
+}
+
+function inTurn(server: Server, database: string, sql: string): Promise<Rows> {
+  const whole = `${IN_TURN}; ${sql}`
+  return server.rowsApart?.(database, whole) ?? server.rows(database, whole)
+}

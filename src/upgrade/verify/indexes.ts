@@ -1,0 +1,48 @@
+import type { Verdict } from '../core/verification.ts'
+import { USER_SCHEMA } from '../following/definitions.ts'
+import { literal, type Server, ServerRefused } from '../server.ts'
+
+export interface Index {
+  readonly name: string
+  /** What its check reads: the index and its table. */
+  readonly bytes: number
+}
+
+/** data_corrupted, index_corrupted */
+const CORRUPTED = ['XX001', 'XX002']
+
+/** The B-tree indexes of users. @throws {ServerRefused} */
+export async function indexesOf(server: Server, database: string): Promise<readonly Index[]> {
+  const sql = `SELECT indexrelid::regclass::text, pg_relation_size(indexrelid) + pg_relation_size(indrelid)
+    FROM pg_index JOIN pg_class AS class ON class.oid = indexrelid JOIN pg_namespace AS schema ON schema.oid = relnamespace
+    WHERE relkind = 'i' AND relpersistence = 'p' AND indisvalid AND relam = (SELECT oid FROM pg_am WHERE amname = 'btree') AND ${USER_SCHEMA} ORDER BY 1`
+  return (await server.rows(database, sql)).map(([name, bytes]) => ({ name: String(name), bytes: Number(bytes) }))
+}
+
+/**
+ * Gives this session the function of amcheck. CREATE EXTENSION would change the definitions of one side, and outlast a killed command.
+ * @returns why it is not there; `null`: it is
+ */
+export async function loadAmcheck(server: Server, database: string): Promise<string | null> {
+  const sql = `SET lock_timeout = '60s'; SET LOCAL synchronous_commit = off;
+    CREATE OR REPLACE FUNCTION pg_temp.bt_index_check(regclass, boolean) RETURNS void LANGUAGE c STRICT AS '$libdir/amcheck', 'bt_index_check'`
+  try {
+    await server.rows(database, sql)
+    return null
+  } catch (error) {
+    if (!(error instanceof ServerRefused)) throw error
+    return `${error.message}. amcheck is in the contrib package of PostgreSQL`
+  }
+}
+
+/** Whether the index is in order and has every row of its table. Writers do not wait. */
+export async function checkIndex(server: Server, database: string, { name }: Index): Promise<Verdict> {
+  try {
+    await server.rows(database, `SELECT pg_temp.bt_index_check(${literal(name)}, true)`)
+    return { kind: 'intact' }
+  } catch (error) {
+    if (!(error instanceof ServerRefused)) throw error
+    if (!CORRUPTED.includes(error.sqlState ?? '')) return { kind: 'unchecked', reason: error.message }
+    return { kind: 'different', reason: `${error.message}. Rebuild it: REINDEX INDEX CONCURRENTLY ${name}` }
+  }
+}

@@ -1,0 +1,56 @@
+import { parseJson } from '../../cluster/json.ts'
+import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import { parseVerification, type Verification } from '../core/verification.ts'
+import { clearLocalWrites } from '../following/local-writes.ts'
+import { note, SIDE_COMMENT, TIMELINE, UPGRADE_ROLE } from '../following/side.ts'
+import { literal, type Server } from '../server.ts'
+
+/** Where a side was when the comparison began. */
+export interface Start {
+  readonly server: Server
+  readonly position: string
+  readonly timeline: number
+}
+
+/** On both sides, so that it outlasts the loss of one. It ends with the role of the upgrade. @throws {ServerRefused} */
+export async function saveVerification(servers: readonly Server[], verification: Verification): Promise<void> {
+  await Promise.all(
+    servers.map((server) => note(server, 'verification', `${literal(JSON.stringify(verification))}::jsonb`)),
+  )
+}
+
+/** @throws {ServerRefused} */
+export async function lastVerification(servers: readonly Server[]): Promise<Verification | null> {
+  const answers = await Promise.all(
+    servers.map((server) => server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT}::jsonb->>'verification'`)),
+  )
+  const found = answers.flatMap(([row]) => parseVerification(parseJson(row?.[0] ?? '')) ?? [])
+  return found.sort((one, other) => other.atMs - one.atMs)[0] ?? null
+}
+
+/** @throws {ServerRefused} */
+export async function startOf(server: Server): Promise<Start> {
+  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_current_wal_flush_lsn(), ${TIMELINE}`)
+  return { server, position: String(row?.[0]), timeline: Number(row?.[1]) }
+}
+
+/**
+ * After a failover of the source, the follower can be at a position that the new primary has not reached. It skips all commits up to there,
+ * so rows that are equal now prove nothing.
+ * @throws {ServerRefused}
+ */
+export async function isFollowerAhead(source: Server, follower: Server): Promise<boolean> {
+  const [row] = await follower.rows(
+    MAINTENANCE_DATABASE,
+    `SELECT remote_lsn FROM pg_replication_origin_status JOIN pg_subscription ON external_id = 'pg_' || oid WHERE subname = '${UPGRADE_ROLE}' ORDER BY 1 DESC`,
+  )
+  const sql = `SELECT 1 FROM pg_replication_slots WHERE slot_name ~ '^${UPGRADE_ROLE}_'
+    AND greatest(confirmed_flush_lsn, '${row?.[0] ?? '0/0'}') > pg_current_wal_insert_lsn()`
+  return (await source.rows(MAINTENANCE_DATABASE, sql)).length > 0
+}
+
+/** All rows are equal: neither a local write nor a failover before the start has left a difference. @throws {ServerRefused} */
+export async function clearDoubts({ server, position, timeline }: Start): Promise<void> {
+  await clearLocalWrites(server, position)
+  await note(server, 'timeline', String(timeline))
+}

@@ -1,0 +1,129 @@
+import { addTo, areEqual, BUCKETS, type Bucket, type Checksum, extraHashes, rowCount } from '../core/checksums.ts'
+import type { Verdict } from '../core/verification.ts'
+import { USER_SCHEMA } from '../following/definitions.ts'
+import { literal, type Server, ServerRefused } from '../server.ts'
+import { beginConsistentSnapshots, beginSnapshots, type DatabasePair, endSnapshots } from './snapshots.ts'
+
+export interface Table {
+  /** For people. */
+  readonly name: string
+  readonly bytes: number
+  /** The name, the columns and the key in SQL; all in quotes, because each version has its own keywords. */
+  readonly quoted: string
+  readonly columns: string
+  readonly key: string
+}
+
+export interface RowReport {
+  /** How the clusters are called. */
+  readonly names: { readonly source: string; readonly follower: string }
+  /** @param part of the table that is read, from 0 to 1 */
+  readonly onProgress: (part: number) => void
+}
+
+/** One statement reads 32 MB. */
+const PAGES_AT_ONCE = 4096
+/** Reading a larger table twice costs more than a short wait of its writers. */
+const SMALL_BYTES = 64e6
+const EXAMPLES_MAX = 3
+/** The follower lacks the schema, the table or a column. */
+const UNDEFINED = ['3F000', '42P01', '42703']
+
+const quoted = (name: string): string => `'"' || replace(${name}, '"', '""') || '"'`
+const COLUMNS = `SELECT string_agg(${quoted('attname')}, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = class.oid AND attnum > 0 AND NOT attisdropped`
+
+/** All that logical replication carries; each partition by itself. @throws {ServerRefused} */
+export async function tablesOf(server: Server, database: string): Promise<readonly Table[]> {
+  const sql = `SELECT class.oid::regclass::text, pg_table_size(class.oid), ${quoted('nspname')} || '.' || ${quoted('relname')}, (${COLUMNS}),
+      (${COLUMNS} AND attnum IN (SELECT unnest(indkey) FROM pg_index WHERE indrelid = class.oid AND (indisprimary OR indisreplident)))
+    FROM pg_class AS class JOIN pg_namespace AS schema ON schema.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_SCHEMA} ORDER BY 1`
+  return (await server.rows(database, `SET LOCAL jit = off; ${sql}`)).map(([name, bytes, inSql, columns, key]) => ({
+    name: String(name),
+    bytes: Number(bytes),
+    quoted: String(inSql),
+    columns: columns ?? '',
+    key: key ?? 'ctid',
+  }))
+}
+
+/** Equal checksums count whenever they were taken, so most tables need no lock. Different ones count only at a consistent point. */
+export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<Verdict> {
+  let reason = ''
+  for (const isConsistent of table.bytes < SMALL_BYTES ? [false, true] : [true, false])
+    try {
+      await (isConsistent ? beginConsistentSnapshots : beginSnapshots)(pair, table.quoted)
+      const [source, follower] = await both(
+        checksumOf(pair.source, pair, table, report.onProgress),
+        checksumOf(pair.follower, pair, table, () => {}),
+      )
+      if (areEqual(source, follower)) return { kind: 'equal', rows: rowCount(source) }
+      if (!isConsistent) continue
+      const sides = await both(
+        describe(pair.source, pair.database, table, [source, follower]),
+        describe(pair.follower, pair.database, table, [follower, source]),
+      )
+      return {
+        kind: 'different',
+        reason: `${report.names.source} has ${sides[0]}; ${report.names.follower} has ${sides[1]}`,
+      }
+    } catch (error) {
+      if (!(error instanceof ServerRefused)) throw error
+      if (UNDEFINED.includes(error.sqlState ?? '')) return { kind: 'different', reason: error.message }
+      reason = error.message
+    } finally {
+      await endSnapshots(pair)
+    }
+  return { kind: 'unchecked', reason }
+}
+
+/** Waits for both also if one fails: the other would go on in the next transaction of its session. */
+async function both<T>(one: Promise<T>, other: Promise<T>): Promise<readonly [T, T]> {
+  await Promise.allSettled([one, other])
+  return [await one, await other]
+}
+
+/** Text tells 1.0 from 1.00, and every type has it. Hash partitions rely on this function, so no version changes it. */
+function hashOf({ columns }: Table): string {
+  return `hashtextextended(ROW(${columns})::text COLLATE "C", 0)`
+}
+
+async function checksumOf(
+  server: Server,
+  { database, signal }: Pick<DatabasePair, 'database' | 'signal'>,
+  table: Table,
+  onProgress: RowReport['onProgress'],
+): Promise<Checksum> {
+  // Before 14 each range of pages would read the whole table.
+  const size = `SELECT pg_relation_size(${literal(table.quoted)}) / current_setting('block_size')::int WHERE current_setting('server_version_num')::int >= 140000`
+  const pages = Number((await server.rows(database, size))[0]?.[0] ?? 0)
+  const parts = Math.max(1, Math.ceil(pages / PAGES_AT_ONCE))
+  const checksum = new Map<number, Bucket>()
+  for (let part = 0; part < parts; part += 1) {
+    signal.throwIfAborted()
+    const range = `WHERE ctid >= '(${part * PAGES_AT_ONCE},0)' AND ctid < '(${(part + 1) * PAGES_AT_ONCE},0)'`
+    const sql = `SELECT hash & ${BUCKETS - 1}, count(*), sum(hash)
+      FROM (SELECT ${hashOf(table)} AS hash FROM ONLY ${table.quoted} ${parts > 1 ? range : ''} OFFSET 0) AS hashes GROUP BY 1`
+    for (const [bucket, rows, sum] of await server.rows(database, sql))
+      addTo(checksum, Number(bucket), { rows: Number(rows), sum: BigInt(sum ?? 0) })
+    onProgress((part + 1) / parts)
+  }
+  return checksum
+}
+
+/** How many rows one side has, and the keys of some that the other side does not have like that. */
+async function describe(
+  server: Server,
+  database: string,
+  table: Table,
+  [own, other]: readonly [Checksum, Checksum],
+): Promise<string> {
+  const hashes = extraHashes(own, other)
+  const sql = `SELECT left(ROW(${table.key})::text, 100) FROM ONLY ${table.quoted} WHERE ${hashOf(table)} = ANY ('{${hashes.join()}}')
+    LIMIT ${Math.min(hashes.length, EXAMPLES_MAX)}`
+  // The difference is certain also without examples.
+  const keys = (await server.rows(database, sql).catch(() => [])).map(([key]) => key)
+  const rows = `${rowCount(own)} ${rowCount(own) === 1 ? 'row' : 'rows'}`
+  return keys.length === 0
+    ? rows
+    : `${rows}, with a difference at (${table.key.replaceAll('"', '')}) = ${keys.join(', ')}`
+}

@@ -1,0 +1,107 @@
+import { later } from '../../cluster/time.ts'
+import type { Clock } from '../../ports/clock.ts'
+import { SIDE_COMMENT, UPGRADE_ROLE } from '../following/side.ts'
+import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
+
+/** One database on both sides. Each server is one session that is kept. */
+export interface DatabasePair {
+  readonly database: string
+  /** `null`: it is a template, which no subscription follows. */
+  readonly slot: string | null
+  /** The side that has the clients. */
+  readonly source: Server
+  readonly follower: Server
+  /** A second session on the source. */
+  readonly locker: Server
+  /** The writers of a table wait so long at most. */
+  readonly limitMs: number
+  readonly clock: Clock
+  readonly signal: AbortSignal
+}
+
+const ATTEMPTS = 4
+const FIRST_PAUSE_MS = 250
+export const CATCH_UP_MS = 60_000
+const POLL_MAX_MS = 100
+
+/** Begins a transaction on each side, at about the same time. The lock comes first: TRUNCATE ignores snapshots. @throws {ServerRefused} */
+export async function beginSnapshots({ database, source, follower }: DatabasePair, table: string): Promise<void> {
+  const sql = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${SAME_TEXT}; SET LOCAL enable_sort = off;
+    SET LOCAL max_parallel_workers_per_gather = 0; LOCK ONLY ${table} IN ACCESS SHARE MODE; SELECT 1`
+  await Promise.all([source.rows(database, sql), follower.rows(database, sql)])
+}
+
+export async function endSnapshots({ database, source, follower }: DatabasePair): Promise<void> {
+  await Promise.all([rollBack(source, database), rollBack(follower, database)])
+}
+
+/**
+ * Begins a transaction on each side, and both see the same commits in this table. A subscription cannot be stopped at a position, so the
+ * writers of the table wait until the follower has their last commit. They go on before any row is read.
+ * @throws {ServerRefused}
+ */
+export async function beginConsistentSnapshots(pair: DatabasePair, table: string): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    await awaitFollower(pair)
+    try {
+      return await underLock(pair, table)
+    } catch (error) {
+      if (!(error instanceof ServerRefused)) throw error
+      await endSnapshots(pair)
+      if (attempt === ATTEMPTS)
+        throw new ServerRefused(
+          `no consistent point in ${ATTEMPTS} attempts: ${error.message}. End long transactions, or raise --limit`,
+          null,
+        )
+    }
+    await pair.clock.sleep(FIRST_PAUSE_MS * 2 ** attempt, pair.signal)
+  }
+}
+
+async function underLock(pair: DatabasePair, table: string): Promise<void> {
+  const { database, locker, limitMs } = pair
+  const halfMs = Math.ceil(limitMs / 2)
+  try {
+    // The server keeps both limits, also if this program freezes. Autovacuum gives way after deadlock_timeout.
+    await locker.rows(
+      database,
+      `BEGIN; SET LOCAL lock_timeout = ${halfMs}; SET LOCAL deadlock_timeout = ${Math.ceil(halfMs / 10)};
+      SET LOCAL idle_in_transaction_session_timeout = ${halfMs}; LOCK ONLY ${table} IN SHARE MODE`,
+    )
+    await awaitFollower(pair, halfMs)
+    await beginSnapshots(pair, table)
+    // Fails if the lock was lost before.
+    await locker.rows(database, 'COMMIT')
+  } catch (error) {
+    await rollBack(locker, database)
+    throw error
+  }
+}
+
+/** Waits until the follower has all that is committed now. @throws {ServerRefused} */
+export async function awaitFollower(
+  { database, slot, source, clock, signal }: DatabasePair,
+  limitMs = CATCH_UP_MS,
+): Promise<void> {
+  if (slot === null) return
+  const deadline = later(clock.now(), limitMs)
+  const [mark] = await source.rows(
+    database,
+    `SET LOCAL synchronous_commit = local; SELECT pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')`,
+  )
+  const sql = `SELECT (confirmed_flush_lsn >= '${mark?.[0]}')::text, ${SIDE_COMMENT}::jsonb->>'open' FROM pg_replication_slots WHERE slot_name = '${slot}'`
+  for (let pauseMs = 2; ; pauseMs = Math.min(pauseMs * 1.2, POLL_MAX_MS)) {
+    const [[hasAll, isOpen] = []] = await source.rows(database, sql)
+    if (hasAll === undefined) throw new ServerRefused(`the replication slot ${slot} was lost`, null)
+    if (isOpen !== 'true') throw new ServerRefused('clients are being moved', null)
+    if (hasAll === 'true') return
+    if (clock.now() > deadline || signal.aborted)
+      throw new ServerRefused(`replication of ${database} did not catch up within ${limitMs / 1000} s`, null)
+    await clock.sleep(pauseMs, signal)
+  }
+}
+
+/** A session that is lost has no transaction either. */
+async function rollBack(server: Server, database: string): Promise<void> {
+  await server.rows(database, 'ROLLBACK').catch(() => [])
+}
