@@ -24,6 +24,7 @@ test('4.3 while the passwords of a restored cluster are not known, this host alo
     'host\treplication\tstandby\t127.0.0.1/32\ttrust',
     'host\tall\tpostgres\t127.0.0.1/32\ttrust',
   ])
+  assert.ok((await at('127.0.2.1')).includes('host\tall\tpostgres\t127.0.0.1/32\ttrust'), 'the source address')
   assert.deepEqual((await at('::1')).slice(2), [
     'host\treplication\tstandby\t::1/128\ttrust',
     'host\tall\tpostgres\t::1/128\ttrust',

@@ -1,4 +1,6 @@
+import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
+import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import type { Config } from '../../config/types.ts'
@@ -10,6 +12,7 @@ import { type Parameters, valueOf } from './parameters.ts'
 export const ACCESS_FILES = ['pg_hba.conf', 'pg_ident.conf'] as const
 export type AccessFile = (typeof ACCESS_FILES)[number]
 const PARAMETER_OF = { 'pg_hba.conf': 'hba_file', 'pg_ident.conf': 'ident_file' } as const
+const ANY_PORT = 9
 
 /** Whether the configuration sends PostgreSQL to a file that is not ours to write. */
 export function isForeign(file: AccessFile, config: Config, parameters: Parameters): boolean {
@@ -55,7 +58,7 @@ export async function writeAccessFile(
 
 /**
  * Lines that let the agent in while it does not know the passwords of a restored cluster (spec postgres.md 4.3): from
- * this host only, over the socket and each address that the local TCP host stands for.
+ * this host only, over the socket and each address that the local TCP host stands for or is reached from.
  */
 export async function trustLines(config: Config, address: LocalAddress): Promise<string[]> {
   const replicationUser = config.postgresql.replication.username ?? 'all'
@@ -66,8 +69,23 @@ export async function trustLines(config: Config, address: LocalAddress): Promise
   ]
   const { host } = address.replication
   if (host === '' || host.startsWith('/')) return lines('local', '')
-  const addresses = await lookup(host, { all: true }).catch(() => [])
+  const targets = (await lookup(host, { all: true }).catch(() => [])).map((one) => one.address)
+  const addresses = [...new Set([...targets, ...(await Promise.all(targets.map(sourceAddress)))])]
   // one address each: /32 of IPv6 would let in a whole provider
-  const hosts = addresses.flatMap((one) => lines('host', `${one.address}/${isIPv6(one.address) ? 128 : 32}`))
+  const hosts = addresses.flatMap((one) => lines('host', `${one}/${isIPv6(one) ? 128 : 32}`))
   return [...lines('local', ''), ...hosts]
+}
+
+/** A connection to a secondary address, or to 127.0.2.1, comes from the first address of the interface. Asking sends no packet. */
+async function sourceAddress(target: string): Promise<string> {
+  const socket = createSocket(isIPv6(target) ? 'udp6' : 'udp4')
+  try {
+    socket.connect(ANY_PORT, target)
+    await once(socket, 'connect')
+    return socket.address().address
+  } catch {
+    return target
+  } finally {
+    socket.close()
+  }
 }
