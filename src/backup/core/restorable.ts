@@ -12,7 +12,7 @@ export function parseMoment(text: string, nowMs: number): number | string {
   const shown = `'${text.slice(0, 60)}'`
   if (!at) return `${shown} is no moment: write it like '${example(nowMs)}'`
   const ms = epochMs(at)
-  if (ms === null) return `${shown} has no time zone: write it like '${example(nowMs)}' (+00 is UTC)`
+  if (ms === null) return `${shown} has no time zone: if you mean UTC, write it like '${printTimestamp(at, ' ')}+00'`
   return ms > nowMs ? `${shown} has not come yet: it is ${printUtcSeconds(nowMs)}` : ms
 }
 

@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises'
 import { isAbsolute, join, resolve } from 'node:path'
 import type { CopyPlace } from '../../backup/copy.ts'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
@@ -71,6 +72,11 @@ export default defineCommand({
     if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
     if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
     terminal.write(`Success: it runs. psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
+    const rules = join(dataDir, 'pg_hba.conf')
+    if (/^\s*hostssl\s/m.test(await readFile(rules, 'utf8').catch(() => '')))
+      terminal.write(
+        `The copy has no TLS, so hostssl rules match no login. For 127.0.0.1:${port}, add a host rule to ${rules} and reload\n`,
+      )
     terminal.write(
       `When it is not needed any more: ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
     )
