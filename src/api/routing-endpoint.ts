@@ -18,7 +18,13 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
   if (!/^\d{1,3}$/.test(wait) || Number(wait) > WAIT_MAX_S)
     return text(400, `wait: expected a number of seconds from 0 to ${WAIT_MAX_S}`)
   const [since = null, scope = null] = [query.get('since'), query.get('scope')]
-  const request = { router, scope, since, waitMs: Number(wait) * 1000 }
+  const request = {
+    router,
+    scope,
+    since,
+    waitMs: Number(wait) * 1000,
+    ...(query.get('pooler') === 'failing' ? { isPoolerFailing: true } : {}),
+  }
   return json(200, printRoutingPicture(await control.routing.picture(request, signal)))
 }
 

@@ -39,6 +39,8 @@ export const PROBLEM_CODES = [
   'upgrade_stuck',
   /** The other side of an upgrade does not follow, and its slots keep WAL here. */
   'upgrade_unfollowed',
+  /** The last router has gone, or one cannot control its PgBouncer. */
+  'router_fails',
   /** A shutdown of PostgreSQL takes long: the text says what it waits for. */
   'shutdown_waits',
   /** Killed processes of PostgreSQL hang in I/O. */

@@ -43,6 +43,7 @@ export interface RoutingDesk {
       readonly scope: string | null
       readonly since: string | null
       readonly waitMs: number
+      readonly isPoolerFailing?: boolean
     },
     signal: AbortSignal,
   ): Promise<RoutingPicture>

@@ -22,6 +22,11 @@ export class Insistence {
     this.#parts = parts
   }
 
+  /** The last attempt at an order has failed. */
+  get isFailing(): boolean {
+    return this.#complaint !== ''
+  }
+
   /** Ends after the first attempt; others follow until one succeeds. @returns whether the first one did */
   async carryOut(work: () => Promise<void>): Promise<boolean> {
     this.#orders += 1

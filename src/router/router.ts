@@ -69,6 +69,7 @@ export class Router {
       authorization,
       scope,
       onNews: this.#news,
+      isPoolerFailing: () => this.#poolers.some((pooler) => pooler.isFailing),
       areClientsWaiting: () => this.#route.hold !== null,
     })
   }

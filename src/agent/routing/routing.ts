@@ -4,6 +4,7 @@ import type { Random } from '../../ports/clock.ts'
 import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
 import { News } from './news.ts'
 import { RouterRoster } from './roster.ts'
+import { RouterWatch } from './router-watch.ts'
 import { type SeenServer, ServerWatch, type ServerWatchParts } from './server-watch.ts'
 import type { VirtualAddress } from './virtual-address.ts'
 
@@ -51,6 +52,9 @@ export class Routing implements Routers, RoutingDesk {
   readonly #reliable = new Set<string>()
   /** Without credentials for the REST server anybody can say that he is a router: he delays one stop, not each. */
   #isWary = false
+  /** Routers that cannot control a pooler of theirs. */
+  #failing: readonly string[] = []
+  readonly #watch = new RouterWatch()
 
   constructor(parts: RoutingParts) {
     const { clock, random, postgres, sql } = parts
@@ -71,13 +75,14 @@ export class Routing implements Routers, RoutingDesk {
   }
 
   async picture(
-    { router, scope, since, waitMs }: Parameters<RoutingDesk['picture']>[0],
+    { router, scope, since, waitMs, isPoolerFailing }: Parameters<RoutingDesk['picture']>[0],
     signal: AbortSignal,
   ): Promise<RoutingPicture> {
     const { clock, facts } = this.#parts
     // A router of another cluster holds no clients of this one: nobody waits for it.
     if (scope !== null && scope !== facts().scope) return this.#picture()
     const leave = this.#roster.enter(router)
+    this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
     const deadline = later(clock.now(), waitMs)
     try {
       await Promise.race([this.#server.look(), this.#news.next(FIRST_LOOK_MS, signal)])
@@ -118,6 +123,16 @@ export class Routing implements Routers, RoutingDesk {
 
   get present(): readonly string[] {
     return this.#roster.present()
+  }
+
+  /** To be called in each cycle, also on replicas: the next leader has to know of a router that left before. @returns what is wrong with them */
+  watchRouters(): string | null {
+    const { present } = this
+    const gone = this.#watch.see(present, this.#parts.clock.now())
+    const failing = this.#failing.filter((router) => present.includes(router))
+    if (this.#parts.postgres.role !== 'primary' || this.#parts.facts().isClosed) return null
+    if (failing.length === 0) return gone
+    return `a router cannot control its PgBouncer. Run matriarch router check on ${failing.toSorted().join(', ')}`
   }
 
   async hold(because: HandoverReason, limitMs: number, signal: AbortSignal): Promise<HoldReport> {

@@ -26,8 +26,11 @@ function groupLines(group: Group): string[] {
     if (scheduled.to) lines.push(`${'to'.padStart(24)}: ${scheduled.to}`)
   }
   const routers = group.view.members.find(({ name }) => name === lockOwner(group.view))?.data.routers ?? []
+  const isFailing = group.view.members.some(({ data }) => data.problems.some(({ code }) => code === 'router_fails'))
   if (routers.length > 0)
-    lines.push(` Clients wait when the primary moves: ${inOneLine(routers.join(', '), ROUTERS_SHOWN)}`)
+    lines.push(
+      ` ${isFailing ? 'Routers' : 'Clients wait when the primary moves'}: ${inOneLine(routers.join(', '), ROUTERS_SHOWN)}`,
+    )
   for (const { name, data } of group.view.members)
     for (const { text } of data.problems) lines.push(` Problem of ${name}: ${text}`)
   return lines

@@ -23,11 +23,14 @@ export interface ListenerParts {
   readonly authorization: string | null
   readonly scope: string | null
   readonly onNews: () => void
+  readonly isPoolerFailing: () => boolean
   readonly areClientsWaiting: () => boolean
 }
 
 /** A member answers at the latest after this; then it is asked again. */
 const WAIT_S = 25
+/** While a pooler fails: the member soon learns that it works again. */
+const FAILING_WAIT_S = 2
 /** What an answer may take beyond that. */
 const GRACE_MS = 3000
 const CONNECT_MS = 1000
@@ -119,7 +122,8 @@ export class MemberListener {
     const { picture, isHeard } = this.#seen
     const since = picture && isHeard ? `&since=${encodeURIComponent(picture.seq)}` : ''
     const cluster = scope === null ? '' : `&scope=${encodeURIComponent(scope)}`
-    const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${WAIT_S}${since}${cluster}`
+    const wait = this.#parts.isPoolerFailing() ? `${FAILING_WAIT_S}&pooler=failing` : WAIT_S
+    const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${wait}${since}${cluster}`
     return http.request(
       { method: 'GET', url, headers: this.#headers() },
       { deadline: later(clock.now(), WAIT_S * 1000 + GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },

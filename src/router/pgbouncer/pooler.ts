@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { access, constants, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { HoldOutcome } from '../../cluster/routing.ts'
@@ -69,6 +70,11 @@ export class Pooler {
     this.#log = log
     this.#insistence = new Insistence(config.socket, { clock, log })
     this.#deadMan = new DeadMan(config.socket, clock)
+  }
+
+  /** It does not follow orders, or was stopped since the last one. */
+  get isFailing(): boolean {
+    return this.#insistence.isFailing || !existsSync(this.config.socket)
   }
 
   /** Lets clients wait: running transactions end, what comes next is parked. */

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Instant } from '../../cluster/time.ts'
+import { RouterWatch } from './router-watch.ts'
+
+/** @returns the seconds at which there is a problem */
+function reported(routersAt: Readonly<Record<number, readonly string[]>>): readonly string[] {
+  const watch = new RouterWatch()
+  return Object.entries(routersAt).flatMap(([second, names]) =>
+    watch.see(names, (Number(second) * 1000) as Instant) ? [second] : [],
+  )
+}
+
+test('the last router is missed until one is back, for 15 minutes at most', () => {
+  assert.deepEqual(reported({ 0: ['a'], 10: ['a'], 20: [], 30: [], 900: [], 930: [] }), ['30', '900'])
+  assert.deepEqual(reported({ 0: ['a'], 10: ['a'], 20: [], 30: [], 40: ['b'] }), ['30'])
+})
+
+test('a short visit, a restart and a rollout are no problem', () => {
+  assert.deepEqual(reported({ 0: ['check'], 10: [], 20: [] }), [])
+  assert.deepEqual(reported({ 0: ['a'], 10: ['a'], 20: [], 21: ['a'], 30: ['a', 'b'], 40: ['b'], 50: ['b'] }), [])
+})

@@ -1,0 +1,27 @@
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+
+/** `router check` visits for less than this, and a router that restarts is away for less. */
+const SETTLED_MS = 5000
+/** No router signs off, so one that was removed on purpose must be forgotten. */
+const REMEMBERED_MS = 900_000
+
+/** Notices that the last router of a cluster has gone. Names change with each rollout, so one that leaves among others is no news. */
+export class RouterWatch {
+  #presentSince: Instant | null = null
+  #last: { readonly names: readonly string[]; readonly goneSince: Instant | null } | null = null
+
+  /** @returns the problem; `null`: there is none */
+  see(present: readonly string[], now: Instant): string | null {
+    this.#presentSince = present.length === 0 ? null : (this.#presentSince ?? now)
+    if (this.#presentSince !== null) {
+      if (elapsedMs(this.#presentSince, now) >= SETTLED_MS) this.#last = { names: present, goneSince: null }
+      return null
+    }
+    if (this.#last === null) return null
+    const goneSince = this.#last.goneSince ?? now
+    this.#last = { ...this.#last, goneSince }
+    const awayMs = elapsedMs(goneSince, now)
+    if (awayMs < SETTLED_MS || awayMs > REMEMBERED_MS) return null
+    return `no router is connected any more, so its clients do not follow the primary. Start matriarch router on ${this.#last.names.join(', ')}`
+  }
+}
