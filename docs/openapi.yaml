@@ -3333,6 +3333,7 @@ components:
             suspended: {type: boolean, description: Its postmaster was stopped by a signal and takes no new connections}
             closed: {type: boolean, description: Clients belong to the other cluster of an upgrade}
             stuck_on: {type: string, enum: [disk, standby]}
+            replay_delayed: {type: boolean, description: Replay waits for recovery_min_apply_delay}
             diverged_wal: {type: array, items: {type: object}, description: 'Commits that a rewind or a new copy discarded, as in `report.json`'}
             slots: {type: array, items: {type: object}}
             disks: {type: array, items: {type: object}}

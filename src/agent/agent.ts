@@ -183,6 +183,7 @@ export class Agent {
       configuredTags: () => publishedTags(settings.config.tags),
       isClosed: () => this.#isClosed(),
       cloneProgress: () => server.ports.copies.progress,
+      divergedWal: () => server.ports.recovery.divergedWal.saved.reports,
       logQueue: () => ({ size: log.queueSize(), lost: log.recordsLost() }),
       cycles: this.#parts.journal.cycles.totals,
       routing: this.#routing,
@@ -297,6 +298,7 @@ export class Agent {
     this.#hasRun = true
     this.#routing.noticeCluster()
     void this.#disks.look(this.#parts.clock.now())
+    void this.#parts.server.ports.recovery.divergedWal.saved.refresh()
     this.#backups.notice()
     this.#formation.notice()
     this.#upgrade.notice()

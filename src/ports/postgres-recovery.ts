@@ -36,6 +36,16 @@ export interface LocalPosition {
   readonly inRecovery: boolean
 }
 
+export interface DivergedWalRequest {
+  readonly leader: Upstream
+  /** What is about to discard the WAL. */
+  readonly by: string
+  /** From the divergence check, in case the leader no longer answers. */
+  readonly knownFork: Lsn | null
+  /** The histories differ although their timelines have the same number. */
+  readonly numberUsedTwice: boolean
+}
+
 export interface LastChange {
   readonly begin: Lsn
   /** Where the next record begins. */

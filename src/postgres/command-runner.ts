@@ -27,6 +27,8 @@ export interface RunOptions {
   readonly stdin?: string
   /** Passed through to the agent's own output instead of being collected: long-running tools. */
   readonly inheritOutput?: boolean
+  /** Given each line of its standard output, which is then not collected. */
+  readonly onOutputLine?: (line: string) => void
   /** Given each line of its standard error; what it does not take (`false`) is passed through. */
   readonly onErrorLine?: (line: string) => boolean
   /** SIGTERM at abort, SIGKILL to the whole tree after 10 s. */
@@ -72,8 +74,12 @@ export class Commands {
       // Arguments that no process can be given, such as text with a zero byte.
       return { code: null, stdout: '', stderr: (error as Error).message, failure: 'not-started' }
     }
-    const stdout = collect(child.stdout)
-    const { onErrorLine } = options
+    const { onOutputLine, onErrorLine } = options
+    const takeOutput = (line: string): boolean => {
+      onOutputLine?.(line)
+      return true
+    }
+    const stdout = onOutputLine ? followLines(child.stdout, takeOutput) : collect(child.stdout)
     const stderr = onErrorLine ? followLines(child.stderr, onErrorLine) : collect(child.stderr)
     child.stdin?.on('error', () => {}) // It ended without reading all of it: its exit code tells the story.
     child.stdin?.end(options.stdin)
@@ -86,6 +92,8 @@ export class Commands {
     signal.removeEventListener('abort', cancel)
     finished.abort()
     if (result.kind === 'error') return { code: null, stdout: '', stderr: result.message, failure: 'not-started' }
+    // A reader that counts lines needs the last ones too, however busy the host is.
+    if (onOutputLine) await Promise.race([stdout.done, this.#clock.sleep(TERMINATION_GRACE_MS, signal)])
     await Promise.race([
       Promise.all([stdout.done, stderr.done]),
       this.#clock.sleep(OUTPUT_GRACE_MS, new AbortController().signal),

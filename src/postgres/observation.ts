@@ -29,6 +29,8 @@ SELECT r.in_recovery,
   pg_catalog.pg_last_wal_replay_lsn()::text AS replayed_lsn,
   pg_catalog.to_char(pg_catalog.pg_last_xact_replay_timestamp(), ${MOMENT}) AS replayed_at,
   CASE WHEN r.in_recovery THEN pg_catalog.pg_is_wal_replay_paused() ELSE false END AS replay_paused,
+  r.in_recovery AND EXISTS (SELECT FROM pg_catalog.pg_stat_activity
+    WHERE wait_event = 'RecoveryApplyDelay') AS replay_delayed,
   pg_catalog.to_char(pg_catalog.pg_postmaster_start_time(), ${MOMENT}) AS started_at,
   w.status AS receiver_status, w.slot_name::text AS receiver_slot, w.received_tli AS receiver_timeline,
   w.latest_end_lsn::text AS receiver_latest_end, w.conninfo AS receiver_conninfo,
@@ -103,6 +105,7 @@ export function readObservation(row: SqlRow, at: Instant): Observation | null {
     replayedLsn: position(row['replayed_lsn']) ?? ZERO_LSN,
     replayedAt: text(row['replayed_at']),
     replayPaused: row['replay_paused'] === true,
+    ...(row['replay_delayed'] === true ? { replayDelayed: true } : {}),
     postmasterStartTime: text(row['started_at']) ?? '',
     walReceiver:
       receiverStatus === null

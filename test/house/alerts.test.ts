@@ -55,6 +55,10 @@ const member = (isLeader: boolean): Series => ({
 const lost = Object.fromEntries(
   Object.entries(member(true)).map(([name, value]) => [name, gone(Number.parseInt(value))]),
 )
+const divergedAt = (seconds: number): Series => ({
+  'matriarch_diverged_commits{directory="/d"}': '_x19 113x460',
+  'matriarch_diverged_wal_timestamp_seconds{directory="/d"}': `_x19 ${seconds}x460`,
+})
 const TAKES_OVER: Series = {
   patroni_primary: then(0, 1),
   patroni_replica: then(1, 0),
@@ -107,6 +111,8 @@ const CASES: readonly (readonly [
     45,
     ['DiskFillsUp'],
   ],
+  ['a failover lost commits', { n2: divergedAt(300) }, 7, ['CommitsLost']],
+  ['it lost them yesterday', { n2: divergedAt(-86_400) }, 7, []],
   ['a slot is not read', { n1: { 'matriarch_slot_held_bytes{slot="n2"}': then(0, 61 * GB) } }, 11, ['SlotFillsDisk']],
   ['nobody is synchronous', { n1: { matriarch_synchronous_standbys: then(1, 0) } }, 11, ['NoSynchronousStandby']],
   ['WAL is not archived', { n1: { matriarch_archive_failing: then(0, 1) } }, 11, ['WalNotArchived']],

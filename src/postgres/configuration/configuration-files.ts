@@ -158,7 +158,10 @@ export class ConfigurationFiles implements ServerFiles {
     this.isReadElsewhere = false
     const problems = await checkDirectories(this.config(role), parameters)
     for (const problem of problems) log.error(problem)
-    if (problems.length > 0) return null
+    if (problems.length > 0) {
+      this.#parts.problems.report('cannot_start', `PostgreSQL cannot be started: ${problems.join('; ')}`)
+      return null
+    }
     await this.writeServerConfiguration(signal, role)
     if (this.trust === 'accepted only') await this.#leaveOutRefused(role, signal)
     await this.writeAccess(role)

@@ -142,6 +142,8 @@ export class Lifecycle implements ServerLifecycle {
       await files.putRecoverySettings(request.upstream, signal)
     } catch (error) {
       log.error(`The recovery settings cannot be written: ${errorText(error)}`)
+      if (!server.isAlive())
+        this.#parts.problems.report('cannot_start', `PostgreSQL cannot be started: ${errorText(error)}`)
       return 'failed'
     }
     if (changesRole) this.#startup.pending = 'silent'

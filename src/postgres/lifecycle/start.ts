@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
+import type { Writable } from 'node:stream'
 import { serverEnvironment } from '../../cluster/child-environment.ts'
 import { isStarting, type Role } from '../../cluster/instance.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -15,8 +16,10 @@ import { signalProcess } from '../process-table.ts'
 import { commandWords } from '../shell-words.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import type { Postmaster, WatchedServer } from '../watched-server.ts'
+import { removeEmptyLockFiles } from './empty-lock-files.ts'
 import { forgetPassedTimelines } from './passed-timelines.ts'
 import { forgetPromotion } from './promotion-note.ts'
+import { StartLog } from './start-log.ts'
 
 /** What starting, stopping and promoting work with. */
 export interface LifecycleParts extends Context {
@@ -69,13 +72,15 @@ const POLL_MS = 20
 const POLL_LATER_MS = 100
 const HASTE_MS = 10_000
 
-/** PostgreSQL's own lines do not pass through the agent: the server outlives it. */
+/** Where the agent has not read the reason. */
 const ENDED_AT_START =
   'PostgreSQL ends while it starts. Its last FATAL line says why: in the output of the agent (journalctl), or in log_directory'
 
 export interface Startup {
   /** The callback that is owed when the server accepts connections; `silent`: something else tells it. */
   pending: 'on_start' | 'on_restart' | 'silent' | null
+  /** Of a start that follows a failed one. Other starts have no process between the server and its log. */
+  log?: StartLog | null
 }
 
 /**
@@ -105,7 +110,10 @@ export async function startServer(
   server.enters(request.customBootstrap ? 'starting after custom bootstrap' : 'starting')
 
   launch.since = parts.clock.now()
-  const postmasterStarted = await launchServer(parts, role, launch, request, signal)
+  startup.log?.close()
+  const isRetry = parts.problems.list.some(({ code }) => code === 'cannot_start')
+  startup.log = isRetry ? await StartLog.before(parts.config().postgresql.dataDir) : null
+  const postmasterStarted = await launchServer(parts, role, launch, { ...request, retryLog: startup.log }, signal)
   if (postmasterStarted !== true) {
     server.enters('start failed')
     if (postmasterStarted !== false) cannotStart(parts, postmasterStarted)
@@ -123,10 +131,10 @@ async function startRole({ dataDirectory, server }: LifecycleParts): Promise<Rol
 
 /** @returns why there is no process; `false`: it was not to be */
 async function launchServer(
-  { config, log, commands, server, files, sql }: LifecycleParts,
+  { config, clock, log, commands, server, files, sql }: LifecycleParts,
   role: Role,
   launch: Launch,
-  { mayLaunch }: LaunchRequest,
+  { mayLaunch, retryLog }: LaunchRequest & { readonly retryLog: StartLog | null },
   signal: AbortSignal,
 ): Promise<boolean | string> {
   const { dataDir, configDir, configBaseName } = config().postgresql
@@ -135,6 +143,7 @@ async function launchServer(
     await forgetPassedTimelines(dataDir)
     await forgetPromotion(dataDir)
     plan = await files.prepareStart(role, signal)
+    if (plan && retryLog) await removeEmptyLockFiles({ config, commands, clock, log }, plan)
   } catch (error) {
     return errorText(error)
   }
@@ -149,7 +158,9 @@ async function launchServer(
   const foreign = server.foreignPid()
   const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...plan.options]
   const env = serverEnvironment(process.env, foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) })
-  const child = await spawnDetached(commands.path('postgres'), argv, env)
+  const start = (stderr: Writable | 'inherit'): Promise<ChildProcess | string> =>
+    spawnDetached(commands.path('postgres'), argv, env, stderr)
+  const child = await (retryLog ? retryLog.attach(start) : start('inherit'))
   if (typeof child === 'string') return child
   launch.postmaster = server.adopt(child)
   log.info(`postmaster pid=${child.pid}`)
@@ -162,10 +173,11 @@ function spawnDetached(
   program: string,
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
+  stderr: Writable | 'inherit',
 ): Promise<ChildProcess | string> {
   return new Promise((resolve) => {
     try {
-      const child = spawn(program, argv, { env, detached: true, stdio: ['ignore', 'inherit', 'inherit'] })
+      const child = spawn(program, argv, { env, detached: true, stdio: ['ignore', 'inherit', stderr] })
       child.once('error', (error) => resolve(error.message))
       child.once('spawn', () => resolve(child))
       child.unref()
@@ -189,7 +201,7 @@ async function waitUntilRunning(
     if (launch.cancelled || signal.aborted) return 'failed'
     if (!server.isAlive()) {
       log.error('postmaster is not running')
-      failStart(parts)
+      await failStart(parts, startup, signal)
       return 'failed'
     }
     const status = server.file()?.status ?? ''
@@ -214,7 +226,7 @@ export async function resolveStarting(parts: LifecycleParts, startup: Startup, s
   const readiness = await sql.readiness(signal)
   if (!isStarting(server.state)) return
   if (readiness === 'accepting') becomeRunning(parts, startup)
-  else if (readiness === 'no-response' && !server.isAlive()) failStart(parts)
+  else if (readiness === 'no-response' && !server.isAlive()) await failStart(parts, startup, signal)
 }
 
 function becomeRunning(parts: LifecycleParts, startup: Startup): void {
@@ -223,6 +235,8 @@ function becomeRunning(parts: LifecycleParts, startup: Startup): void {
   const pending = startup.pending ?? 'on_start'
   const customBootstrap = server.state === 'starting after custom bootstrap'
   startup.pending = null
+  startup.log?.close()
+  startup.log = null
   server.enters('running')
   if (!customBootstrap) backUp(parts)
   if (pending !== 'silent') callbacks.fire(pending, server.role)
@@ -234,11 +248,12 @@ function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
   problems.report('cannot_start', `PostgreSQL cannot be started: ${reason}`)
 }
 
-function failStart(parts: LifecycleParts): void {
-  parts.problems.report('cannot_start', ENDED_AT_START)
+async function failStart(parts: LifecycleParts, startup: Startup, signal: AbortSignal): Promise<void> {
   const customBootstrap = parts.server.state === 'starting after custom bootstrap'
   parts.server.enters('start failed')
   if (!customBootstrap) backUp(parts)
+  const fatal = await startup.log?.failure(parts.clock, signal)
+  parts.problems.report('cannot_start', fatal ? `PostgreSQL does not start: ${fatal}` : ENDED_AT_START)
 }
 
 /** Nobody waits for the copies: a server that takes writes again is worth more. */

@@ -1,8 +1,15 @@
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { DivergedWal } from '../../cluster/diverged-wal.ts'
 import { isStarting } from '../../cluster/instance.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import type { LastChange, LocalPosition, Recovery, RewindOutcome } from '../../ports/postgres-recovery.ts'
+import type {
+  DivergedWalRequest,
+  LastChange,
+  LocalPosition,
+  Recovery,
+  RewindOutcome,
+} from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { moveDataDirectoryAside } from '../clone/remove-data-directory.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
@@ -11,7 +18,9 @@ import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { rewindUser, upstreamKeywords } from '../credentials.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
+import { DivergedWalKeeper } from '../diverged/keeper.ts'
 import { errorText, syncDirectory } from '../files.ts'
+import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import { dataFingerprint } from '../unfinished-work.ts'
@@ -35,12 +44,14 @@ export interface RecoveryParts extends Context {
 
 /** Takes this server back into the history of another one, which it asks itself. Whether to, is decided in ha/. */
 export class ServerRecovery extends UpstreamQuestions implements Recovery {
+  readonly divergedWal: DivergedWalKeeper
   readonly #parts: RecoveryParts
   #knownToRun: string | null = null
 
   constructor(parts: RecoveryParts) {
     super(parts)
     this.#parts = parts
+    this.divergedWal = new DivergedWalKeeper(parts)
   }
 
   get removeOnRewindFailure(): boolean {
@@ -61,7 +72,10 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       this.#knownToRun = path
     }
     const control = await dataDirectory.controlData(signal)
-    if (!control) return 'pg_controldata tells nothing'
+    if (!control) {
+      const result = await commands.tool('pg_controldata', [dataDirectory.path], { env: C_LOCALE, signal })
+      return lastLine(result) ?? 'pg_controldata finds no database'
+    }
     return control.walLogHints || control.dataChecksums
       ? null
       : 'pg_rewind needs data checksums or wal_log_hints, and this server has neither'
@@ -99,6 +113,10 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   lastChange(position: LocalPosition, signal: AbortSignal): Promise<LastChange | null> {
     const { commands, dataDirectory } = this.#parts
     return findLastChange(commands, dataDirectory.path, position, signal)
+  }
+
+  saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
+    return this.divergedWal.keep(request, signal)
   }
 
   async rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
@@ -180,8 +198,15 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
 
   async recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'> {
     await archiveReadySegments(this.#parts, signal)
-    await this.#parts.files.removeRecoverySettings()
-    return singleUserRecovery(this.#parts, signal)
+    try {
+      await this.#parts.files.removeRecoverySettings()
+      await removeEmptyLockFiles(this.#parts, null)
+      return await singleUserRecovery(this.#parts, signal)
+    } catch (error) {
+      const text = `the crash recovery of PostgreSQL cannot begin: ${errorText(error)}`
+      if (this.#parts.problems.report('cannot_start', text)) this.#parts.log.error(text)
+      return 'failed'
+    }
   }
 
   async isArchiving(signal: AbortSignal): Promise<boolean> {

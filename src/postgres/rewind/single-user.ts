@@ -2,6 +2,7 @@ import { readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
+import { fatalLine } from '../lifecycle/fatal-line.ts'
 import { splitShellWords } from '../shell-words.ts'
 
 /**
@@ -9,12 +10,13 @@ import { splitShellWords } from '../shell-words.ts'
  * (spec postgres.md 1.11).
  */
 export async function singleUserRecovery(
-  { commands, config, log }: Pick<Context, 'commands' | 'config' | 'log'>,
+  { commands, config, log, problems }: Pick<Context, 'commands' | 'config' | 'log' | 'problems'>,
   signal: AbortSignal,
 ): Promise<'done' | 'failed'> {
   const { dataDir } = config().postgresql
   await clearArchiveStatus(dataDir)
   const text = await readFile(join(dataDir, 'postmaster.opts'), 'utf8').catch(() => '')
+  // With no segment marked as archived, the checkpoint recycles none: pg_rewind and the diverged commits need them.
   const options = { ...parsePostmasterOptions(text), archive_mode: 'on', archive_command: 'false' }
   const settings = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1))
   const args = ['--single', '-D', dataDir, ...settings.flatMap(([name, value]) => ['-c', `${name}=${value}`])]
@@ -23,6 +25,8 @@ export async function singleUserRecovery(
   log.error(`Crash recovery finished with code=${code}`)
   log.info(` stdout=${stdout}`)
   log.info(` stderr=${stderr}`)
+  const fatal = fatalLine(stderr)
+  if (fatal) problems.report('cannot_start', `the crash recovery of PostgreSQL failed: ${fatal}`)
   return 'failed'
 }
 

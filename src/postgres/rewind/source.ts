@@ -8,6 +8,7 @@ import { isLoginRefused } from '../connection.ts'
 import type { ConnectionKeywords } from '../conninfo.ts'
 import type { Context } from '../context.ts'
 import { isSameUser, rewindUser, upstreamKeywords } from '../credentials.ts'
+import type { Ancestry } from '../diverged/fork.ts'
 import type { SqlOutcome, SqlRow } from '../sql.ts'
 import { WRITE_WAL } from '../sql-sessions.ts'
 import { dataDirectoryVersion, type ServerVersion } from '../version.ts'
@@ -46,6 +47,21 @@ export class UpstreamQuestions {
       signal,
     )
     return found instanceof NoAnswer ? unreachable(found) : found
+  }
+
+  /** Of a primary or a standby, asked as the replication user alone. @returns as text why it does not answer */
+  async historyOf(upstream: Upstream, signal: AbortSignal): Promise<Ancestry | string> {
+    const keywords = this.#keywords(upstream, this.#context.config().postgresql.replication)
+    if (!keywords) return NO_ADDRESS
+    const found = await this.#ask(
+      { ...keywords, replication: 'true' },
+      async (query): Promise<Ancestry> => {
+        const { timeline } = identified(await query('IDENTIFY_SYSTEM'))
+        return { timeline, history: timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : [] }
+      },
+      signal,
+    )
+    return found instanceof NoAnswer ? found.message : found
   }
 
   /** In recovery or not, in one short session. */

@@ -205,6 +205,12 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
   const leader = leaderOf(facts)
   const isStandby = report.inRecovery === true && report.state === 'running' && !report.isStreaming
   if (!isStandby || leader === null || leader.name === name || report.problems.length > 0) return null
+  if (report.replayDelayed)
+    return {
+      severity: 'note',
+      text: 'it waits for its recovery_min_apply_delay, and does not stream meanwhile',
+      todo: 'PostgreSQL connects to the leader again when it has replayed the WAL that it has.',
+    }
   // Then the fault is the leader's, and is named there.
   if (leader.report.progress.failover) return null
   return {

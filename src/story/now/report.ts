@@ -37,6 +37,8 @@ export interface MemberReport {
   readonly lsn: number | null
   readonly replayedLsn: number | null
   readonly replayPaused: boolean
+  /** Replay waits for `recovery_min_apply_delay`. */
+  readonly replayDelayed: boolean
   readonly isStreaming: boolean
   /** From which address it gets WAL. */
   readonly upstream: string | null
@@ -101,6 +103,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     lsn: location ?? highest(wal.number('received_location'), wal.number('replayed_location')),
     replayedLsn: wal.number('replayed_location'),
     replayPaused: wal.flag('paused'),
+    replayDelayed: own.flag('replay_delayed'),
     isStreaming: all.text('replication_state') === 'streaming',
     upstream: own.text('upstream'),
     action: own.text('action') ?? copied(clone.number('done_bytes'), clone.number('total_bytes')),

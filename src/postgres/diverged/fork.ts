@@ -1,0 +1,39 @@
+import { type Lsn, maxLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
+
+/** A server's timeline and how it came to it. */
+export interface Ancestry {
+  readonly timeline: Timeline
+  readonly history: readonly TimelineSwitch[]
+}
+
+/** A stretch of WAL on one timeline. */
+export interface WalSpan {
+  readonly timeline: Timeline
+  readonly from: Lsn
+  /** `null`: to the end of the WAL. */
+  readonly to: Lsn | null
+}
+
+/** Up to where two servers have the same WAL. @returns `null`: their histories are the same */
+export function forkPoint(local: Ancestry, leader: Ancestry): Lsn | null {
+  const theirs = spansFrom(leader, ZERO_LSN)
+  for (const [i, own] of spansFrom(local, ZERO_LSN).entries()) {
+    const other = theirs[i]
+    if (other?.timeline !== own.timeline) return own.from
+    if (own.to === other.to) continue
+    return own.to === null || (other.to !== null && other.to < own.to) ? other.to : own.to
+  }
+  return null
+}
+
+/** A server's WAL from a position on. It may have been promoted since then, even several times. */
+export function spansFrom({ timeline, history }: Ancestry, start: Lsn): readonly WalSpan[] {
+  return [...history, { timeline, switchpoint: null }]
+    .map((line, i) => ({
+      timeline: line.timeline,
+      from: maxLsn(start, history[i - 1]?.switchpoint),
+      to: line.switchpoint,
+    }))
+    .filter(({ from, to }) => to === null || from < to)
+}

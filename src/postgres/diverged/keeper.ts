@@ -1,0 +1,142 @@
+import { join } from 'node:path'
+import { abridged, type DivergedWal } from '../../cluster/diverged-wal.ts'
+import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { type Timeline, timelineHex, UNKNOWN_TIMELINE } from '../../cluster/timeline.ts'
+import type { ControlData } from '../../ports/postgres-data.ts'
+import type { DivergedWalRequest } from '../../ports/postgres-recovery.ts'
+import type { Context } from '../context.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
+import { errorCode, errorText } from '../files.ts'
+import { UpstreamQuestions } from '../rewind/source.ts'
+import { forkPoint } from './fork.ts'
+import { type LocalWal, readLocalWal, runsFrom, type SegmentRun } from './local-wal.ts'
+import { SavedWal, type WalFiles } from './saved-wal.ts'
+import { scanWal } from './scan.ts'
+import { namedTables } from './table-names.ts'
+
+const TABLES_IN_REPORT = 1000
+const NO_FILES: WalFiles = { path: '', segmentBytes: 0, segments: [], historyFiles: [] }
+
+interface KeeperParts extends Context {
+  readonly dataDirectory: LocalDataDirectory
+}
+
+interface Job extends DivergedWalRequest {
+  readonly control: ControlData | null
+  readonly signal: AbortSignal
+}
+
+interface Finding {
+  readonly report: DivergedWal
+  readonly files: WalFiles
+}
+
+/** Finds, counts and saves what a stopped server has beyond the history of its leader. */
+export class DivergedWalKeeper {
+  readonly saved: SavedWal
+  readonly #parts: KeeperParts
+  /** A rewind that is postponed asks again in every cycle. */
+  #lastDone = ''
+
+  constructor(parts: KeeperParts) {
+    this.#parts = parts
+    this.saved = new SavedWal(parts)
+  }
+
+  /** See `Recovery.saveDivergedWal`. */
+  async keep(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
+    const job = { ...request, control: await this.#parts.dataDirectory.controlData(signal), signal }
+    const found = await this.#examine(job).catch((error: unknown): Finding | null => {
+      if (!job.control && errorCode(error) === 'ENOENT') return null
+      const blank = this.#blank(job, job.control?.checkpointTimeline ?? UNKNOWN_TIMELINE, null)
+      return this.#isNew(blank) ? { report: { ...blank, read_error: errorText(error) }, files: NO_FILES } : null
+    })
+    const nothing = found?.files.segments.length === 0 ? { save_error: 'pg_wal has no readable segment of it' } : {}
+    const report =
+      found && !signal.aborted ? await this.saved.save({ ...found.report, ...nothing }, found.files, signal) : null
+    if (signal.aborted) this.#lastDone = ''
+    return report && abridged(report)
+  }
+
+  async #examine(job: Job): Promise<Finding | null> {
+    const { dataDirectory, note } = this.#parts
+    // Half rewound or half copied: pg_wal has the leader's files. Its own were saved before that work began.
+    if (await note().read()) return null
+    const wal = await readLocalWal(dataDirectory, job.control)
+    if (!wal) return null
+    const leader = await new UpstreamQuestions(this.#parts).historyOf(job.leader, job.signal)
+    const theirs = typeof leader === 'string' ? null : leader
+    if (wal.timeline > 1 && wal.history.length === 0 && !job.knownFork)
+      return wal.timeline === theirs?.timeline && !job.numberUsedTwice
+        ? null
+        : this.#withoutFork(job, wal, `the history file of timeline ${wal.timeline} is missing`)
+    const fork = (theirs && forkPoint(wal, theirs)) || job.knownFork
+    if (fork) return this.#afterFork(job, wal, fork)
+    if (typeof leader === 'string') return this.#withoutFork(job, wal, `the leader cannot be asked: ${leader}`)
+    return job.numberUsedTwice ? this.#withoutFork(job, wal, 'the leader has the same timeline history') : null
+  }
+
+  async #afterFork(job: Job, wal: LocalWal, fork: Lsn): Promise<Finding | null> {
+    const { log } = this.#parts
+    const blank = this.#blank(job, wal.timeline, fork)
+    if (!this.#isNew(blank)) return null
+    log.info(`Looking for commits in the local WAL after the fork point ${printLsn(fork)}`)
+    const runs = runsFrom(wal, fork)
+    const { tally, error } = await scanWal(this.#parts, { wal, fork, runs }, job.signal)
+    if (tally.commits + tally.prepared.size === 0 && error === null) {
+      log.info('The local WAL has no commit that the leader lacks')
+      return null
+    }
+    const report = {
+      ...blank,
+      commits: tally.commits,
+      prepared: tally.prepared.size,
+      first_commit_at: tally.firstCommitAt,
+      last_commit_at: tally.lastCommitAt,
+      tables: await namedTables(this.#parts, job.leader, tally, job.signal),
+      read_error: error,
+    }
+    // The oldest first: WAL can be replayed only from the fork point on.
+    return { report: abridged(report, TABLES_IN_REPORT), files: { ...wal, segments: namesIn(runs) } }
+  }
+
+  /** Nothing can be counted. If any WAL has diverged, the newest has. */
+  #withoutFork(job: Job, wal: LocalWal, reason: string): Finding | null {
+    const report = { ...this.#blank(job, wal.timeline, null), read_error: `the fork point is not known (${reason})` }
+    const segments = namesIn(runsFrom(wal, ZERO_LSN)).toReversed()
+    return this.#isNew(report) ? { report, files: { ...wal, segments } } : null
+  }
+
+  /** A save that failed is tried once more when the data are about to be discarded in another way. */
+  #isNew({ directory, discarded_by: by }: DivergedWal): boolean {
+    const isRepeated = this.#lastDone === `${directory} ${by}`
+    this.#lastDone = `${directory} ${by}`
+    return !isRepeated && !this.saved.reports.some((one) => one.directory === directory && one.save_error === null)
+  }
+
+  #blank({ by, control }: Job, timeline: Timeline, fork: Lsn | null): DivergedWal {
+    const { clock, config } = this.#parts
+    const position = (fork ?? control?.checkpointLsn ?? 0).toString(16).toUpperCase().padStart(16, '0')
+    const name = `${control?.systemIdentifier || 0}-${timelineHex(timeline)}-${position}`
+    return {
+      found_at: Math.round(clock.wallMs()),
+      discarded_by: by,
+      timeline,
+      fork_lsn: fork === null ? null : printLsn(fork),
+      commits: 0,
+      prepared: 0,
+      first_commit_at: null,
+      last_commit_at: null,
+      tables: [],
+      more_tables: 0,
+      read_error: null,
+      directory: join(config().divergedWal.dir, name),
+      saved_bytes: 0,
+      save_error: null,
+    }
+  }
+}
+
+function namesIn(runs: readonly SegmentRun[]): readonly string[] {
+  return [...new Set(runs.flatMap(({ segments }) => segments.map(({ name }) => name)))]
+}

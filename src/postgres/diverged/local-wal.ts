@@ -1,0 +1,103 @@
+import { open, readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type Lsn, lsn, maxLsn } from '../../cluster/lsn.ts'
+import { type Timeline, timeline, timelineHex } from '../../cluster/timeline.ts'
+import type { ControlData } from '../../ports/postgres-data.ts'
+import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import { type Ancestry, spansFrom } from './fork.ts'
+
+export interface Segment {
+  readonly name: string
+  readonly timeline: Timeline
+  readonly begin: Lsn
+}
+
+/** The WAL directory of a stopped server. */
+export interface LocalWal extends Ancestry {
+  readonly path: string
+  readonly segmentBytes: number
+  /** Without those that PostgreSQL has only set up for later use. */
+  readonly segments: readonly Segment[]
+  readonly historyFiles: readonly string[]
+  /** By the control file the WAL goes at least so far. */
+  readonly knownEnd: Lsn
+}
+
+/** What one run of pg_waldump can read: consecutive segments of one timeline. */
+export interface SegmentRun {
+  readonly segments: readonly Segment[]
+  readonly from: Lsn
+  readonly to: Lsn
+}
+
+/** Works without a control file too: a damaged data directory is a common reason for a new copy. @returns `null`: it has no WAL */
+export async function readLocalWal(
+  dataDirectory: Pick<LocalDataDirectory, 'path' | 'timelineHistory'>,
+  control: ControlData | null,
+): Promise<LocalWal | null> {
+  const path = walDirectory(dataDirectory.path)
+  const names = (await readdir(path)).sort()
+  const files = names.filter((name) => /^[0-9A-F]{8}000[0-9A-F]{5}00000[0-9A-F]{3}$/.test(name))
+  if (!control && files.length === 0) return null
+  const segmentBytes = Number(control?.items['Bytes per WAL segment']) || (await stat(join(path, files[0] ?? ''))).size
+  const knownEnd = maxLsn(control?.checkpointLsn, control?.minRecoveryLsn)
+  const segments: Segment[] = []
+  for (const name of files) {
+    const part = (at: number): number => Number.parseInt(name.slice(at, at + 8), 16)
+    const begin = lsn(part(8) * 2 ** 32 + part(16) * segmentBytes)
+    if (begin < knownEnd || (await isWritten(join(path, name), begin)))
+      segments.push({ name, timeline: timeline(part(0)), begin })
+  }
+  const recorded = timeline(Math.max(control?.checkpointTimeline ?? 1, control?.minRecoveryTimeline ?? 1))
+  const ancestryOf = async (one: Timeline): Promise<Ancestry> => ({
+    timeline: one,
+    history: (await dataDirectory.timelineHistory(one))?.switches ?? [],
+  })
+  // The control file of a standby learns of a timeline switch only with the next restartpoint.
+  const newest = await ancestryOf(segments.at(-1)?.timeline ?? recorded)
+  const hasSwitched = newest.history.some((line) => line.timeline === recorded && line.switchpoint >= knownEnd)
+  const own = hasSwitched ? newest : await ancestryOf(recorded)
+  const historyFiles = [...own.history, own]
+    .map((line) => `${timelineHex(line.timeline)}.history`)
+    .filter((name) => names.includes(name))
+  return { ...own, path, segmentBytes, segments, historyFiles, knownEnd }
+}
+
+/** A recycled segment has a new name and its old content: `xlp_pageaddr`, at byte 8 of the page header, tells. */
+async function isWritten(path: string, begin: Lsn): Promise<boolean> {
+  try {
+    const file = await open(path, 'r')
+    const header = new BigUint64Array(2)
+    try {
+      await file.read(new Uint8Array(header.buffer), 0, header.byteLength, 0)
+    } finally {
+      await file.close()
+    }
+    return header[1] === BigInt(begin)
+  } catch {
+    // It may hold commits. pg_waldump will say why it cannot be read.
+    return true
+  }
+}
+
+/** The segments that hold this server's WAL from a position on, in order. */
+export function runsFrom(wal: LocalWal, start: Lsn): readonly SegmentRun[] {
+  const spans = spansFrom(wal, start)
+  return spans.flatMap((span, i) => {
+    const end = span.to ?? Number.POSITIVE_INFINITY
+    const within = wal.segments.filter(({ begin }) => begin + wal.segmentBytes > span.from && begin < end)
+    const own = within.filter((one) => one.timeline === span.timeline)
+    // A promotion with archiving renames the last segment to `.partial`. The next timeline begins with a copy of it.
+    const copy = within.find((one) => spans.slice(i + 1).some((later) => later.timeline === one.timeline))
+    const runs: { segments: Segment[]; from: Lsn; to: Lsn }[] = []
+    for (const segment of copy && copy.begin !== own.at(-1)?.begin ? [...own, copy] : own) {
+      const to = lsn(Math.min(end, segment.begin + wal.segmentBytes))
+      const run = runs.at(-1)
+      if (run?.to === segment.begin && run.segments[0]?.timeline === segment.timeline) {
+        run.segments.push(segment)
+        run.to = to
+      } else runs.push({ segments: [segment], from: maxLsn(span.from, segment.begin), to })
+    }
+    return runs
+  })
+}

@@ -1,0 +1,204 @@
+import { constants, copyFile, mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { abridged, type DivergedWal, parseDivergedWal } from '../../cluster/diverged-wal.ts'
+import { parseJson } from '../../cluster/json.ts'
+import { bytesText } from '../../cluster/quantities.ts'
+import { readOwn } from '../../files/own-file.ts'
+import { checkOwnFolder, ownFolder } from '../../files/own-folder.ts'
+import { putFile } from '../../files/put-file.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { Context } from '../context.ts'
+import { errorCode, errorText, syncDirectory } from '../files.ts'
+
+const REPORT = 'report.json'
+const REPORT_BYTES_MAX = 2_000_000
+/** System identifier, timeline, fork point. Nothing with another name is read or deleted. */
+const SAVE_NAME = /^\d+-[0-9A-F]{8}-[0-9A-F]{16}$/
+/** The rejoin waits for the copy. */
+const COPY_LIMIT_MS = 120_000
+/** The rewind or the new copy needs room on what is usually the same disk. */
+const RESERVE_BYTES = 256 * 1024 ** 2
+
+export interface WalFiles {
+  readonly path: string
+  readonly segmentBytes: number
+  /** The most valuable first. */
+  readonly segments: readonly string[]
+  readonly historyFiles: readonly string[]
+}
+
+/** How many bytes of WAL may be saved, and what sets that limit. */
+export function saveLimit(maxBytes: number, freeBytes: number): { readonly bytes: number; readonly reason: string } {
+  const spare = Math.max(0, Math.min(freeBytes / 2, freeBytes - RESERVE_BYTES))
+  return spare < maxBytes
+    ? { bytes: spare, reason: `the disk of diverged_wal.dir has only ${bytesText(freeBytes)} free` }
+    : { bytes: maxBytes, reason: `diverged_wal.max_size allows only ${bytesText(maxBytes)}` }
+}
+
+/** The directory `diverged_wal.dir`: one directory for each divergence, with its WAL segments and a report. */
+export class SavedWal {
+  readonly #context: Pick<Context, 'config' | 'clock' | 'log'>
+  #onDisk: readonly DivergedWal[] = []
+  /** Reports that could not be written, by their directory. They are shown as long as this agent runs. */
+  readonly #unwritten = new Map<string, DivergedWal>()
+  /** The directory that was read last. */
+  #readFrom: string | null = null
+  #isRefreshing = false
+  /** Of the last refresh, so that it is logged once. */
+  #failure: string | null = null
+
+  constructor(context: Pick<Context, 'config' | 'clock' | 'log'>) {
+    this.#context = context
+  }
+
+  /** From memory; the newest first. */
+  get reports(): readonly DivergedWal[] {
+    const written = this.#onDisk.filter(({ directory }) => !this.#unwritten.has(directory))
+    return [...written, ...this.#unwritten.values()]
+      .filter((report) => !this.#isExpired(report))
+      .sort((a, b) => b.found_at - a.found_at)
+  }
+
+  /** Deletes what has expired, and notices what a DBA has removed. It touches no disk while nothing is saved. Never fails. */
+  async refresh(): Promise<void> {
+    const { config, log } = this.#context
+    if (this.#isRefreshing || (this.#readFrom === config().divergedWal.dir && this.#onDisk.length === 0)) return
+    this.#isRefreshing = true
+    try {
+      for (const report of await this.#read()) {
+        if (!this.#isExpired(report)) continue
+        await rm(report.directory, { recursive: true, force: true })
+        log.info(`Removed ${report.directory}: it is older than diverged_wal.retention_days`)
+      }
+      this.#failure = null
+    } catch (error) {
+      if (errorText(error) !== this.#failure) log.warning(`diverged_wal.dir cannot be cleaned up: ${errorText(error)}`)
+      this.#failure = errorText(error)
+    } finally {
+      this.#isRefreshing = false
+    }
+  }
+
+  /** Never fails, and ends in time even if the disk hangs. @returns the report with what became of the files */
+  async save(found: DivergedWal, files: WalFiles, signal: AbortSignal): Promise<DivergedWal> {
+    const { clock } = this.#context
+    let latest = found
+    try {
+      await withBudget(clock, COPY_LIMIT_MS, signal, (budget) => {
+        const work = this.#write(found, files, (report) => (latest = report), budget.signal)
+        const late = new Promise<never>((_, reject) => {
+          const reason = `the copy was cancelled or took more than ${COPY_LIMIT_MS / 1000} s`
+          budget.signal.addEventListener('abort', () => reject(new Error(reason)), { once: true })
+        })
+        return Promise.race([work, late])
+      })
+      this.#unwritten.delete(found.directory)
+    } catch (error) {
+      latest = { ...latest, save_error: errorText(error) }
+      this.#unwritten.set(found.directory, abridged(latest))
+    }
+    return latest
+  }
+
+  async #write(
+    found: DivergedWal,
+    { path, segments, segmentBytes, historyFiles }: WalFiles,
+    onProgress: (report: DivergedWal) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { directory } = found
+    await mkdir(dirname(directory), { recursive: true, mode: 0o700 })
+    await ownFolder(directory, 'write')
+    await writeReport({ ...found, save_error: 'the agent was interrupted while it copied the WAL' })
+    await syncDirectory(dirname(directory))
+    const { bavail, bsize } = await statfs(directory)
+    const limit = saveLimit(this.#context.config().divergedWal.maxBytes, bavail * bsize)
+    // An earlier attempt may have saved some.
+    const present = new Set(await readdir(directory))
+    const fitting = segments.filter((name, i) => present.has(name) || (i + 1) * segmentBytes <= limit.bytes)
+    let report = { ...found, save_error: fitting.length < segments.length ? limit.reason : found.save_error }
+    if (fitting.length > 0) await this.#makeRoom(directory, fitting.length * segmentBytes)
+    for (const name of [...fitting, ...historyFiles]) {
+      try {
+        if (!present.has(name)) await copyDurably(join(path, name), join(directory, name), signal)
+        if (!historyFiles.includes(name)) report = { ...report, saved_bytes: report.saved_bytes + segmentBytes }
+      } catch (error) {
+        report = { ...report, save_error: errorText(error) }
+      }
+      signal.throwIfAborted()
+      onProgress(report)
+    }
+    onProgress(report)
+    await writeReport(report)
+    await this.#read()
+  }
+
+  /** Older saves give up their WAL, the oldest first. Their reports stay. */
+  async #makeRoom(directory: string, bytes: number): Promise<void> {
+    const { config, log } = this.#context
+    const others = (await this.#read()).filter((one) => one.directory !== directory && one.saved_bytes > 0)
+    let total = bytes
+    for (const older of others.sort((a, b) => b.found_at - a.found_at)) {
+      total += older.saved_bytes
+      if (total <= config().divergedWal.maxBytes) continue
+      const reason = 'it was deleted to keep newer WAL within diverged_wal.max_size'
+      log.warning(`The WAL in ${older.directory} is gone: ${reason}`)
+      for (const name of await readdir(older.directory))
+        if (/^[0-9A-F]{24}$/.test(name)) await rm(join(older.directory, name))
+      await writeReport({ ...older, saved_bytes: 0, save_error: reason })
+    }
+  }
+
+  async #read(): Promise<readonly DivergedWal[]> {
+    const { dir } = this.#context.config().divergedWal
+    const names = await readdir(dir).catch((error: unknown) => {
+      if (errorCode(error) === 'ENOENT') return []
+      throw error
+    })
+    const reports: DivergedWal[] = []
+    for (const name of names.filter((one) => SAVE_NAME.test(one))) {
+      const report = await readReport(join(dir, name)).catch(() => null)
+      if (report) reports.push(report)
+    }
+    this.#readFrom = dir
+    this.#onDisk = reports.map((report) => abridged(report))
+    return reports
+  }
+
+  #isExpired(report: DivergedWal): boolean {
+    const { clock, config } = this.#context
+    return clock.wallMs() - report.found_at > config().divergedWal.retentionMs
+  }
+}
+
+/** The owner counts, not the mode: Kubernetes opens all files of a volume to its `fsGroup` when it mounts it. */
+async function readReport(directory: string): Promise<DivergedWal | null> {
+  await checkOwnFolder(directory, 'write')
+  const text = await readOwn(join(directory, REPORT), REPORT_BYTES_MAX, { othersMay: 'write' })
+  const report = parseDivergedWal(parseJson(text ?? ''))
+  return report && { ...report, directory }
+}
+
+async function writeReport(report: DivergedWal): Promise<void> {
+  await putFile(join(report.directory, REPORT), `${JSON.stringify(report, null, 2)}\n`, 0o600)
+  await syncDirectory(report.directory)
+}
+
+/** Not a hard link: pg_rewind overwrites segments in place. */
+async function copyDurably(from: string, to: string, signal: AbortSignal): Promise<void> {
+  const unfinished = `${to}.tmp`
+  try {
+    await copyFile(from, unfinished, constants.COPYFILE_FICLONE)
+    const file = await open(unfinished, 'r')
+    try {
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+    // After the time limit the rewind has begun, and the copy may hold the leader's WAL.
+    signal.throwIfAborted()
+    await rename(unfinished, to)
+  } finally {
+    await rm(unfinished, { force: true })
+  }
+}

@@ -1,0 +1,108 @@
+import { type Lsn, parseLsn } from '../../cluster/lsn.ts'
+
+/** A relation as WAL names it: `tablespace/database/filenode`. */
+export type RelationFile = string
+
+/** Beyond these limits commits are still counted, but their tables are not noted. */
+const OPEN_CHANGES_MAX = 100_000
+const RELATIONS_MAX = 10_000
+
+const RECORD = /^rmgr: (\S+) +len \(rec\/tot\): +\d+\/ *(\d+), tx: +(\d+), lsn: (\S+), prev (\S+), desc: (\w*)/
+const ROW_CHANGES = new Set(['INSERT', 'MULTI_INSERT', 'UPDATE', 'HOT_UPDATE', 'DELETE'])
+/** The header of a segment's first page, which the first record follows. */
+const PAGE_HEADER_MAX = 40
+
+/** Counts the commits after a fork point in the output of pg_waldump (with `TZ=UTC`), line by line and in bounded memory. */
+export class CommitTally {
+  commits = 0
+  firstCommitAt: number | null = null
+  lastCommitAt: number | null = null
+  /** How many commits changed each. */
+  readonly relations = new Map<RelationFile, number>()
+  /** Made after the fork point: on the leader the same number may be another table. */
+  readonly created = new Set<RelationFile>()
+  readonly prepared = new Set<number>()
+  /** The last record that was read after the fork point. */
+  last: { readonly lsn: Lsn; readonly bytes: number } | null = null
+  /** The first stretch whose records were not in the output. */
+  gap: { readonly from: Lsn; readonly to: Lsn } | null = null
+  readonly #fork: Lsn
+  /** What transactions and subtransactions have changed that have not ended yet. */
+  readonly #open = new Map<number, Set<RelationFile>>()
+  #openChanges = 0
+
+  constructor(fork: Lsn) {
+    this.#fork = fork
+  }
+
+  /** Records before the fork point only tell the tables of transactions that commit after it. */
+  read(line: string): void {
+    const [head, manager, bytes, xid, position, previous, kind = ''] = RECORD.exec(line) ?? []
+    const lsn = parseLsn(position)
+    if (head === undefined || lsn === null) return
+    const isDiverged = lsn >= this.#fork
+    if (isDiverged) {
+      const follows = this.last ? parseLsn(previous) === this.last.lsn : lsn <= this.#fork + PAGE_HEADER_MAX
+      if (!follows) this.gap ??= { from: this.last?.lsn ?? this.#fork, to: lsn }
+      this.last = { lsn, bytes: Number(bytes) }
+    }
+    const rest = line.slice(head.length)
+    if (manager === 'Transaction') this.#transaction(kind, Number(xid), rest, isDiverged)
+    else if ((manager === 'Heap' || manager === 'Heap2') && ROW_CHANGES.has(kind)) this.#change(Number(xid), rest)
+    else if (manager === 'Storage' && kind === 'CREATE' && isDiverged && this.created.size < OPEN_CHANGES_MAX)
+      for (const file of filesIn(rest)) this.created.add(file)
+  }
+
+  #change(xid: number, description: string): void {
+    const found = /blkref #0: rel (\d+)\/(\d+)\/(\d+)/.exec(description)
+    if (!found || this.#openChanges >= OPEN_CHANGES_MAX) return
+    const files = this.#open.get(xid) ?? new Set()
+    const before = files.size
+    this.#open.set(xid, files.add(relationFile(found.slice(1))))
+    this.#openChanges += files.size - before
+  }
+
+  #transaction(kind: string, ownXid: number, description: string, isDiverged: boolean): void {
+    if (kind === 'PREPARE' && isDiverged) this.prepared.add(ownXid)
+    if (!/^(?:COMMIT|ABORT)(?:_PREPARED)?$/.test(kind)) return
+    const xid = kind.endsWith('_PREPARED') ? Number.parseInt(description, 10) : ownXid
+    this.prepared.delete(xid)
+    const subtransactions = /; subxacts: ([\d ]+)/.exec(description)?.[1]?.split(' ').map(Number) ?? []
+    const changed = [xid, ...subtransactions].flatMap((one) => this.#close(one))
+    if (!isDiverged || !kind.startsWith('COMMIT')) return
+    this.commits += 1
+    // DROP and TRUNCATE change no rows. Their commit lists the files that it deletes.
+    const deleted = filesIn(/; rels: ([^;]+)/.exec(description)?.[1] ?? '')
+    for (const file of new Set([...changed, ...deleted])) {
+      const commits = this.relations.get(file) ?? 0
+      if (commits > 0 || this.relations.size < RELATIONS_MAX) this.relations.set(file, commits + 1)
+    }
+    const [, day, time] = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d\.\d{3})/.exec(description) ?? []
+    const at = Date.parse(`${day}T${time}Z`)
+    if (Number.isNaN(at)) return
+    this.firstCommitAt = Math.min(at, this.firstCommitAt ?? at)
+    this.lastCommitAt = Math.max(at, this.lastCommitAt ?? at)
+  }
+
+  #close(xid: number): readonly RelationFile[] {
+    const files = [...(this.#open.get(xid) ?? [])]
+    this.#open.delete(xid)
+    this.#openChanges -= files.length
+    return files
+  }
+}
+
+const DEFAULT_TABLESPACE = '1663'
+
+/** `base/5/16384`, `pg_tblspc/16390/PG_15_202209061/5/16384` */
+function filesIn(paths: string): readonly RelationFile[] {
+  return Array.from(
+    paths.matchAll(/(?:base|pg_tblspc\/(\d+)\/\w+)\/(\d+)\/(\d+)/g),
+    ([, tablespace = DEFAULT_TABLESPACE, ...rest]) => relationFile([tablespace, ...rest]),
+  )
+}
+
+/** Built from numbers: a substring would keep the whole chunk of output in memory. */
+function relationFile(oids: readonly string[]): RelationFile {
+  return oids.map(Number).join('/')
+}

@@ -1,0 +1,26 @@
+import { inOneLine } from '../../cluster/values.ts'
+
+const LINE_MAX = 240
+
+/** As stderr, csvlog and jsonlog write it. */
+const FORMATS = [
+  /\b(FATAL|PANIC): {2}(.*)/,
+  /,(FATAL|PANIC),\w{5},"((?:[^"]|"")*)"/,
+  /"error_severity":"(FATAL|PANIC)",(?:"state_code":"\w{5}",)?"message":"((?:[^"\\]|\\.)*)"/,
+]
+
+/** These end a session or the WAL receiver, not the server. */
+const HARMLESS =
+  /the database system is |terminating |connect to the primary|WAL stream|authentication failed|no pg_hba.conf entry|too many clients/
+
+/** The last FATAL or PANIC message in a piece of PostgreSQL's log that can have ended the server. */
+export function fatalLine(log: string): string | null {
+  for (const line of log.split('\n').toReversed()) {
+    const [, severity, message] = FORMATS.map((format) => format.exec(line)).findLast(Boolean) ?? []
+    if (message === undefined || HARMLESS.test(message)) continue
+    // It is published in the DCS, and may quote a connection string or a restore_command.
+    const open = message.replace(/(password\w*\s*=).*/i, '$1***').replace(/:\/\/[^/@\s]*@/g, '://***@')
+    return inOneLine(`${severity}: ${open.replace(/["\\]"/g, '"')}`, LINE_MAX)
+  }
+  return null
+}
