@@ -52,7 +52,8 @@ export async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> 
     did(c, 'terminate sessions blocking replay', { pids })
   }
   const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= HANDOVER_EVERY_MS
-  return mayHandOver && stalledMs >= settings.ttlMs ? handOver(c, seen) : null
+  const limitMs = settings.primaryStallTimeoutMs
+  return mayHandOver && limitMs > 0 && stalledMs >= limitMs ? handOver(c, seen) : null
 }
 
 async function handOver(c: Cycle, seen: Observation): Promise<CycleResult | null> {

@@ -17,7 +17,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
     judge({ promotionFailedAt, now, settings }) {
       if (promotionFailedAt === null || elapsedMs(promotionFailedAt, now) >= settings.ttlMs) return null
       const text = 'backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily'
-      const because = 'it has just released the lock because its pre-promote script failed'
+      const because = 'it has just released the lock because its promotion or its pre-promote script failed'
       return { verdict: 'stand-back', because, notes: [{ level: 'info', text }] }
     },
   },
