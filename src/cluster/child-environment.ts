@@ -9,8 +9,7 @@ const AGENTS = ['PATRONI_', 'MATRIARCH_']
  * name. An administrator may have set them for a shell of his own, and started the agent there. Variables that only fill in
  * what is not said (PGHOST, PGSSLROOTCERT, PGPASSFILE, ...) stay: scripts may need them.
  */
-const OVERRIDING =
-  'PGPASSWORD PGHOSTADDR PGSERVICE PGOPTIONS PGTARGETSESSIONATTRS PGREQUIREAUTH PGLOADBALANCEHOSTS'.split(' ')
+const OVERRIDING = 'PGPASSWORD PGHOSTADDR PGSERVICE PGOPTIONS PGTARGETSESSIONATTRS PGLOADBALANCEHOSTS'.split(' ')
 
 /** The environment that programs of PostgreSQL and other commands get: they log in as they are told to. */
 export function childEnvironment(

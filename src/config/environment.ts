@@ -38,7 +38,7 @@ interface Variable {
 
 const LIBPQ_USERS = ['superuser', 'replication', 'rewind']
 const LIBPQ_KEYS =
-  'username password sslmode sslcert sslkey sslpassword sslrootcert sslcrl sslcrldir gssencmode channel_binding sslnegotiation'
+  'username password sslmode sslcert sslkey sslpassword sslrootcert sslcrl sslcrldir gssencmode channel_binding sslnegotiation require_auth ssl_min_protocol_version'
 
 /** Variables with a meaning of their own (spec configuration.md 4.2), without the prefix. */
 const NAMED: ReadonlyMap<string, Variable> = new Map([

@@ -26,6 +26,8 @@ const USER_KEYS = [
   'gssencmode',
   'channel_binding',
   'sslnegotiation',
+  'require_auth',
+  'ssl_min_protocol_version',
 ]
 
 /**

@@ -20,7 +20,6 @@ test('2.9 a keyword is left out for servers that do not know it', () => {
     gssencmode: 'prefer',
     channel_binding: 'prefer',
     sslpassword: 'x',
-    sslcrldir: '/d',
     sslnegotiation: 'direct',
     target_session_attrs: 'read-write',
   }
@@ -29,8 +28,8 @@ test('2.9 a keyword is left out for servers that do not know it', () => {
   assert.equal(shown(100000), 'target_session_attrs')
   assert.equal(shown(120000), 'gssencmode target_session_attrs')
   assert.equal(shown(130000), 'sslpassword gssencmode channel_binding target_session_attrs')
-  assert.equal(shown(140000), 'sslpassword sslcrldir gssencmode channel_binding target_session_attrs')
-  assert.equal(shown(170000), 'sslpassword sslcrldir gssencmode channel_binding target_session_attrs sslnegotiation')
+  assert.equal(shown(140000), 'sslpassword gssencmode channel_binding target_session_attrs')
+  assert.equal(shown(170000), 'sslpassword gssencmode channel_binding target_session_attrs sslnegotiation')
 })
 
 test('2.9 a password is hidden by the password file, but only where the version knows one', () => {
@@ -71,4 +70,9 @@ test('2.9 what is printed is read back', () => {
       assert.deepEqual(parseConninfo(printConninfo(keywords, 150000)), { ...keywords })
     }),
   )
+})
+
+test('a demand for protection is not left out for a server that may not know it', () => {
+  const text = 'sslcrldir=/d channel_binding=require require_auth=md5 ssl_min_protocol_version=TLSv1.3'
+  assert.equal(printConninfo(parseConninfo(text) ?? {}, 120000), text)
 })

@@ -18,24 +18,27 @@ const ORDER: readonly (readonly [keyword: string, since: ServerVersion])[] = [
   ['sslpassword', 130000],
   ['sslrootcert', 0],
   ['sslcrl', 0],
-  ['sslcrldir', 140000],
+  ['sslcrldir', 0],
   ['application_name', 0],
   ['krbsrvname', 0],
   ['gssencmode', 120000],
   ['channel_binding', 130000],
   ['target_session_attrs', 100000],
   ['sslnegotiation', 170000],
+  ['require_auth', 0],
+  ['ssl_min_protocol_version', 0],
 ]
 
 /**
  * Prints a key/value connection string for libpq of that version. Where both are given, `passfile` hides `password`.
+ * A demand for protection is printed for every version: libpq then enforces it, or refuses to connect.
  * @param major version of the server or tool that will read it
  */
 export function printConninfo(keywords: ConnectionKeywords, major: ServerVersion): string {
   const parts: string[] = []
   for (const [keyword, since] of ORDER) {
     const value = keywords[keyword]
-    if (value === undefined || value === '' || major < since) continue
+    if (value === undefined || value === '' || (major < since && value !== 'require')) continue
     if (keyword === 'password' && major >= 100000 && keywords['passfile']) continue
     parts.push(`${keyword}=${value.replace(/['\\ \t\n\v\f\r]/g, (c) => `\\${c}`)}`)
   }

@@ -66,12 +66,24 @@ export class PasswordFile {
     use: (env: Readonly<Record<string, string>>) => Promise<T>,
   ): Promise<T> {
     const lines = keywords ? passwordLines(keywords) : []
-    if (lines.length === 0) return use({})
+    const sslpassword = keywords?.['sslpassword']
+    if (lines.length === 0 && !sslpassword) return use({})
     const directory = await mkdtemp(join(tmpdir(), 'pgpass-')) // Mode 0700.
     try {
-      const path = join(directory, 'pgpass')
-      await writeFile(path, text(lines), { mode: 0o600, flag: 'wx' })
-      return await use({ PGPASSFILE: path })
+      const put = async (name: string, content: readonly string[]): Promise<string> => {
+        await writeFile(join(directory, name), text(content), { mode: 0o600, flag: 'wx' })
+        return join(directory, name)
+      }
+      return await use({
+        ...(lines.length > 0 ? { PGPASSFILE: await put('pgpass', lines) } : {}),
+        // It has no variable, and on the command line every user of the host could read it.
+        ...(sslpassword
+          ? {
+              PGSERVICE: 'matriarch',
+              PGSERVICEFILE: await put('service', ['[matriarch]', `sslpassword=${sslpassword}`]),
+            }
+          : {}),
+      })
     } finally {
       await rm(directory, { recursive: true, force: true })
     }

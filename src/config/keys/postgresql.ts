@@ -25,9 +25,11 @@ const LIBPQ: readonly (readonly [string, string])[] = [
   ['sslrootcert', "As in libpq: file with the authorities of the server's certificate."],
   ['sslcrl', 'As in libpq: file with revoked certificates.'],
   ['sslcrldir', 'As in libpq: directory with revoked certificates.'],
-  ['gssencmode', 'As in libpq: `disable`, `prefer`, `require`.'],
+  ['gssencmode', 'As in libpq: `disable`, `prefer`. The agent has no GSSAPI, and does not connect with `require`.'],
   ['channel_binding', 'As in libpq: `disable`, `prefer`, `require`.'],
   ['sslnegotiation', 'As in libpq: `postgres`, `direct`.'],
+  ['require_auth', 'As in libpq: the methods that the server may ask for, such as `scram-sha-256`.'],
+  ['ssl_min_protocol_version', 'As in libpq: `TLSv1.2`, `TLSv1.3`.'],
 ]
 
 /** The server beside the agent, and how a new cluster is made. */

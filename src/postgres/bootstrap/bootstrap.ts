@@ -168,7 +168,7 @@ export class ClusterBootstrap implements Bootstrap {
     const command = config.bootstrap?.postBootstrap
     if (!command) return true
     const keywords = sql.superuserKeywords
-    const { password: _hidden, ...open } = keywords
+    const { password: _hidden, sslpassword: _lent, ...open } = keywords
     const words = commandWords('post_bootstrap', command, log)
     if (!words) return false
     const argv = [...words, printConninfo(open, files.majorVersion)]

@@ -214,7 +214,10 @@ export class ReplicaCopies implements Copies {
   }
 
   /** For tools of any version: nothing that an older libpq would not know. */
-  #conninfo({ password: _hidden, ...open }: ConnectionKeywords, { postgresql: { krbsrvname } }: Config): string {
+  #conninfo(
+    { password: _hidden, sslpassword: _lent, ...open }: ConnectionKeywords,
+    { postgresql: { krbsrvname } }: Config,
+  ): string {
     const withService = krbsrvname ? { ...open, krbsrvname } : open
     return printConninfo(withService, this.#parts.files.majorVersion || Number.POSITIVE_INFINITY)
   }

@@ -220,3 +220,20 @@ test('synchronous_standby_names of ALTER SYSTEM is removed by a new agent and be
   await next.lifecycle.restart({ timeoutMs: null, callback: false }, never)
   assert.deepEqual([await names(next), await next.ask('SHOW work_mem')], ['b', '9MB'])
 })
+
+test('a primary that reads its settings elsewhere gets synchronous_standby_names through postgresql.auto.conf', async () => {
+  const first = await herd.primary('node-1')
+  await first.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
+  first.close()
+  const elsewhere = join(first.dataDir, 'elsewhere.conf')
+  await rename(join(first.dataDir, 'postgresql.conf'), elsewhere)
+  const options = ['-D', first.dataDir, '-l', join(first.root, 'log'), '-o', `-c config_file=${elsewhere}`]
+  await promisify(execFile)(join(first.config().postgresql.binDir, 'pg_ctl'), ['-w', ...options, 'start'])
+  const next = await restarted(first, { dynamic: { synchronous_mode: true } })
+  for (const names of ['b', null]) {
+    await next.configuration.setSynchronousStandbyNames(names, never)
+    await until(async () => (await next.ask('SHOW synchronous_standby_names')) === (names ?? ''), 'it is in force')
+    await next.sql.observe(never)
+    assert.equal(next.configuration.syncOverride, null)
+  }
+})

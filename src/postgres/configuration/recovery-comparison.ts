@@ -103,13 +103,18 @@ function conninfoFits(setting: string, input: ComparisonInput): boolean {
   })
 }
 
-/** What is really connected tells more than what is configured; but PostgreSQL hides the password in it. */
+/** What is really connected tells more than what is configured; but PostgreSQL hides the passwords in it. */
 function presentConninfo(setting: string, receiver: ReceiverFact | null): ConnectionKeywords | null {
   if (setting === '') return null
   const configured = parseConninfo(setting)
   const connected = receiver?.conninfo ? parseConninfo(receiver.conninfo) : null
   if (!configured || !connected) return configured
   const { dbname: _dbname, password: _hidden, ...rest } = connected
-  const { dbname, password } = configured
-  return { ...rest, ...(dbname ? { dbname } : {}), ...(password ? { password } : {}) }
+  const { dbname, password, sslpassword } = configured
+  return {
+    ...rest,
+    ...(dbname ? { dbname } : {}),
+    ...(password ? { password } : {}),
+    ...(sslpassword ? { sslpassword } : {}),
+  }
 }

@@ -36,7 +36,7 @@ export async function runPgRewind(
   const restore = restoreOptions(config, version, restoreCommand)
   const own = toolArguments('pg_rewind', config.postgresql.rewindOptions)
   for (const problem of own.problems) log.error(problem)
-  const { password: _hidden, ...open } = source
+  const { password: _hidden, sslpassword: _lent, ...open } = source
   // its report of progress names the moment when it begins to write
   const progress = own.args.includes('--progress') ? [] : ['--progress']
   const args = [
