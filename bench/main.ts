@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 import { Cluster } from '../lab/cluster.ts'
 import { STORE_KINDS } from '../lab/store.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
+import { DIVERGED_COMMITS } from './diverged-commits.ts'
 import { FAULTY_SWITCHOVER } from './faulty-switchover.ts'
 import { destroyOnInterrupt } from './interrupt.ts'
 import type { Figures } from './probe.ts'
@@ -13,7 +14,7 @@ import { type Bench, bootstrap, SCENARIOS } from './scenarios.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
 const USUAL = [...SCENARIOS, ...STORE_TRAPS]
-const ALL = [...USUAL, FAULTY_SWITCHOVER]
+const ALL = [...USUAL, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
 /** Those whose figures depend on the store. */
 const OF_STORES = ['switchover', 'host-lost', 'agent-killed', 'agent-frozen', ...STORE_TRAPS.map(({ name }) => name)]
 
@@ -27,6 +28,7 @@ Measures three members from the outside, as a client sees them.
   --scenario NAME        may be given several times; default: all (${USUAL.map((scenario) => scenario.name).join(', ')})
                          "store" stands for those that depend on the store; a trap runs only on the stores that have it
                          faulty-switchover runs only when named: replication is cut, stalled or late at random
+                         diverged-commits too: the commits reported as lost in a failover against the writer's account
   --repeat N             runs of each scenario that can be repeated (default 5)
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
   --rest-seconds N       how long the agents are watched at rest (default 60)

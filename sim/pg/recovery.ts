@@ -34,6 +34,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
     },
     shutdownCheckpointEnd: async () => (server.files?.state === 'shut down' ? server.files.checkpoint.end : ZERO_LSN),
     lastChange: async () => null,
+    saveDivergedWal: async () => null,
     async rewindSource(upstream, signal) {
       const source = serverOf(local, upstream)
       await pause(local, 3, signal)

@@ -9,7 +9,7 @@ const DEFAULT_DAYS = 14
 const DAY_MS = 86_400_000
 
 /** Section `diverged_wal`. Its directory is outside the data directory, which a rewind or a new copy overwrites. */
-export function divergedWalConfig(section: Section, dataDir: string, place: Place): DivergedWalConfig {
+export function divergedWalConfig(section: Section, dataDir: string, place: Pick<Place, 'cwd'>): DivergedWalConfig {
   const fallback = `${dataDir}.diverged`
   const dir = resolve(place.cwd, section.text('dir') ?? fallback)
   const isInside = dir === dataDir || dir.startsWith(dataDir + sep)

@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/json.ts'
+import { parseProblems } from '../cluster/member-problem.ts'
 import { bytesText } from '../cluster/quantities.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { isTruthy, textForm } from '../cluster/values.ts'
@@ -31,6 +32,7 @@ export async function follow(session: Session, members: readonly Target[], work:
   const heard = new Map(members.map((target) => [target, began]))
   let open = members
   let announced = ''
+  const warned = new Set<string>()
   while (open.length > 0) {
     if (nameList(open) !== announced) terminal.write(`${work.announcement}${nameList(open)}\n`)
     announced = nameList(open)
@@ -53,6 +55,7 @@ export async function follow(session: Session, members: readonly Target[], work:
         )
       } else {
         left.push(target)
+        warnOfProblems(target.name, status)
         details.push(`${target.name}: ${status ? describe(status) : 'no answer'}`)
       }
     }
@@ -67,6 +70,17 @@ export async function follow(session: Session, members: readonly Target[], work:
     }
   }
   line.clear()
+
+  /** A member repeats a failed attempt by itself, and would only look slow. */
+  function warnOfProblems(name: string, status: JsonObject | null): void {
+    for (const { text } of parseProblems(status?.['problems'])) {
+      const warning = `${name}: ${text}`
+      if (warned.has(warning)) continue
+      warned.add(warning)
+      line.clear()
+      log.warning(warning)
+    }
+  }
 
   function giveUp(text: string): void {
     log.warning(text)

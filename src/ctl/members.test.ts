@@ -368,3 +368,12 @@ test('7 a refusal that comes as a page for browsers is told in one line', async 
   const { out } = await world.run('reload', 'orders', 'db2', '--force')
   assert.match(out, /^Failed: .*status code=400, \(Bad Request: The body is <odd>\)$/m)
 })
+
+test('reinit --wait tells of a failed attempt, once', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const failing = { state: 'stopped', problems: [{ code: 'cannot_copy', text: 'directory exists but is not empty' }] }
+  const states = [failing, failing, { state: 'running', replication_state: 'streaming' }]
+  world.answer = ({ method }) => answered(200, method === 'POST' ? 'started' : JSON.stringify(states.shift()))
+  const { err } = await world.run('reinit', 'orders', 'db2', '--force', '--wait')
+  assert.equal(err.match(/db2: directory exists but is not empty/g)?.length, 1)
+})

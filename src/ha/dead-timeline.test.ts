@@ -53,3 +53,17 @@ test('after an ordinary failover nothing is told of a replica that has yet to fo
   await s.cycle()
   assert.deepEqual(s.problems.list, [])
 })
+
+test('a server that does not start for another reason is not said to have diverged', async () => {
+  for (const [obstacle, told] of [
+    ['pg_controldata: error: could not read file: Input/output error', /^a disk error .* kernel log$/],
+    ['use_pg_rewind is off', /^$/],
+  ] as const) {
+    const s = new Scene().leader('b').stopped('shut down')
+    s.server.starts = false
+    s.problems.report('cannot_start', 'PostgreSQL does not start: FATAL: could not create any TCP/IP sockets')
+    Object.assign(s.ha.recovery, { rewindObstacle: async () => obstacle })
+    for (let i = 0; i < 3; i++) await s.cycle()
+    assert.match(s.problems.list.find(({ code }) => code === 'cannot_rewind')?.text ?? '', told)
+  }
+})

@@ -8,6 +8,7 @@ import { noteFollowing } from './recovery/divergence.ts'
 import type { Ha } from './world.ts'
 
 const REASON_MAX = 160
+const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
  * Whether the cluster has left this standby behind: it has WAL of a timeline from beyond the point where the cluster
@@ -36,17 +37,28 @@ export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
 
 /** Tells in the log and in the member key why a server whose data have left the cluster's history is not repaired. */
 export function reportDeadTimeline(ha: Pick<Ha, 'memory' | 'log' | 'postgres' | 'problems'>): void {
-  const { divergence, position, start } = ha.memory
   const { log, problems, postgres } = ha
-  const isOfNoUse = isOnDeadTimeline(ha) || divergence.state === 'failed' || start.failed
-  const isStuck = divergence.obstacle !== null && isOfNoUse
-  const leads = postgres.role === 'primary' || postgres.role === 'promoted'
-  if (!isStuck || leads || divergence.obstacle === null) return void problems.report('cannot_rewind', null)
-  const where =
-    position.timeline === null || position.lsn === null
-      ? ''
-      : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
-  const because = inOneLine(divergence.obstacle, REASON_MAX)
-  const text = `its data${where} are not in the leader's history, and were not repaired: ${because}. A new copy helps: matriarchctl reinit`
+  const text = postgres.role === 'primary' || postgres.role === 'promoted' ? null : unrepairedText(ha)
   if (problems.report('cannot_rewind', text)) log.error(`This member cannot follow the leader: ${text}`)
+}
+
+function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
+  const { divergence, position, start } = ha.memory
+  const hasDiverged = isOnDeadTimeline(ha) || divergence.state === 'failed'
+  if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
+  const because = inOneLine(divergence.obstacle, REASON_MAX)
+  const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
+  if (diskError)
+    return `a disk error (${diskError}) keeps it from rejoining: ${because}. Check the disk and the kernel log`
+  if (hasDiverged) {
+    const where =
+      position.timeline === null || position.lsn === null
+        ? ''
+        : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
+    return `its data${where} are not in the leader's history, and were not repaired: ${because}. A new copy helps: matriarchctl reinit`
+  }
+  // A failed start alone proves no divergence, least of all where its reason is known to be another.
+  const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
+  if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
+  return `PostgreSQL does not start, and cannot be rewound: ${because}. If its timeline has diverged, a new copy helps: matriarchctl reinit`
 }

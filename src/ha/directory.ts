@@ -9,7 +9,7 @@ import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { type Cycle, holdsLock, inStore, logLockOwner } from './world.ts'
 
 const INCOMPLETE =
-  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. A new copy helps: matriarchctl reinit'
+  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. A new copy helps: matriarchctl reinit'
 
 /** An empty or unreadable data directory (spec ha.md 3.7). `null`: there is one. */
 export async function missingData(c: Cycle): Promise<CycleResult | null> {

@@ -31,3 +31,17 @@ test('a replica that must not stream, or has no leader, has no such problem', as
     assert.deepEqual(s.problems.list, [])
   }
 })
+
+test('a replica that waits for its apply delay is not told to make a new copy', async () => {
+  const s = new Scene().leader('b')
+  s.server.streams = false
+  const seen = await s.ha.sql.observe(new AbortController().signal)
+  assert.ok(seen.kind === 'observed')
+  Object.assign(s.ha.sql, {
+    observe: async () => ({ ...seen, observation: { ...seen.observation, replayDelayed: true } }),
+  })
+  await s.cycle()
+  s.nowMs += 31_000
+  await s.cycle()
+  assert.deepEqual(s.problems.list, [])
+})

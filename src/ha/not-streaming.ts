@@ -30,6 +30,9 @@ export function reportNotStreaming(
   const isExpected =
     seen.inRecovery &&
     !seen.hasRestoreCommand &&
+    // PostgreSQL asks for WAL only when it has replayed what it has. A new copy would destroy the delayed data.
+    !seen.replayDelayed &&
+    !seen.replayPaused &&
     leader?.data.state === 'running' &&
     leader.name !== name &&
     !isNostream(identity().tags)

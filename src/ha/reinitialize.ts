@@ -15,7 +15,7 @@ export interface ReinitializeRequest {
 
 /** Throws this member's data away and copies it anew, on the operator's order (spec ha.md 13.3). */
 export async function reinitialize(
-  ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions'>,
+  ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery'>,
   request: ReinitializeRequest,
   signal: AbortSignal,
 ): Promise<RequestAnswer> {

@@ -1,3 +1,4 @@
+import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { Timeline, TimelineSwitch } from '../cluster/timeline.ts'
 import type { Upstream } from './upstream.ts'
@@ -17,6 +18,11 @@ export interface Recovery {
   rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource>
   /** Asks the server itself, whether or not an agent is with it. */
   roleOf(upstream: Upstream, signal: AbortSignal): Promise<ServerRole>
+  /**
+   * Counts and saves the commits of the stopped server that the leader does not have. It ends in bounded time, and a failure is
+   * part of the report. @returns `null`: there are none, or they have been reported already
+   */
+  saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null>
   rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome>
   /** Crash recovery in single-user mode: afterwards pg_rewind accepts the data. */
   recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'>

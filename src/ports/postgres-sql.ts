@@ -61,6 +61,8 @@ export interface Observation {
   readonly replayedLsn: Lsn
   readonly replayedAt: string | null
   readonly replayPaused: boolean
+  /** Replay waits for `recovery_min_apply_delay`. Until it goes on, PostgreSQL starts no new WAL receiver. */
+  readonly replayDelayed?: true
   /** As PostgreSQL prints it. */
   readonly postmasterStartTime: string
   readonly walReceiver: {

@@ -39,6 +39,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(insight.isServerSuspended() ? { suspended: true } : {}),
       ...(now.isClosed ? { closed: true } : {}),
       ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
+      ...(observation?.replayDelayed ? { replay_delayed: true } : {}),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
         of,

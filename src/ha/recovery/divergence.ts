@@ -1,3 +1,4 @@
+import type { Lsn } from '../../cluster/lsn.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { Recovery } from '../../ports/postgres-recovery.ts'
@@ -13,8 +14,8 @@ import type { Loss } from './compare-histories.ts'
 export interface Divergence {
   /** `checkpointed`: a primary whose first checkpoint after its promotion is done. `check`: ask when the leader can be asked. */
   readonly state: 'idle' | 'checkpointed' | 'check' | 'needed' | 'not-needed' | 'done' | 'failed'
-  /** The leader whose history was compared, and its timeline then. */
-  readonly source: { readonly name: string; readonly timeline: Timeline } | null
+  /** The leader whose history was compared, its timeline then, and where it left the local timeline. */
+  readonly source: { readonly name: string; readonly timeline: Timeline; readonly fork?: Lsn | null } | null
   /** The histories differ though their timelines have one number. */
   readonly numberUsedTwice: boolean
   /** What the comparison found that the leader never had. */
@@ -23,13 +24,15 @@ export interface Divergence {
   readonly obstacle: string | null
   /** Failed attempts to repair, one after the other. */
   readonly failures: number
+  /** The last rewind failed, and no setting allowed a new copy in its place. */
+  readonly awaitsRemoval: boolean
   /** No further attempt before that moment. */
   readonly retryAt: Instant
   /** Background checkpoint after a promotion. */
   readonly checkpoint: 'none' | 'running' | 'done' | 'failed'
 }
 
-const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, retryAt: LONG_AGO } as const
+const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
 
 export const NO_DIVERGENCE: Divergence = {
   state: 'idle',
@@ -94,6 +97,20 @@ export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obsta
   const loops = Math.min(2 ** failures, PAUSE_MAX_LOOPS)
   const retryAt = later(now, loops * memory.settings.loopWaitMs)
   change(memory, { state: 'failed', obstacle, failures: failures + 1, retryAt })
+}
+
+export function noteDataKept(memory: Known): void {
+  change(memory, { awaitsRemoval: true })
+}
+
+/**
+ * A failed rewind is tried again after its pause, and at once when a setting has come to allow a new copy. It begins with a
+ * comparison: the leader may be another one by now, and data are never removed for an old finding.
+ */
+export function reopenFailedRepair(memory: Known, mayRemove: boolean, now: Instant): void {
+  const { state, awaitsRemoval, retryAt } = memory.divergence
+  if (awaitsRemoval && mayRemove) change(memory, { state: 'check', awaitsRemoval: false, retryAt: LONG_AGO })
+  else if (state === 'failed' && now >= retryAt) change(memory, { state: 'check' })
 }
 
 /** The repaired server has been started. */

@@ -150,3 +150,39 @@ test('5.1 a standby that cannot start is started once in loop_wait, though its e
   await s.cycle()
   assert.equal(starts(), before + 1)
 })
+
+test('the diverged WAL is saved before a rewind and before a new copy', async () => {
+  for (const [canRewind, repair] of [
+    [true, 'rewind'],
+    [false, 'clone'],
+  ] as const) {
+    const s = diverged()
+    s.server.canRewind = canRewind
+    const saves: unknown[] = []
+    Object.assign(s.ha.recovery, {
+      removeOnDivergedTimelines: true,
+      async saveDivergedWal({ knownFork }: { readonly knownFork: number }) {
+        saves.push({ knownFork, isRepaired: s.did(repair) })
+        return null
+      },
+    })
+    await s.cycle()
+    assert.deepEqual(saves, [{ knownFork: 900, isRepaired: false }])
+    assert.ok(s.did(repair))
+  }
+})
+
+test('remove_data_directory_on_rewind_failure acts when it is set after the rewind has failed', async () => {
+  for (const starts of [false, true]) {
+    const s = diverged()
+    Object.assign(s.server, { starts, streams: false })
+    Object.assign(s.ha.recovery, { rewind: async () => ({ kind: 'failed', reason: 'no', sourceHealthy: true }) })
+    const removes = async (): Promise<boolean> => {
+      for (let i = 0; i < 4; i++) await s.cycle()
+      return s.said('WARNING remove_data_directory_on_rewind_failure is set')
+    }
+    assert.equal(await removes(), false)
+    Object.assign(s.ha.recovery, { removeOnRewindFailure: true })
+    assert.equal(await removes(), true)
+  }
+})

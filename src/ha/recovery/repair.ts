@@ -14,11 +14,14 @@ import {
   compareAgainWith,
   forgetDivergence,
   noteComparison,
+  noteDataKept,
   noteFailedRepair,
   noteObstacle,
   noteRepaired,
+  reopenFailedRepair,
 } from './divergence.ts'
 import { isRepairDue, planRepair, type RepairFacts, type RepairMeans } from './repair-plan.ts'
+import { saveDivergedWal } from './save-wal.ts'
 import { noteCrashRecovery } from './start.ts'
 
 /** What taking back data that have left the leader's history takes. */
@@ -36,6 +39,8 @@ export async function repairDivergence(c: RepairScope): Promise<CycleResult | nu
   if (!source) return null
   const name = upstreamName(source)
   compareAgainWith(c.memory, name)
+  if (c.memory.divergence.awaitsRemoval && !c.settings.paused)
+    reopenFailedRepair(c.memory, removalSetting(c) !== null, c.clock.now())
   if (c.memory.divergence.state === 'check') await compareWith(c, source)
   const facts = repairFacts(c)
   if (!isRepairDue(facts)) return null
@@ -118,7 +123,11 @@ async function compareWith(
   const lastChange = found.needed && !local.inRecovery ? await recovery.lastChange(local, c.signal) : null
   const loss = lossOf(local, found, { end, lastChange })
   const numberUsedTwice = found.because === 'number-used-twice'
-  noteComparison(memory, found.needed, { source: { name, timeline: leader.timeline }, numberUsedTwice, loss })
+  noteComparison(memory, found.needed, {
+    source: { name, timeline: leader.timeline, fork: found.switchpoint },
+    numberUsedTwice,
+    loss,
+  })
   journal.record({
     kind: 'decided',
     what: found.needed ? 'history diverged' : 'history is a prefix of the leader',
@@ -168,6 +177,8 @@ async function rewind(
     log.info(`Waiting for checkpoint on ${name} before rewind`)
     return false
   }
+  await saveDivergedWal(ha, source, 'pg_rewind', signal)
+  if (signal.aborted) return false
   const outcome = await recovery.rewind(source, signal)
   const reason = outcome.kind === 'done' ? {} : { reason: outcome.reason }
   did(ha, 'pg_rewind', { source: name, outcome: outcome.kind, ...reason })
@@ -186,20 +197,24 @@ async function rewind(
     if ((await recovery.rewindObstacle(signal)) === null) return false
   }
   noteFailedRepair(memory, outcome.reason, clock.now())
-  await removeAfterFailedRewind(ha)
+  await removeAfterFailedRewind(ha, source, signal)
   return true
+}
+
+function removalSetting({ recovery }: Pick<Ha, 'recovery'>): string | null {
+  if (recovery.removeOnRewindFailure) return 'remove_data_directory_on_rewind_failure'
+  return recovery.removeOnDivergedTimelines ? 'remove_data_directory_on_diverged_timelines' : null
 }
 
 async function removeAfterFailedRewind(
   c: Pick<Ha, 'memory' | 'dataDirectory' | 'journal' | 'log' | 'recovery'>,
+  source: Upstream,
+  signal: AbortSignal,
 ): Promise<void> {
-  const { recovery, dataDirectory, log } = c
-  const option = recovery.removeOnRewindFailure
-    ? 'remove_data_directory_on_rewind_failure'
-    : recovery.removeOnDivergedTimelines
-      ? 'remove_data_directory_on_diverged_timelines'
-      : null
-  if (!option) return
+  const { dataDirectory, log } = c
+  const option = removalSetting(c)
+  if (!option) return noteDataKept(c.memory)
+  await saveDivergedWal(c, source, option, signal)
   log.warning(`${option} is set. removing...`)
   noteLoss(c, option)
   await dataDirectory.remove()
@@ -208,7 +223,7 @@ async function removeAfterFailedRewind(
 
 /** Throws the data directory away and copies it anew; but not as long as there is nobody to copy from. */
 export async function reinitializeFrom(
-  ha: CopyScope,
+  ha: CopyScope & Pick<Ha, 'recovery'>,
   source: Upstream,
   signal: AbortSignal,
   basebackupOnly = false,
@@ -222,6 +237,10 @@ export async function reinitializeFrom(
   }
   const limitMs = ha.memory.settings.retryTimeoutMs
   await ha.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs }, signal)
+  // The source may be a replica that is still on the old timeline.
+  const leader = ha.memory.store.view && leaderMember(ha.memory.store.view)
+  await saveDivergedWal(ha, leader ? { kind: 'member', member: leader } : source, 'new copy', signal)
+  if (signal.aborted) return false
   return cloneAndFollow(ha, source, signal, { basebackupOnly })
 }
 

@@ -564,6 +564,7 @@ export class Scene {
         }),
         shutdownCheckpointEnd: async (): Promise<Lsn> => lsn(server.lsn),
         lastChange: async () => null,
+        saveDivergedWal: async () => null,
         rewindSource: async () => server.rewindSource,
         roleOf: async () => server.remoteRole,
         rewind: async () => act('rewind', { kind: 'done' }),

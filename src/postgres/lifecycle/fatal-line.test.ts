@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fatalLine } from './fatal-line.ts'
+
+test('the reason of a failed start is found in each log format, without what only ended a session', () => {
+  for (const line of [
+    '2026-03-02 03:12:40 UTC [7] PANIC:  could not open "a": Read-only file system',
+    '2026-03-02 03:12:40 UTC,,,7,,6.7,1,,,,0,PANIC,42501,"could not open ""a"": Read-only file system",,,',
+    '{"pid":7,"error_severity":"PANIC","state_code":"42501","message":"could not open \\"a\\": Read-only file system"}',
+  ]) {
+    const log = `${line}\n[8] FATAL:  the database system is starting up\n[6] LOG:  database system is shut down\n`
+    assert.equal(fatalLine(log), 'PANIC: could not open "a": Read-only file system')
+  }
+  assert.equal(fatalLine('[6] LOG:  database system is shut down'), null)
+})
+
+test('a password in the line is hidden', () => {
+  for (const quoted of ["host=a password='very secret'", 'postgres://app:secret@db/x'])
+    assert.match(fatalLine(`FATAL:  invalid value "${quoted}"`) ?? '', /^FATAL: invalid value (?!.*secret)/)
+})
