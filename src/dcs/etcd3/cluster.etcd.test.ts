@@ -88,8 +88,7 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
     const seen = await view(a)
     const [first, second] = servers
     await Promise.all([first?.kill(), second?.kill()])
-    // For an election time-out the last one may believe that it leads, and prolong leases. No harm: whoever is elected
-    // after it gives every lease its whole ttl again.
+    // For an election time-out the last one may believe that it leads.
     await pause(1500)
     const outcome = await a.store.renew(seen, budget(3000))
     assert.equal(outcome.kind, 'unknown', JSON.stringify(outcome))
@@ -139,7 +138,7 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
     if (winners[0]) assert.equal(leader?.name, ['a', 'b', 'c'][racers.indexOf(winners[0])])
   })
 
-  test('a member at rest costs one keep-alive for each cycle and nothing else', async () => {
+  test('a member at rest costs one keep-alive for each cycle, the leader one read besides, and nothing else', async () => {
     const [a, b] = [await join('a'), await join('b')]
     await a.store.acquire(budget(3000))
     const cycle = async ({ store }: MadeStore, holds: boolean): Promise<void> => {
@@ -172,6 +171,6 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
         .map(([name, count]) => [name, count - (before[name] ?? 0)] as const)
         .filter(([, count]) => count > 0),
     )
-    assert.deepEqual(spent, { LeaseKeepAlive: 2 * cycles })
+    assert.deepEqual(spent, { LeaseKeepAlive: 2 * cycles, Range: cycles })
   })
 })

@@ -92,6 +92,7 @@ export class Connection {
       case 'behind':
         return false
       case 'other-cluster':
+        this.token = null
         this.replaced()
         break
       case 'fine':
@@ -105,6 +106,7 @@ export class Connection {
   forgetTerm(): void {
     this.#log.warning('All etcd servers have a lower term than before: the store was restored or replaced')
     this.#terms.forget()
+    this.token = null
     this.replaced()
   }
 

@@ -30,7 +30,7 @@ test('3.2 every error answer has one meaning, by its text first and its code nex
     [504, '{"Error":"context deadline exceeded","Code":4}', 'later'],
     [412, '{"error":"etcdserver: not leader","code":9}', 'later'],
     [429, '{"error":"etcdserver: too many requests","code":8}', 'later'],
-    [429, '{"error":"etcdserver: mvcc: database space exceeded","code":8}', 'later'],
+    [429, '{"error":"etcdserver: mvcc: database space exceeded","code":8}', 'no'],
     [400, '{"error":"etcdserver: duplicate key given in txn request","code":3}', 'no'],
     [500, '{"error":"etcdserver: not a primary lessor","message":" not a primary lessor ","code":2}', 'elsewhere'],
     [500, '{"error":"something","code":2}', 'unclear'],

@@ -1,4 +1,5 @@
 import { isObject, type Json } from '../../cluster/json.ts'
+import { inOneLine } from '../../cluster/values.ts'
 import { firstDocument } from './wire.ts'
 
 /** gRPC status codes, as far as etcd uses them. */
@@ -29,7 +30,10 @@ export const TEXT = {
   permissionDenied: 'etcdserver: permission denied',
   invalidToken: 'etcdserver: invalid auth token',
   authRevisionOld: 'etcdserver: revision of auth store is old',
+  noSpace: 'etcdserver: mvcc: database space exceeded',
 } as const
+
+const PLAIN_TEXT_MAX = 200
 
 /** Texts that decide by themselves: releases and the gateway give them different codes (spec dcs.md 3.2). */
 const CODE_OF_TEXT: Readonly<Record<string, number>> = {
@@ -62,6 +66,8 @@ export type Meaning = 'elsewhere' | 'later' | 'token' | 'no' | 'unclear'
 
 export function meaning(error: ServerError): Meaning {
   if (needsToken(error)) return 'token'
+  // It has the code of "too many requests", but lasts until an operator disarms the alarm.
+  if (error.message.includes(TEXT.noSpace)) return 'no'
   switch (error.code) {
     case CODE.unavailable:
       return 'elsewhere'
@@ -94,12 +100,14 @@ export function readServerError(status: number, body: string): ServerError {
   const document = firstDocument(body)
   const error = document ? errorFrom(document) : null
   if (error) return error
+  const text = inOneLine(body.trim(), PLAIN_TEXT_MAX)
+  const message = `HTTP status ${status}${text === '' ? '' : `: ${text}`}`
   // What a proxy or an overloaded gateway says by its status alone.
-  if (status === 429) return { code: CODE.resourceExhausted, message: 'HTTP status 429' }
+  if (status === 429) return { code: CODE.resourceExhausted, message }
   if (status === 502 || status === 503 || status === 504) {
-    return { code: CODE.unavailable, message: `HTTP status ${status}` }
+    return { code: CODE.unavailable, message }
   }
-  return { code: CODE.unknown, message: `HTTP status ${status}` }
+  return { code: CODE.unknown, message }
 }
 
 /**

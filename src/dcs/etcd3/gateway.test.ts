@@ -261,3 +261,39 @@ test('a caller who gives up does not make the copy doubtful, nor the log loud', 
   assert.equal((await made.store.load(budget(500))).kind, 'done')
   assert.deepEqual(etcd.callsTo('/kv/txn'), [])
 })
+
+test('a refusal in plain text is passed on', async () => {
+  const etcd = await cluster(1)
+  const { store } = await client(etcd)
+  const body = 'CommonName of client sending a request against gateway will be ignored and not used as expected\n'
+  etcd.fault = () => ({ kind: 'status', status: 400, body })
+  assert.match(JSON.stringify(await store.writeConfig({}, null, budget(2000))), /HTTP status 400: CommonName of client/)
+})
+
+test('a user who may not list the etcd members goes on with the configured hosts', async () => {
+  const etcd = await cluster(1)
+  etcd.fault = ({ path }) => {
+    if (path === '/v3/auth/authenticate') return { kind: 'status', status: 200, body: '{"token":"t"}' }
+    const body = '{"code":7,"message":"etcdserver: permission denied"}'
+    return path === '/v3/cluster/member/list' ? { kind: 'status', status: 403, body } : null
+  }
+  const { store, log } = await client(etcd, { username: 'app', password: 'secret' })
+  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.ok(log.has('permission denied'))
+})
+
+test('a keep-alive from before a change of the etcd leader does not count, though the key is still there', async () => {
+  const etcd = await cluster(1)
+  const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING })
+  opened.push(store)
+  assert.equal((await store.acquire(budget(2000))).kind, 'done')
+  const loaded = await store.load(budget(2000))
+  assert.ok(loaded.kind === 'done')
+  const answer = (body: object) => ({ kind: 'status', status: 200, body: JSON.stringify(body) }) as const
+  etcd.fault = ({ path, body }) => {
+    const kvs = [{ key: body['key'], value: btoa('a'), lease: loaded.value.leader?.session }]
+    if (path === '/v3/kv/range') return answer({ header: { raft_term: '101' }, kvs })
+    return path === '/v3/lease/keepalive' ? answer({ result: { header: { raft_term: '100' }, TTL: '30' } }) : null
+  }
+  assert.equal((await store.renew(loaded.value, budget(900))).kind, 'unknown')
+})

@@ -5,7 +5,7 @@ import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import { atMost, type Division, divide, leastTryMs, Pauses, timeLeftMs } from '../budget.ts'
 import type { Attempt, Connection } from './connection.ts'
-import { meaning, needsToken, type ServerError } from './errors.ts'
+import { isLeaseNotFound, meaning, needsToken, type ServerError } from './errors.ts'
 import type { Session } from './session.ts'
 import { isDue, type Topology } from './topology.ts'
 import type { Header } from './wire.ts'
@@ -58,11 +58,12 @@ export class Gateway {
   async call(path: string, body: JsonObject, budget: Budget, effort: Effort): Promise<CallOutcome> {
     this.#refreshWhenDue()
     const { clock, random } = this.#deps
-    const progress: Progress = { doubtful: false, reason: 'no time left', loginsTried: new Set() }
+    const progress: Progress = { doubtful: false, wasSilent: false, reason: 'no time left', loginsTried: new Set() }
     const pauses = new Pauses(random)
     for (;;) {
       const outcome = await this.#pass(path, body, budget, progress)
       if (outcome) return outcome
+      if (!budget.signal.aborted || clock.now() >= budget.deadline) this.#doubtToken(progress)
       const pauseMs = pauses.next()
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       this.#rediscover(budget)
@@ -71,6 +72,14 @@ export class Gateway {
     // A caller who no longer wants to know says nothing about the store.
     if (!budget.signal.aborted || clock.now() >= budget.deadline) this.failedHard()
     return { kind: 'unreachable', reason: progress.reason, doubtful: progress.doubtful }
+  }
+
+  /** A rebuilt or restored etcd does not refuse an old token: it waits for the Raft index in it, and the request hangs. */
+  #doubtToken(progress: Progress): void {
+    if (!progress.wasSilent) return
+    this.#deps.connection.token = null
+    progress.wasSilent = false
+    progress.loginsTried.clear()
   }
 
   /** Each endpoint once. @returns `null` when none gave an answer that settles the call */
@@ -91,6 +100,7 @@ export class Gateway {
       }
       if (attempt.kind === 'lost') {
         progress.doubtful ||= attempt.sent
+        progress.wasSilent ||= attempt.sent
         progress.reason = `${endpoint}: ${attempt.reason}`
         if (budget.signal.aborted && clock.now() < budget.deadline) return null
         this.#complain(endpoint, attempt.reason)
@@ -98,6 +108,7 @@ export class Gateway {
         continue
       }
       progress.reason = `${endpoint}: ${attempt.error.message}`
+      if (!isLeaseNotFound(attempt.error)) this.#complain(endpoint, attempt.error.message)
       switch (meaning(attempt.error)) {
         case 'no':
         case 'token':
@@ -105,7 +116,6 @@ export class Gateway {
         case 'unclear':
         case 'elsewhere':
           // Such as "no leader" or "request timed out": the proposal may have been accepted all the same.
-          this.#complain(endpoint, attempt.error.message)
           progress.doubtful = true
           break
         case 'later':
@@ -155,7 +165,8 @@ export class Gateway {
     if (progress.loginsTried.has(attempt.error.message)) return attempt
     progress.loginsTried.add(attempt.error.message)
     const login = await session.login(budget, [endpoint])
-    if (login.kind === 'unreachable') return { kind: 'lost', reason: login.reason, sent: false, stale: false }
+    if (login.kind === 'unreachable')
+      return { kind: 'lost', reason: login.reason, sent: false, stale: false, behind: login.behind }
     if (login.kind === 'wrong') log.error(login.text)
     if (login.kind !== 'ready') return attempt
     return this.#try(endpoint, path, body, budget, division, progress)
@@ -192,6 +203,8 @@ export class Gateway {
 /** What the attempts of one call have in common. */
 interface Progress {
   doubtful: boolean
+  /** A server took a request and gave no usable answer. */
+  wasSilent: boolean
   reason: string
   readonly loginsTried: Set<string>
 }

@@ -5,17 +5,28 @@ import type { Log } from '../../ports/log.ts'
 import { isLeaseNotFound, type ServerError } from './errors.ts'
 import type { Gateway } from './gateway.ts'
 import { readKeepAlive } from './kv.ts'
-import { int64 } from './wire.ts'
+import { encode, type Header, int64, type KeyValue, readKeyValues } from './wire.ts'
 
 /** The lease as the store last confirmed it. */
 export interface HeldLease extends Lease {
   readonly id: string
+  /** The Raft term of the server that confirmed it. */
+  readonly raftTerm: bigint | null
 }
 
 export type LeaseOutcome =
-  | ({ readonly kind: 'held' } & HeldLease)
+  /** `present`: the key as the majority has it, where that was asked. */
+  | ({ readonly kind: 'held'; readonly present?: KeyValue | null } & HeldLease)
   | { readonly kind: 'error'; readonly error: ServerError }
   | { readonly kind: 'unreachable'; readonly reason: string }
+
+/**
+ * An etcd leader answers keep-alives by itself, and one whose disk hangs goes on doing so after it was replaced. A keep-alive counts
+ * only if a later answer that needs the majority has the same term: any successor starts every lease anew after that.
+ */
+export function isBackedBy({ raftTerm }: HeldLease, majority: Header): boolean {
+  return raftTerm === null || majority.raftTerm === null || raftTerm >= majority.raftTerm
+}
 
 /**
  * The one lease of this process: the leader key and the member key live on it. Never revoked: after a restart a new
@@ -74,13 +85,26 @@ export class OwnLease {
       case 'answer':
         {
           const lastsMs = readKeepAlive(outcome.answer) * 1000
-          if (lastsMs > 0) return this.#confirmed({ id: held.id, sentAt: outcome.sentAt, lastsMs })
+          if (lastsMs > 0)
+            return this.#confirmed({ id: held.id, sentAt: outcome.sentAt, lastsMs, raftTerm: outcome.header.raftTerm })
         }
         break
     }
     this.#log.info('The lease has expired in the store, asking for a new one')
     this.forget(held.id)
     return this.#grantOnce(budget)
+  }
+
+  /** A keep-alive that the majority backs, by a linearizable read of `key`. */
+  async refreshWithMajority(key: string, budget: Budget): Promise<LeaseOutcome> {
+    // Each further round takes another election in etcd, and the budget ends them.
+    for (;;) {
+      const held = await this.refresh(budget)
+      if (held.kind !== 'held') return held
+      const read = await this.#gateway.call('/kv/range', { key: encode(key) }, budget, 'persist')
+      if (read.kind !== 'answer') return read
+      if (isBackedBy(held, read.header)) return { ...held, present: readKeyValues(read.answer['kvs'])[0] ?? null }
+    }
   }
 
   /** Two callers at once must not end up with two leases. */
@@ -101,7 +125,7 @@ export class OwnLease {
     const lastsMs = Number(int64(outcome.answer['TTL'])) * 1000
     if (id === '0' || lastsMs <= 0)
       return { kind: 'unreachable', reason: 'the answer to a lease request has no lease in it' }
-    const held = { id, sentAt: outcome.sentAt, lastsMs }
+    const held = { id, sentAt: outcome.sentAt, lastsMs, raftTerm: outcome.header.raftTerm }
     // Granted for a ttl that is no longer wanted: good enough for now, the next refresh asks again.
     if (ttlMs === this.#timing.ttlMs) this.#held = held
     return { kind: 'held', ...held }

@@ -47,12 +47,12 @@ const on = (path: string, fault: Fault, times = Number.POSITIVE_INFINITY) => {
   return (call: Call): Fault | null => (call.path.endsWith(path) && left-- > 0 ? fault : null)
 }
 
-test('3.2 a renewal at rest is one keep-alive and nothing else', async () => {
+test('3.2 a renewal at rest is one keep-alive, one read by the majority, and nothing else', async () => {
   const { etcd, a, seen } = await leader()
   for (let i = 0; i < 3; i += 1) assert.equal((await a.store.renew(seen, budget(2000))).kind, 'done')
   assert.deepEqual(
     etcd.calls.map(({ path }) => path),
-    Array(3).fill('/v3/lease/keepalive'),
+    Array.from({ length: 3 }, () => ['/v3/lease/keepalive', '/v3/kv/range']).flat(),
   )
 })
 

@@ -2,8 +2,16 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { until } from '../../../lab/wait.ts'
 import { type Certificates, makeCertificates } from '../../../test/support/certificates.ts'
-import { EtcdProcess, hasEtcd, hasEtcdctl, startCluster } from '../../../test/support/etcd-process.ts'
+import {
+  EtcdProcess,
+  hasEtcd,
+  hasEtcdctl,
+  post,
+  startCluster,
+  whenHealthy,
+} from '../../../test/support/etcd-process.ts'
 import { type MadeStore, makeStore, type StoreWish, TIMING } from '../../../test/support/etcd-store.ts'
 import { budget } from '../../../test/support/real.ts'
 
@@ -22,6 +30,15 @@ function etcdctl(url: string, ...args: readonly string[]): void {
   })
 }
 
+function enableAuthentication(server: EtcdProcess): void {
+  etcdctl(server.url, 'user', 'add', 'root:root-secret')
+  etcdctl(server.url, 'user', 'add', 'patroni:secret')
+  etcdctl(server.url, 'role', 'add', 'patroni')
+  etcdctl(server.url, 'role', 'grant-permission', 'patroni', '--prefix=true', 'readwrite', '/service/batman/')
+  etcdctl(server.url, 'user', 'grant-role', 'patroni', 'patroni')
+  etcdctl(server.url, 'auth', 'enable')
+}
+
 const missing = hasEtcd() ? (hasEtcdctl() ? false : 'etcdctl is not installed') : 'etcd is not installed'
 
 describe('etcd with authentication', { skip: missing }, () => {
@@ -29,12 +46,7 @@ describe('etcd with authentication', { skip: missing }, () => {
   before(async () => {
     const [first] = await startCluster(1, ['--auth-token-ttl', '2'])
     server = first as EtcdProcess
-    etcdctl(server.url, 'user', 'add', 'root:root-secret')
-    etcdctl(server.url, 'user', 'add', 'patroni:secret')
-    etcdctl(server.url, 'role', 'add', 'patroni')
-    etcdctl(server.url, 'role', 'grant-permission', 'patroni', '--prefix=true', 'readwrite', '/service/batman/')
-    etcdctl(server.url, 'user', 'grant-role', 'patroni', 'patroni')
-    etcdctl(server.url, 'auth', 'enable')
+    enableAuthentication(server)
   })
   after(async () => {
     await Promise.all(opened.splice(0).map(({ store }) => store.close()))
@@ -81,6 +93,29 @@ describe('etcd with authentication', { skip: missing }, () => {
     assert.deepEqual(outcome, { kind: 'refused', reason: 'etcdserver: permission denied' })
     assert.equal((await made.store.load(budget(3000))).kind, 'unknown')
   })
+})
+
+test('a member logs in again after etcd was rebuilt, where its old token gets no answer', {
+  skip: missing,
+}, async (t) => {
+  const server = (await startCluster(1, ['--bcrypt-cost', '4']))[0] as EtcdProcess
+  t.after(() => server.remove())
+  // The old server gets a higher Raft term and index than the new one will reach.
+  for (let i = 0; i < 200; i += 1) await post(`${server.url}/v3/kv/put`, '{"key":"eA=="}')
+  await server.kill()
+  server.restart()
+  await whenHealthy(server)
+  enableAuthentication(server)
+  const section = { hosts: [`127.0.0.1:${server.clientPort}`], username: 'patroni', password: 'secret' }
+  const { store } = makeStore({ section, mode: 'client', timing: TIMING })
+  t.after(() => store.close())
+  assert.equal((await store.start(budget(10_000).signal)).kind, 'ready')
+  await server.kill()
+  server.wipe()
+  server.restart()
+  await whenHealthy(server)
+  enableAuthentication(server)
+  await until('it writes', 20_000, async () => (await store.writeConfig({}, null, budget(3000))).kind === 'done')
 })
 
 describe('etcd with TLS', { skip: hasEtcd() ? false : 'etcd is not installed' }, () => {

@@ -11,7 +11,8 @@ export type LoginOutcome =
   /** The server says that the credentials are wrong. */
   | { readonly kind: 'wrong'; readonly text: string }
   | { readonly kind: 'not-configured' }
-  | { readonly kind: 'unreachable'; readonly reason: string }
+  /** `behind`: the server answered with a lower Raft term than is known. */
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly behind: boolean }
 
 /** Keeps the token that stands for user name and password. */
 export class Session {
@@ -65,6 +66,7 @@ export class Session {
     }
     const body = { name: this.#credentials.username, password: this.#credentials.password }
     let reason = 'no time left'
+    let behind = false
     const division = divide(timeLeftMs(this.#clock, budget), candidates.length, this.#leastMs())
     for (const endpoint of division ? candidates.slice(0, division.endpoints) : []) {
       const limits = { ...atMost(this.#clock, budget, division?.perTryMs ?? 0), connectMs: division?.connectMs ?? 0 }
@@ -81,8 +83,9 @@ export class Session {
           return { kind: 'wrong', text: `Etcd3 authentication failed: ${attempt.error.message}` }
         }
       }
+      behind = attempt.kind === 'lost' && attempt.behind === true
       reason = attempt.kind === 'lost' ? attempt.reason : attempt.error.message
     }
-    return { kind: 'unreachable', reason }
+    return { kind: 'unreachable', reason, behind }
   }
 }

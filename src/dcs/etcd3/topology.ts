@@ -5,7 +5,7 @@ import type { Log } from '../../ports/log.ts'
 import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn } from '../etcd/bootstrap.ts'
 import type { EtcdOptions } from '../etcd/options.ts'
 import type { Connection } from './connection.ts'
-import { needsToken, type ServerError } from './errors.ts'
+import { needsToken, type ServerError, TEXT } from './errors.ts'
 import { type Dialect, readVersion } from './version.ts'
 
 export type DiscoveryOutcome =
@@ -126,6 +126,8 @@ export class Topology {
       case 'lost':
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.reason}` }
       case 'error':
+        if (attempt.error.message.includes(TEXT.permissionDenied) && this.#connection.token !== null)
+          return this.#withoutList(version.dialect, attempt.error)
         if (needsToken(attempt.error)) return { kind: 'token-wanted', error: attempt.error }
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.error.message}` }
       case 'answer': {
@@ -139,6 +141,13 @@ export class Topology {
         return { kind: 'members', dialect: version.dialect, urls }
       }
     }
+  }
+
+  /** Some etcd releases list their members only for root. */
+  #withoutList(dialect: Dialect, { message }: ServerError): Found {
+    if (this.#current === null)
+      this.#deps.log.warning(`etcd does not list its members (${message}): using the configured hosts`)
+    return { kind: 'members', dialect, urls: this.#configured }
   }
 
   async #askVersion(

@@ -93,16 +93,19 @@ export class Etcd3Tree implements Tree {
     return this.#parts.writes.write(write, budget)
   }
 
-  /** One keep-alive, however many keys live on the lease; whether this one does, the copy in memory knows. */
+  /** One keep-alive, however many keys live on the lease; whether this one does, the copy in memory knows. For the lock the majority is asked. */
   async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
-    const { member } = this.#parts
+    const { member, prefix } = this.#parts
     if (!member) return { kind: 'not-held' }
-    const lease = await (held.always ? member.lease.refresh(budget) : member.lease.ensure(budget))
+    const lease = await (held.always
+      ? member.lease.refreshWithMajority(prefix + held.key, budget)
+      : member.lease.ensure(budget))
     if (lease.kind === 'error') return { kind: 'forbidden', reason: lease.error.message }
     if (lease.kind === 'unreachable') return { kind: 'unknown', reason: lease.reason }
     const now = member.mirror.ready ? member.mirror.cache.get(held.key) : held
-    const { id, sentAt, lastsMs } = lease
+    const { id, sentAt, lastsMs, present } = lease
     if (now?.text !== held.text || now.session !== id) return { kind: 'not-held' }
+    if (present !== undefined && (present?.value !== held.text || present.lease !== id)) return { kind: 'not-held' }
     return { kind: 'kept', lease: { sentAt, lastsMs } }
   }
 

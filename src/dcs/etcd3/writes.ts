@@ -1,4 +1,5 @@
 import { version } from '../../cluster/stored.ts'
+import { KEYS } from '../../cluster/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import type { Mirror } from '../tree/mirror.ts'
@@ -7,9 +8,9 @@ import type { Write, WriteOutcome } from '../tree/tree.ts'
 import { isLeaseNotFound } from './errors.ts'
 import type { CallOutcome, Gateway } from './gateway.ts'
 import { put, rangeOfPrefix, readVerdict, transaction } from './kv.ts'
-import type { OwnLease } from './lease.ts'
+import { type HeldLease, isBackedBy, type OwnLease } from './lease.ts'
 import { asChange } from './reading.ts'
-import { encode, type KeyValue } from './wire.ts'
+import { encode, type Header, type KeyValue } from './wire.ts'
 
 /** What only a member has. */
 interface Member {
@@ -34,15 +35,14 @@ export class Writes {
   /** On our lease where that is wanted; once more on a new one where the store says that it has expired meanwhile. */
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const lease = write.to?.onSession ? this.#member?.lease : undefined
-    if (!lease) return asWritten(await this.#attempt(write, null, null, budget))
+    if (!lease) return asWritten(await this.#attempt(write, null, budget))
     for (let round = 1; ; round += 1) {
       const held = await (round === 1 ? lease.ensure(budget) : lease.refresh(budget))
       if (held.kind === 'error') return { kind: 'forbidden', reason: held.error.message }
       if (held.kind === 'unreachable') return { kind: 'unknown', reason: held.reason }
-      const { id, sentAt, lastsMs } = held
-      const outcome = await this.#attempt(write, id, { sentAt, lastsMs }, budget)
+      const outcome = await this.#attempt(write, held, budget)
       if (round > 1 || outcome.kind !== 'no-lease') return asWritten(outcome)
-      lease.forget(id)
+      lease.forget(held.id)
     }
   }
 
@@ -63,9 +63,10 @@ export class Writes {
 
   /**
    * An attempt whose answer was lost may have been applied: where the key is as this write makes it, it was.
-   * @param id of the lease that the key is to live on
+   * @param held the lease that the key is to live on
    */
-  async #attempt(write: Write, id: string | null, lease: Lease | null, budget: Budget): Promise<Attempt> {
+  async #attempt(write: Write, held: HeldLease | null, budget: Budget): Promise<Attempt> {
+    const id = held?.id ?? null
     const { to, effort } = write
     const key = this.#prefix + write.key
     const done = this.#member?.mirror.ownWrites.begin(write.key, to?.text ?? null)
@@ -74,10 +75,17 @@ export class Writes {
         const outcome = to
           ? await this.#gateway.call('/kv/put', put(key, to.text, id), budget, effort)
           : await this.#gateway.call('/kv/deleterange', { key: encode(key) }, budget, effort)
-        return outcome.kind === 'answer' ? this.#applied(write, id, lease, outcome.header.revision) : failed(outcome)
+        if (outcome.kind !== 'answer') return failed(outcome)
+        return this.#applied(
+          write,
+          id,
+          await this.#leaseAfter(write, held, outcome.header, budget),
+          outcome.header.revision,
+        )
       }
       const outcome = await this.#gateway.call('/kv/txn', transaction(this.#prefix, write, id), budget, effort)
       if (outcome.kind !== 'answer') return failed(outcome)
+      const lease = await this.#leaseAfter(write, held, outcome.header, budget)
       const verdict = readVerdict(outcome)
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
       const { present } = verdict
@@ -89,6 +97,14 @@ export class Writes {
     } finally {
       done?.()
     }
+  }
+
+  /** The lock must not rest on a keep-alive that a replaced etcd leader has answered. `null`: its duration is unknown. */
+  async #leaseAfter({ key }: Write, held: HeldLease | null, written: Header, budget: Budget): Promise<Lease | null> {
+    if (!held) return null
+    if (key !== KEYS.leader || isBackedBy(held, written)) return { sentAt: held.sentAt, lastsMs: held.lastsMs }
+    const again = await this.#member?.lease.refreshWithMajority(this.#prefix + key, budget)
+    return again?.kind === 'held' && again.id === held.id ? { sentAt: again.sentAt, lastsMs: again.lastsMs } : null
   }
 
   #applied({ key, to }: Write, session: string | null, lease: Lease | null, revision: string): WriteOutcome {
