@@ -2,12 +2,12 @@ import http from 'node:http'
 import https from 'node:https'
 import type { Socket } from 'node:net'
 import { StringDecoder } from 'node:string_decoder'
-import { createSecureContext } from 'node:tls'
 import type { Instant } from '../cluster/time.ts'
 import { later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import { failureReason } from './failure.ts'
 import type { Lookup } from './lookup.ts'
+import { RenewingAgent } from './renewing-agent.ts'
 import type { TlsOutcome } from './tls.ts'
 
 /** One request. Headers of the client (credentials, user agent) are added. */
@@ -72,6 +72,7 @@ export interface HttpClient {
 }
 
 export interface HttpClientOptions {
+  /** Called for each new connection. */
   readonly tls?: () => TlsOutcome
   /** Sent as basic authentication with requests that change something; whoever is only read from does not need them. */
   readonly credentials?: { readonly username: string; readonly password: string } | null
@@ -96,7 +97,7 @@ class PooledHttpClient implements HttpClient {
   readonly #options: HttpClientOptions
   readonly #clock: Clock
   readonly #plain: http.Agent
-  #secure: { readonly agent: https.Agent } | { readonly failed: string } | undefined
+  #secure: RenewingAgent | undefined
 
   constructor(options: HttpClientOptions, clock: Clock) {
     this.#options = options
@@ -134,7 +135,7 @@ class PooledHttpClient implements HttpClient {
 
   close(): void {
     this.#plain.destroy()
-    if (this.#secure && 'agent' in this.#secure) this.#secure.agent.destroy()
+    this.#secure?.destroy()
   }
 
   /** Sends the request and waits for the head of the answer. `signal` ends both and nothing that comes after. */
@@ -217,20 +218,10 @@ class PooledHttpClient implements HttpClient {
   #agentFor(url: URL): http.Agent | string {
     if (url.protocol === 'http:') return this.#plain
     if (url.protocol !== 'https:') return `not an HTTP URL: ${url.protocol}`
-    this.#secure ??= this.#secureAgent()
-    return 'agent' in this.#secure ? this.#secure.agent : this.#secure.failed
-  }
-
-  #secureAgent(): { readonly agent: https.Agent } | { readonly failed: string } {
-    const tls = this.#options.tls?.() ?? { kind: 'tls', settings: {} }
-    if (tls.kind === 'failed') return { failed: tls.reason }
-    try {
-      // Made once: a wrong key or password shows here, and no connection has to read the authorities again.
-      const secureContext = createSecureContext(tls.settings)
-      return { agent: new https.Agent({ ...this.#pool(), ...tls.settings, secureContext }) }
-    } catch (error) {
-      return { failed: `the TLS files do not fit: ${failureReason(error)}` }
-    }
+    if (this.#secure) return this.#secure
+    const opened = RenewingAgent.open(this.#pool(), this.#options.tls ?? defaultTls)
+    if (typeof opened !== 'string') this.#secure = opened
+    return opened
   }
 
   #pool(): https.AgentOptions {
@@ -252,6 +243,10 @@ interface Opened {
   readonly status: number
   readonly headers: HttpHeaders
   readonly message: http.IncomingMessage
+}
+
+function defaultTls(): TlsOutcome {
+  return { kind: 'tls', settings: { rejectUnauthorized: true } }
 }
 
 function notSent(reason: string): HttpFailure {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { copyFileSync, readFileSync } from 'node:fs'
 import https from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { after, before, test } from 'node:test'
@@ -85,4 +85,25 @@ test('a file that cannot be read is named, with the cause', async () => {
     await ask(urls.good, { cacert: certificates.ca, cert: certificates.server.key }, 'full'),
     /PEM|no start line|key/i,
   )
+})
+
+test('each new connection uses the files as they are now, and the former ones while these do not fit', async (t) => {
+  const { ca, stranger, client: renewed } = certificates
+  const files = { ...NO_TLS_FILES, cacert: ca, cert: `${ca}.live-cert`, key: `${ca}.live-key` }
+  const client = createHttpClient({ tls: () => loadTls(files, 'full'), userAgent: 't' }, clock)
+  t.after(() => client.close())
+  const connects = async (): Promise<boolean> => {
+    const limits = { deadline: later(clock.now(), 5000), signal: new AbortController().signal }
+    const request = { method: 'GET', url: urls.strict, headers: { connection: 'close' } } as const
+    return (await client.request(request, limits)).kind === 'response'
+  }
+  assert.equal(await connects(), false, 'the files are missing')
+  copyFileSync(stranger.cert, files.cert)
+  copyFileSync(stranger.key, files.key)
+  assert.equal(await connects(), false, 'the server rejects this certificate')
+  copyFileSync(renewed.cert, files.cert)
+  copyFileSync(renewed.key, files.key)
+  assert.equal(await connects(), true, 'the renewed certificate is used')
+  copyFileSync(stranger.cert, files.cert)
+  assert.equal(await connects(), true, 'half a renewal changes nothing')
 })

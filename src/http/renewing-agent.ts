@@ -1,0 +1,54 @@
+import https from 'node:https'
+import type { Duplex } from 'node:stream'
+import { createSecureContext, type SecureContext } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
+import { failureReason } from './failure.ts'
+import type { TlsOutcome, TlsSettings } from './tls.ts'
+
+interface Material {
+  readonly settings: TlsSettings
+  readonly secureContext: SecureContext
+}
+
+/** A pool whose new connections use the TLS files as they are now: certificates are renewed under the same path. */
+export class RenewingAgent extends https.Agent {
+  readonly #read: () => TlsOutcome
+  #material: Material
+
+  private constructor(options: https.AgentOptions, read: () => TlsOutcome, material: Material) {
+    // A resumed TLS session would carry the old certificate along.
+    super({ ...options, maxCachedSessions: 0 })
+    this.#read = read
+    this.#material = material
+  }
+
+  /** @returns text: why the files cannot be used */
+  static open(options: https.AgentOptions, read: () => TlsOutcome): RenewingAgent | string {
+    const material = materialOf(read(), null)
+    return typeof material === 'string' ? material : new RenewingAgent(options, read, material)
+  }
+
+  override createConnection(
+    ...[options, done]: Parameters<https.Agent['createConnection']>
+  ): Duplex | null | undefined {
+    const fresh = materialOf(this.#read(), this.#material)
+    // Halfway through a renewal the certificate does not fit the key, and the former pair still works.
+    if (typeof fresh !== 'string') this.#material = fresh
+    const { settings, secureContext } = this.#material
+    const secured = { ...options, ...settings, secureContext }
+    return super.createConnection(secured, done)
+  }
+}
+
+function materialOf(tls: TlsOutcome, known: Material | null): Material | string {
+  if (tls.kind === 'failed') return tls.reason
+  const { settings } = tls
+  const files = ({ ca, cert, key }: TlsSettings): readonly unknown[] => [ca, cert, key]
+  // Parsing the authorities costs far more than reading them.
+  if (known && isDeepStrictEqual(files(settings), files(known.settings))) return known
+  try {
+    return { settings, secureContext: createSecureContext(settings) }
+  } catch (error) {
+    return `the TLS files do not fit: ${failureReason(error)}`
+  }
+}
