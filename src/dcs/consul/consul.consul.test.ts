@@ -240,6 +240,23 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     await until('it is gone', async () => !('Bat_man/pg1' in (await services())))
   })
 
+  test('a service that Consul has removed is registered again', async () => {
+    const a = await open('again', 'pg1', { register_service: true })
+    const urls = { conn_url: 'postgres://127.0.0.1:5433/postgres', api_url: `https://127.0.0.1:${server.httpsPort}/` }
+    const isRegistered = async (): Promise<boolean> => {
+      await a.touchMember({ ...urls, state: 'running', role: 'primary' }, budget(3000))
+      return 'again/pg1' in ((await server.call('GET', '/v1/agent/services')) as object)
+    }
+    const remove = (): Promise<unknown> => server.call('PUT', '/v1/agent/service/deregister/again/pg1')
+    await until('it is registered', isRegistered)
+    await remove()
+    await a.touchMember({ ...urls, state: 'starting', role: 'primary' }, budget(3000))
+    await until('it is registered after a start', isRegistered)
+    await remove()
+    a.configure({ ...TIMING, loopWaitMs: 100 })
+    await until('it is registered without a change of state', isRegistered)
+  })
+
   test('1.7 a new ttl means a new session, to which the keys move', async () => {
     const a = await open('ttl', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')

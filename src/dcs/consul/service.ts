@@ -1,6 +1,7 @@
 import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { textForm } from '../../cluster/values.ts'
-import { type Clock, withBudget } from '../../ports/clock.ts'
+import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Gateway } from '../http-gateway.ts'
@@ -18,6 +19,8 @@ interface Deps {
 }
 
 const LONGEST_NAME = 230
+/** Consul removes a service whose check fails for long, and its agent can lose it: every so many cycles it is looked up. */
+const CHECK_EVERY_LOOPS = 6
 const ROLES = ['primary', 'replica', 'standby_leader']
 
 /** Registers this member as an instance of the service of its cluster, with a health check (spec dcs.md 3.4). */
@@ -26,6 +29,7 @@ export class Service {
   readonly #serviceName: string
   /** What the agent was told last; `null`: nothing yet, or it did not take it. */
   #told: string | null = null
+  #checkedAt: Instant = LONG_AGO
   #working = false
 
   constructor(deps: Deps) {
@@ -39,12 +43,18 @@ export class Service {
   /** @param text our member key. Works beside the cycle; what fails is tried again with the next one. */
   tell(text: string): void {
     const request = this.#requestFor(parseJson(text))
+    // The health check fails meanwhile.
+    if (!request) this.#checkedAt = LONG_AGO
     if (!request || this.#working) return
     const wanted = printJson(request)
-    if (wanted === this.#told) return
-    this.#working = true
     const { clock, timing, closing } = this.#deps
+    const isCheckDue =
+      'body' in request && elapsedMs(this.#checkedAt, clock.now()) >= CHECK_EVERY_LOOPS * timing().loopWaitMs
+    if (wanted === this.#told && !isCheckDue) return
+    this.#working = true
+    this.#checkedAt = clock.now()
     void withBudget(clock, timing().retryTimeoutMs, closing, async (budget) => {
+      if (wanted === this.#told && !(await this.#isMissing(budget))) return
       const answer = await this.#deps.gateway.call(request, budget, 'once')
       if (answer.kind === 'answer' && answer.status === 200) this.#told = wanted
       else {
@@ -55,6 +65,16 @@ export class Service {
     }).finally(() => {
       this.#working = false
     })
+  }
+
+  async #isMissing(budget: Budget): Promise<boolean> {
+    const { gateway, scope, name, log } = this.#deps
+    const path = `/v1/agent/service/${inPath(`${scope}/${name}`)}`
+    const answer = await gateway.call({ method: 'GET', path }, budget, 'once')
+    if (answer.kind !== 'answer' || answer.status !== 404) return false
+    log.warning(`The service ${this.#serviceName} is no longer registered in Consul: registering it again`)
+    this.#told = null
+    return true
   }
 
   #requestFor(data: unknown): ReturnType<typeof deregistration> | ReturnType<typeof registration> | null {
@@ -79,8 +99,12 @@ export function serviceName(scope: string): string {
     .slice(0, LONGEST_NAME)
 }
 
+function inPath(id: string): string {
+  return id.split('/').map(encodeURIComponent).join('/')
+}
+
 function deregistration(id: string) {
-  const path = `/v1/agent/service/deregister/${id.split('/').map(encodeURIComponent).join('/')}`
+  const path = `/v1/agent/service/deregister/${inPath(id)}`
   return { method: 'PUT', path } as const
 }
 
