@@ -23,9 +23,17 @@ export interface OwnReport {
   readonly isLeftBehind: boolean
   /** Of a replica that gets no WAL although it should. */
   readonly withoutStreamSince: Instant | null
+  /** Writes of the member key that have failed in a row. */
+  readonly failedWrites: number
 }
 
-export const NO_REPORT: OwnReport = { problems: [], archive: null, isLeftBehind: false, withoutStreamSince: null }
+export const NO_REPORT: OwnReport = {
+  problems: [],
+  archive: null,
+  isLeftBehind: false,
+  withoutStreamSince: null,
+  failedWrites: 0,
+}
 
 function change(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): void {
   memory.report = { ...memory.report, ...changes }
@@ -119,12 +127,26 @@ export function scheduledRestartData(ha: Pick<Ha, 'memory'>): JsonObject | null 
   return { ...scheduled.request, schedule: scheduled.at, postmaster_start_time: scheduled.postmasterStartTime }
 }
 
-/** Publishes the member key. A failure is not an event: the next cycle writes again. */
+/** Publishes the member key. After a failure the next cycle writes again. */
 export async function publishMember(
   ha: OwnMember & Pick<Ha, 'dcs'>,
   signal: AbortSignal,
 ): Promise<StoreOutcome['kind']> {
   const data = await memberData(ha, signal)
   const outcome = await inStore({ ...ha, signal }, (budget) => ha.dcs.touchMember(data, budget))
+  if (!signal.aborted) reportWrite(ha, outcome)
   return outcome.kind
+}
+
+/** One lost answer, as during an election in the DCS, is nothing for an operator. */
+const LOST_WRITES_TOLERATED = 2
+
+/** The problem changes the member key, so each cycle tries a real write until one succeeds. */
+function reportWrite(ha: Pick<Ha, 'memory' | 'problems' | 'log'>, outcome: StoreOutcome): void {
+  const failedWrites = outcome.kind === 'done' ? 0 : ha.memory.report.failedWrites + 1
+  change(ha.memory, { failedWrites })
+  if (outcome.kind === 'done') return void ha.problems.report('dcs_write_fails', null)
+  if (outcome.kind === 'unknown' && failedWrites <= LOST_WRITES_TOLERATED) return
+  const text = `Writes to the DCS fail, and a failover needs them: ${outcome.reason}`
+  if (ha.problems.report('dcs_write_fails', text)) ha.log.error(text)
 }

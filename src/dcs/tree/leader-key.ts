@@ -51,6 +51,7 @@ export class LeaderKey {
         : 'what decided the election has changed in the store since'
       return { kind: 'refused', reason }
     }
+    if (outcome.kind !== 'applied') this.#log.warning(`Could not write the leader key: ${outcome.reason}`)
     return asLease(outcome, 'refused')
   }
 
