@@ -243,3 +243,26 @@ export const isolatedWithBlindStore: Scenario = {
     await stage.settled()
   },
 }
+
+export const shortStall: Scenario = {
+  name: 'the store stalls for 8 s at every phase of the cycle, and then for longer than the lease',
+  config: { ttl: 20, loop_wait: 2, retry_timeout: 3 },
+  guard: { name: 'a primary with a fence uses the lease that is left', out: { options: { fence: false } } },
+  async play(stage) {
+    const { world, leader } = stage
+    const { postmaster } = leader.server
+    for (let phaseMs = 0; phaseMs < 2000; phaseMs += 250) {
+      await stage.run(6000 + phaseMs)
+      const end = world.store.trouble('*', { kind: 'hung', applies: false })
+      await stage.run(8000)
+      end()
+    }
+    await stage.run(6000)
+    stage.expect(leader.server.postmaster === postmaster && leader.server.isWritable, 'the primary was never stopped')
+    const end = world.store.trouble('*', { kind: 'hung', applies: false })
+    await stage.run(20_000)
+    stage.expect(stage.primary === null && leader.guard.strikes === 0, 'it shuts down before its guard has to kill it')
+    end()
+    await stage.settled()
+  },
+}

@@ -1,4 +1,4 @@
-import type { Instant } from '../../src/cluster/time.ts'
+import { type Instant, later } from '../../src/cluster/time.ts'
 import type { Fence } from '../../src/ports/fence.ts'
 import type { HostClock } from '../engine/clock.ts'
 import { Process } from '../engine/process.ts'
@@ -17,6 +17,7 @@ export class LeaseGuard {
   readonly #clock: HostClock
   readonly #server: PgServer
   #timer: Timer | null = null
+  #firesAt: Instant | null = null
   #isBroken = false
   /** How often it struck. */
   strikes = 0
@@ -29,6 +30,10 @@ export class LeaseGuard {
 
   get isArmed(): boolean {
     return this.#timer !== null
+  }
+
+  get firesAt(): Instant | null {
+    return this.isArmed ? this.#firesAt : null
   }
 
   /** It ends and cannot be started again: whoever relies on it has to know. */
@@ -52,6 +57,7 @@ export class LeaseGuard {
       this.#server.kill()
     })
     this.#timer = timer
+    this.#firesAt = later(leaseEnd, -MARGIN_MS)
     return true
   }
 
@@ -72,6 +78,10 @@ export class SimFence implements Fence {
 
   get isRunning(): boolean {
     return this.#guard.isArmed
+  }
+
+  get firesAt(): Instant | null {
+    return this.#guard.firesAt
   }
 
   activate(leaseEnd: Instant): Promise<boolean> {

@@ -22,6 +22,11 @@ export class FenceLayers implements Fence {
     return this.#watchdog.isRunning || (this.#guard.isRunning && !this.#watchdog.isRequired)
   }
 
+  get firesAt(): Instant | null {
+    const times = [this.#watchdog, this.#guard].flatMap(({ firesAt }) => firesAt ?? [])
+    return times.sort((a, b) => a - b)[0] ?? null
+  }
+
   get isHealthy(): boolean {
     return this.#watchdog.isHealthy && this.#guard.isHealthy
   }

@@ -44,6 +44,7 @@ export class LeaseGuard implements Fence {
   readonly #file: LeaseFile
   readonly #boot: BootClock
   #child: ChildProcess | null = null
+  #firesAt: Instant | null = null
   #generation = 0
   #sequence = 0
   #activating: Promise<boolean> | null = null
@@ -64,6 +65,10 @@ export class LeaseGuard implements Fence {
 
   get isRunning(): boolean {
     return this.#child !== null
+  }
+
+  get firesAt(): Instant | null {
+    return this.#child ? this.#firesAt : null
   }
 
   /** Two that ask at once must not end up with two guards. */
@@ -164,14 +169,16 @@ export class LeaseGuard implements Fence {
   async #write(leaseEnd: Instant): Promise<boolean> {
     const server = this.#deps.postmaster()
     if (!server) return false
+    const firesAt = later(leaseEnd, -this.#options.safetyMarginMs)
     await this.#file.write({
       generation: this.#generation,
-      deadlineMs: this.#boot.translate(later(leaseEnd, -this.#options.safetyMarginMs)),
+      deadlineMs: this.#boot.translate(firesAt),
       pid: server.pid,
       startTicks: server.startTicks,
       sequence: ++this.#sequence,
       writtenMs: this.#deps.clock.wallMs(),
     })
+    this.#firesAt = firesAt
     return true
   }
 

@@ -10,6 +10,7 @@ import type { Log } from '../ports/log.ts'
 import { type Ioctl, systemIoctl } from './ioctl.ts'
 import { FenceLayers } from './layers.ts'
 import { linuxWatchdog } from './linux-watchdog.ts'
+import { noFence } from './none.ts'
 import { Watchdog, type WatchdogSettings, watchdogTiming } from './watchdog.ts'
 import { type OpenWatchdog, openTestingWatchdog } from './watchdog-device.ts'
 
@@ -363,4 +364,18 @@ test('after a slow DCS answer the watchdog fires before the lease ends, and the 
   await watchdog.keepAlive(LEASE_END, 30_000)
   await watchdog.keepAlive(LEASE_END, 30_000)
   assert.deepEqual(told, ['alive', 'timeout 25', 'alive'])
+})
+
+test('the fence says when its first layer fires, by the timeout that the device has confirmed', async () => {
+  let time = 0 as Instant
+  const { open } = fakeDevice({ timeout: () => 16 })
+  const device = new Watchdog({ settings: () => SETTINGS, driver: () => open, log: recorded(), now: () => time })
+  const fence = new FenceLayers(device, { ...noFence, firesAt: 29_000 as Instant })
+  await fence.activate(LEASE_END, 30_000)
+  assert.equal(fence.firesAt, 16_000)
+  time = 2000 as Instant
+  await fence.keepAlive(LEASE_END, 30_000)
+  assert.equal(fence.firesAt, 18_000)
+  await device.disable()
+  assert.equal(fence.firesAt, 29_000)
 })

@@ -1,5 +1,5 @@
 import { accessSync, constants } from 'node:fs'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { WatchdogConfig } from '../config/types.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
@@ -60,6 +60,9 @@ export class Watchdog implements Fence {
   #last: Promise<unknown> = Promise.resolve()
   /** What the store has granted of `ttl`. */
   #termMs = Infinity
+  /** When the device was last fed, and the timeout that it has confirmed, in seconds. */
+  #fedAt: Instant = LONG_AGO
+  #timeout = 0
   /** The reason for which it could not be used, told once. */
   #told: string | null = null
 
@@ -74,6 +77,10 @@ export class Watchdog implements Fence {
 
   get isRunning(): boolean {
     return this.#open !== null
+  }
+
+  get firesAt(): Instant | null {
+    return this.#open ? later(this.#fedAt, this.#timeout * 1000) : null
   }
 
   get isRequired(): boolean {
@@ -111,6 +118,7 @@ export class Watchdog implements Fence {
       if (!this.#open) return
       try {
         await this.#open.device.keepAlive()
+        this.#fedAt = this.#deps.now()
         this.#told = null
       } catch (error) {
         this.#tell(`Error while sending keepalive: ${wordsOf(error)}`, 'required')
@@ -139,6 +147,7 @@ export class Watchdog implements Fence {
     let device: WatchdogDevice
     try {
       device = await openDevice(settings.device)
+      this.#fedAt = this.#deps.now()
     } catch (error) {
       return wordsOf(error)
     }
@@ -158,6 +167,7 @@ export class Watchdog implements Fence {
     let actual: number
     try {
       actual = await device.setTimeout(wanted)
+      this.#timeout = actual
     } catch (error) {
       return wordsOf(error)
     }
@@ -181,6 +191,7 @@ export class Watchdog implements Fence {
     const failure = `Could not set the timeout of ${open.device.description} to ${timeout} seconds to match the lease`
     try {
       const actual = await open.device.setTimeout(timeout)
+      this.#timeout = actual
       open.isShortened = timeout < open.wanted
       if (actual > timeout) this.#deps.log.warning(`${failure}: it is ${actual} seconds`)
     } catch (error) {

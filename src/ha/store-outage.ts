@@ -1,9 +1,10 @@
 import { isStarting } from '../cluster/instance.ts'
 import { demote, endLongAction } from './demotion.ts'
-import { allMembersConsent, forgetFailsafe } from './failsafe.ts'
+import { allMembersConsent, forgetFailsafe, isFailsafeActive } from './failsafe.ts'
 import { isPrimaryOrPromoting, learnTimeline, observation } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
 import { comesUpAsPrimary } from './recovery/start.ts'
+import { renewWithinLease } from './remaining-lease.ts'
 import { syncSlotsWithoutStore } from './slots.ts'
 import type { Cycle } from './world.ts'
 
@@ -30,6 +31,14 @@ export async function storeOutage(c: Cycle): Promise<CycleResult> {
     await syncSlotsWithoutStore(c)
     return result('failsafe-primary')
   }
+  // A lease that rests on the members' consent ends with it. Only a primary that serves clients gains from waiting.
+  const mayWait =
+    !isFailsafeActive(c) && postgres.role === 'primary' && postgres.state === 'running' && !c.actions.running
+  if (mayWait && (await renewWithinLease(c))) {
+    log.info('The DCS answers again: renewed the leader lock')
+    return result('leader-with-lock', c.name)
+  }
+  if (mayWait && c.signal.aborted) return result('store-inaccessible')
   forgetFailsafe(c)
   log.info('demoting self because DCS is not accessible and I was a leader')
   await endLongAction(c)

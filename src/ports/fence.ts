@@ -11,6 +11,8 @@ export interface Fence {
    */
   activate(leaseEnd: Instant, termMs: number): Promise<boolean>
   readonly isRunning: boolean
+  /** When it ends the server, or the host, unless it hears of a renewal; `null` or missing: it does not. */
+  readonly firesAt?: Instant | null
   /** False only where the fence is required and cannot work. */
   readonly isHealthy: boolean
   /** The lease was confirmed: this server may write until `leaseEnd`. */
