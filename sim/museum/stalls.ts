@@ -10,6 +10,7 @@ import type { Host } from '../world/host.ts'
 
 const QUICK: JsonObject = { ttl: 20, loop_wait: 2, retry_timeout: 3 }
 const OUTAGE_MS = 30_000
+const REPORT_MS = 18_000
 
 function takenOver(stage: Stage, from: Host): () => boolean {
   return () => [...stage.world.hosts.values()].some((host) => host !== from && host.server.isWritable)
@@ -55,9 +56,9 @@ function failsOver(
       await stage.run(10_000)
       const { leader } = stage
       const end = stall(leader.server)
-      await stage.run(OUTAGE_MS / 2)
+      await stage.run(REPORT_MS)
       expectStall(stage, leader, cause)
-      await stage.until('another member is the primary', takenOver(stage, leader), OUTAGE_MS / 2)
+      await stage.until('another member is the primary', takenOver(stage, leader), OUTAGE_MS - REPORT_MS)
       end()
       stage.world.singleWriter.check()
       await stage.settled()

@@ -1,6 +1,7 @@
 import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import { INSTANCE_STATES } from '../cluster/instance.ts'
 import { isObject } from '../cluster/json.ts'
+import { writeStall } from '../cluster/progress.ts'
 import { syncMode } from '../cluster/settings.ts'
 import { failoverPriority } from '../cluster/tags.ts'
 import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
@@ -183,6 +184,14 @@ const METRICS: readonly Metric[] = [
     'matriarch_backup_failures_total',
     'Attempts to back up or to restore that failed since this agent began.',
     ({ status }) => status.backups?.failures ?? null,
+  ),
+  gauge('matriarch_stall_seconds', 'For how long this server has been stalled, for each cause.', ({ status }) =>
+    (status.progress?.stalls ?? []).map(({ cause, forMs }) => ({ label: ['cause', cause], value: forMs / 1000 })),
+  ),
+  gauge(
+    'matriarch_writes_stalled',
+    'Value is 1 if a stall keeps clients of this leader from committing, 0 otherwise.',
+    ({ status }) => (status.holdsLock && status.progress ? writeStall(status.progress) !== null : null),
   ),
   gauge('matriarch_problem', 'Value is 1 for each problem of this member that a person has to mend.', ({ status }) =>
     (status.problems ?? []).map(({ code }) => ({ label: ['code', code], value: 1 })),

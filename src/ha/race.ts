@@ -11,6 +11,7 @@ import { isPrimary, isReceiving, type Look, observation } from './local-server.t
 import { acquireLock, releaseLock } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { enforcePrimary } from './primary-role.ts'
+import { isDiskStalled } from './progress/watch.ts'
 import { forgetPrePromote } from './promotion.ts'
 import { requestDivergenceCheck } from './recovery/divergence.ts'
 import { follow } from './recovery/follow.ts'
@@ -28,7 +29,7 @@ export async function race(c: Cycle): Promise<CycleResult> {
   const backoff = await raceBackoff(c)
   if (backoff) return backoff
   // A promotion would hang on this disk: an equally good member goes first.
-  if (c.postgres.role === 'replica' && c.memory.progress.stalls.some(({ cause }) => cause === 'disk_stalled'))
+  if (c.postgres.role === 'replica' && isDiskStalled(c.memory))
     await deadlineEvent(c, ANOTHER_LEADER_MS, c.signal, ['leader'])
   if (!(await shouldTakeLock(c))) return standBack(c)
   const answer = await acquireLock(c)

@@ -51,6 +51,8 @@ export class InPlaceUpgrade {
   /** This run of the agent has stopped the primary for pg_upgrade. */
   #hasStopped = false
   #isWayBack = false
+  /** The last look found neither a record nor a work directory. Looking again would block the agent on a hung disk. */
+  #isAtRest = false
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -79,7 +81,9 @@ export class InPlaceUpgrade {
     this.#view = memory.store.view ?? this.#view
     if (!this.#view || this.#isPreparing || actions.running?.kind === 'upgrade') return
     const record = this.#recordOf(this.#view)
+    if (record === null && this.#isAtRest) return
     const { kind } = await this.#duty(this.#view)
+    this.#isAtRest = record === null && kind === 'serve'
     if (kind === 'serve') return
     if (kind === 'prepare' && record) return void this.#prepare(record)
     // A copy or a restart may end first as long as the old version counts.

@@ -6,6 +6,8 @@ import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.t
 /** What one cycle has learned about the local server. */
 export interface Sample extends ProbeReadings {
   readonly isPrimary: boolean
+  /** Start of the cycle: a query without a reply has been waiting since about then. */
+  readonly askedAt: Instant
   /** `null`: the server is stopping, and was not asked. */
   readonly answer: ObservationOutcome | null
   /** As the leader has published it. */
@@ -76,9 +78,10 @@ export function lastedMs(signal: { readonly since: Instant } | null, now: Instan
 
 export function nextSignals(before: Signals, sample: Sample): Signals {
   const { at, answer } = sample
+  const since = answer?.kind === 'unreachable' && answer.silent ? sample.askedAt : at
   const track = (last: Standstill | null, waits: boolean, position: string | number = ''): Standstill | null => {
     if (!waits) return null
-    return last?.mark === String(position) ? last : { mark: String(position), since: at }
+    return last?.mark === String(position) ? last : { mark: String(position), since }
   }
   if (answer?.kind !== 'observed') {
     return {

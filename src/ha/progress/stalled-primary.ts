@@ -10,7 +10,7 @@ import { type CycleResult, result } from '../messages.ts'
 import { recordStallFailover } from '../status.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs } from './stalls.ts'
-import { type FailoverPlan, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
+import { type FailoverPlan, isDiskStalled, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
 import { askWitnesses } from './witness.ts'
 
 /** If the next primary stalls as well, the cause is probably the load, and each further failover only loses commits. */
@@ -109,8 +109,7 @@ async function judgeCandidates(
     )
   if (isPossibleWith('passed')) return 'ready'
   if (isPossibleWith('pending')) return 'pending'
-  const isDiskSuspect = c.memory.progress.stalls.some(({ cause }) => cause === 'disk_stalled')
-  if (isPossibleWith('unavailable')) return isDiskSuspect || !stall.confirmed ? 'unchecked' : 'ready'
+  if (isPossibleWith('unavailable')) return isDiskStalled(c.memory) || !stall.confirmed ? 'unchecked' : 'ready'
   return probes.includes('failed') ? 'stalled' : 'none'
 }
 

@@ -25,8 +25,8 @@ export interface FailoverPlan {
 
 /** Whether the local server makes progress. Written here only. */
 export interface Progress {
-  /** This cycle has not taken its sample yet. */
-  readonly isSampleDue: boolean
+  /** Start of this cycle; `null`: it has taken its sample, or has no server to watch. */
+  readonly sampleDueSince: Instant | null
   readonly sampledAt: Instant | null
   readonly signals: Signals
   readonly crashes: Crashes
@@ -35,7 +35,7 @@ export interface Progress {
 }
 
 export const NO_PROGRESS_SEEN: Progress = {
-  isSampleDue: false,
+  sampleDueSince: null,
   sampledAt: null,
   signals: NO_SIGNALS,
   crashes: NO_CRASHES,
@@ -76,6 +76,10 @@ export function progressVerdict({ memory, clock }: Pick<Ha, 'memory' | 'clock'>)
   }
 }
 
+export function isDiskStalled({ progress }: Pick<Memory, 'progress'>): boolean {
+  return progress.stalls.some(({ cause }) => cause === 'disk_stalled')
+}
+
 export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: FailoverPlan | null): void {
   change(memory, { plan })
 }
@@ -83,8 +87,8 @@ export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: Failove
 /** First in a cycle: before a query can use up its time limit, and before a crashed server is started again. */
 export function beginProgressWatch(ha: Watcher): void {
   const { memory, postgres, probes } = ha
-  change(memory, { isSampleDue: true })
   const readings = watchedReadings(ha)
+  change(memory, { sampleDueSince: readings?.at ?? null })
   if (readings === null) return
   const { at, process, connection } = readings
   const isSuspect = process === 'stopped' || process === 'blocked' || memory.progress.signals.silence !== null
@@ -98,15 +102,15 @@ export async function watchProgress(
   c: Watcher & Pick<Cycle, 'name' | 'signal' | 'sql' | 'peers' | 'alarm'>,
 ): Promise<void> {
   const { memory, postgres, probes, sql, signal } = c
-  if (!memory.progress.isSampleDue) return
-  change(memory, { isSampleDue: false })
-  if (watchedReadings(c) === null) return
+  const askedAt = memory.progress.sampleDueSince
+  if (askedAt === null) return
+  change(memory, { sampleDueSince: null })
   const answer = postgres.state === 'running' ? await sql.observe(signal) : null
   const readings = watchedReadings(c)
   if (readings === null || signal.aborted) return
   const { view } = memory.store
   const isPrimary = postgres.role === 'primary'
-  const sample: Sample = { ...readings, answer, isPrimary, leaderLsn: view?.status.lastLsn ?? ZERO_LSN }
+  const sample: Sample = { ...readings, askedAt, answer, isPrimary, leaderLsn: view?.status.lastLsn ?? ZERO_LSN }
   let signals = nextSignals(memory.progress.signals, sample)
   if (needsDiskProbe(signals, sample)) probes.testDisk()
   let peersFail: boolean | null = null
