@@ -9,10 +9,14 @@
  * millisecond, and runs on every Linux of its architecture.
  *
  *   guard FILE
+ *   guard --peer < FILE    for the peer lease of fast failover: suspends the server first, see guard_peer_lease
  *
  * Exit codes: 0 the file says that there is nothing to guard any more (or a newer guard took over); 1 the file cannot
  * be used; 2 wrong usage; 3 the server was killed.
  */
+
+/* Set by build.sh, so that a test can tell an outdated binary without a compiler. */
+__attribute__((used)) static const char source_sum[] = SOURCE_SUM;
 
 typedef unsigned char u8;
 typedef unsigned int u32;
@@ -25,7 +29,7 @@ struct record {
     u32 generation;    /* each new guard gets a higher one; an older guard retires when it sees that */
     u64 deadline_ms;   /* CLOCK_BOOTTIME, which goes on while the machine sleeps; 0: nothing to guard */
     u32 pid;           /* of the postmaster */
-    u32 reserved;
+    u32 kill_after_ms; /* of a peer lease: how long the server may stay suspended; else 0 */
     u64 start_ticks;   /* field 22 of /proc/PID/stat: the process, not the number */
     u64 sequence;
     u64 written_ms;    /* for people */
@@ -33,6 +37,7 @@ struct record {
 };
 
 #define MAGIC 0x4752544du /* "MTRG" */
+#define PEER_MAGIC 0x5052544du /* "MTRP" */
 
 /* Behind the record, 32 bytes: what this program did, for the next agent to tell. src/fence/strike.ts reads it. */
 struct strike {
@@ -104,6 +109,7 @@ __asm__(".globl _start\n_start:\n mov x29, xzr\n mov x0, sp\n bl begin\n");
 #define CLOCK_BOOTTIME 7
 #define TFD_TIMER_ABSTIME 1
 #define SIGKILL 9
+#define SIGCONT 18
 #define SIGSTOP 19
 #define EINTR 4
 #define ESRCH 3
@@ -150,7 +156,7 @@ static u64 clock_ms(int clock)
 }
 
 /* Reads the record; a torn or damaged one is read again for a moment, then the caller goes on with what it knew. */
-static int read_record(int fd, struct record *into)
+static int read_record(int fd, u32 magic, struct record *into)
 {
     int try;
     for (try = 0; try < 5; try++) {
@@ -160,7 +166,7 @@ static int read_record(int fd, struct record *into)
         unsigned i;
         if (call(SYS_pread, fd, (i64)&r, sizeof r, 0) == sizeof r) {
             for (i = 0; i < sizeof r / 8 - 1; i++) check ^= words[i];
-            if (r.magic == MAGIC && check == r.check) {
+            if (r.magic == magic && check == r.check) {
                 *into = r;
                 return 1;
             }
@@ -220,11 +226,11 @@ static int process_facts(u64 pid, u64 *parent, u64 *start_ticks)
 
 struct dirent64 { u64 ino; i64 off; unsigned short reclen; u8 type; char name[]; };
 
-/* Kills every child of the postmaster. @returns how many there were */
-static int kill_children(u64 postmaster)
+/* Signals every child of the postmaster. @returns how many there were */
+static int signal_children(u64 postmaster, int signal)
 {
     static char buffer[8192];
-    int killed = 0;
+    int count = 0;
     i64 dir = call(SYS_openat, AT_FDCWD, (i64)"/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0), n;
     if (dir < 0) return 0;
     while ((n = call(SYS_getdents64, dir, (i64)buffer, sizeof buffer, 0)) > 0) {
@@ -235,13 +241,13 @@ static int kill_children(u64 postmaster)
             const char *c = entry->name;
             for (; *c >= '0' && *c <= '9'; c++) pid = pid * 10 + (u64)(*c - '0');
             if (*c == 0 && pid > 1 && process_facts(pid, &parent, &ticks) && parent == postmaster) {
-                if (call(SYS_kill, (i64)pid, SIGKILL, 0, 0) == 0) killed++;
+                if (call(SYS_kill, (i64)pid, signal, 0, 0) == 0) count++;
             }
             at += entry->reclen;
         }
     }
     call(SYS_close, dir, 0, 0, 0);
-    return killed;
+    return count;
 }
 
 static int is_server(const struct record *r)
@@ -259,7 +265,7 @@ static void kill_server(const struct record *r)
     int round;
     if (!is_server(r)) return;
     call(SYS_kill, r->pid, SIGSTOP, 0, 0);
-    for (round = 0; round < 3 && kill_children(r->pid) > 0; round++) ;
+    for (round = 0; round < 3 && signal_children(r->pid, SIGKILL) > 0; round++) ;
     if (is_server(r)) call(SYS_kill, r->pid, SIGKILL, 0, 0);
 }
 
@@ -311,30 +317,37 @@ static i64 open_own(const char *path)
     return -1;
 }
 
+/* Tells the agent that the guard watches. @returns its timer */
+static i64 get_ready(void)
+{
+    i64 timer = call(SYS_timerfd_create, CLOCK_BOOTTIME, 02000000, 0, 0);
+    if (timer < 0) {
+        say("guard: no timer\n");
+        end(1);
+    }
+    call(SYS_mlockall, 3, 0, 0, 0); /* as far as allowed: a guard that has to be read from disk may come too late */
+    call(SYS_write, 1, (i64)"ready\n", 6, 0);
+    return timer;
+}
+
 static void guard(const char *path)
 {
     struct record now;
     u32 generation;
     i64 timer, fd = open_own(path);
-    if (fd < 0 || !read_record((int)fd, &now)) {
+    if (fd < 0 || !read_record((int)fd, MAGIC, &now)) {
         say("guard: the lease file cannot be read\n");
         end(1);
     }
-    timer = call(SYS_timerfd_create, CLOCK_BOOTTIME, 02000000, 0, 0);
-    if (timer < 0) {
-        say("guard: no timer\n");
-        end(1);
-    }
     generation = now.generation;
-    call(SYS_mlockall, 3, 0, 0, 0); /* as far as allowed: a guard that has to be read from disk may come too late */
-    call(SYS_write, 1, (i64)"ready\n", 6, 0);
+    timer = get_ready();
     if (now.deadline_ms == 0) end(0);
     for (;;) {
         struct record next;
         u64 before = clock_ms(CLOCK_BOOTTIME);
         sleep_until((int)timer, now.deadline_ms < before + LOOK_MS ? now.deadline_ms : before + LOOK_MS);
         /* A file that cannot be read any more moves nothing: the moment that is known holds. */
-        if (read_record((int)fd, &next)) {
+        if (read_record((int)fd, MAGIC, &next)) {
             if (next.deadline_ms == 0) end(0);
             /* A newer guard takes over. It may not be up yet: this one stays until its own moment. */
             if (next.generation == generation) now = next;
@@ -349,14 +362,66 @@ static void guard(const char *path)
     }
 }
 
+/* Each round stops the processes again: a backend may have been forked while the first round ran. */
+#define SUSPENDED_LOOK_MS 100
+
+/*
+ * A peer lease is short, so a false alarm has to be cheap: at its deadline the server is only suspended. It is resumed when
+ * the deadline moves or becomes 0, and killed kill_after_ms after the deadline. The agent has opened and checked the file.
+ */
+static void guard_peer_lease(void)
+{
+    struct record r;
+    int timer, suspended;
+    if (!read_record(0, PEER_MAGIC, &r)) {
+        say("guard: the peer lease cannot be read\n");
+        end(1);
+    }
+    timer = (int)get_ready();
+    /* Started only to resume a server that another guard has suspended. */
+    suspended = r.deadline_ms == 0;
+    for (;;) {
+        /* The clock first: a guard that was held up must not judge an old record by a new time. */
+        u64 now = clock_ms(CLOCK_BOOTTIME);
+        read_record(0, PEER_MAGIC, &r);
+        if (!is_server(&r)) end(0);
+        if (r.deadline_ms == 0 || r.deadline_ms > now) {
+            if (suspended) {
+                signal_children(r.pid, SIGCONT);
+                call(SYS_kill, r.pid, SIGCONT, 0, 0);
+            }
+            suspended = 0;
+            if (r.deadline_ms == 0) end(0);
+            sleep_until(timer, r.deadline_ms);
+        } else if (now - r.deadline_ms >= r.kill_after_ms) {
+            kill_server(&r);
+            say("guard: the peer lease is lost, PostgreSQL was killed\n");
+            end(3);
+        } else {
+            /* Silently: a full log pipe must not keep the guard from its next round. */
+            call(SYS_kill, r.pid, SIGSTOP, 0, 0);
+            signal_children(r.pid, SIGSTOP);
+            suspended = 1;
+            sleep_until(timer, now + SUSPENDED_LOOK_MS);
+        }
+    }
+}
+
+static int equal(const char *a, const char *b)
+{
+    for (; *a && *a == *b; a++) b++;
+    return *a == *b;
+}
+
 __attribute__((used)) void begin(i64 *stack)
 {
     i64 argc = stack[0];
     char **argv = (char **)(stack + 1);
     if (argc != 2) {
-        say("usage: guard FILE\n");
+        say("usage: guard FILE | guard --peer < FILE\n");
         end(2);
     }
     ignore_signals();
-    guard(argv[1]);
+    if (equal(argv[1], "--peer")) guard_peer_lease();
+    else guard(argv[1]);
 }

@@ -33,8 +33,8 @@ export function printLeaseRecord(record: LeaseRecord): Buffer {
 }
 
 /** @returns `null` for anything that was not written by `printLeaseRecord` as a whole */
-export function parseLeaseRecord(buffer: Buffer): LeaseRecord | null {
-  if (buffer.length < RECORD_BYTES || buffer.readUInt32LE(0) !== MAGIC) return null
+export function parseLeaseRecord(buffer: Buffer, magic = MAGIC): LeaseRecord | null {
+  if (buffer.length < RECORD_BYTES || buffer.readUInt32LE(0) !== magic) return null
   if (buffer.readBigUInt64LE(RECORD_BYTES - 8) !== checkOf(buffer)) return null
   return {
     generation: buffer.readUInt32LE(4),
@@ -44,6 +44,27 @@ export function parseLeaseRecord(buffer: Buffer): LeaseRecord | null {
     sequence: Number(buffer.readBigUInt64LE(32)),
     writtenMs: Number(buffer.readBigUInt64LE(40)),
   }
+}
+
+/** The peer lease of fast failover: the same layout under another magic number, so that neither guard takes the other's file. */
+export interface PeerRecord extends Pick<LeaseRecord, 'deadlineMs' | 'pid' | 'startTicks'> {
+  /** So long after the deadline the suspended server is killed. */
+  readonly killAfterMs: number
+}
+
+const PEER_MAGIC = 0x5052544d
+
+export function printPeerRecord(record: PeerRecord): Buffer {
+  const buffer = printLeaseRecord({ ...record, generation: 0, sequence: 0, writtenMs: 0 })
+  buffer.writeUInt32LE(PEER_MAGIC, 0)
+  buffer.writeUInt32LE(Math.min(record.killAfterMs, 0xffffffff), 20)
+  buffer.writeBigUInt64LE(checkOf(buffer), RECORD_BYTES - 8)
+  return buffer
+}
+
+export function parsePeerRecord(buffer: Buffer): PeerRecord | null {
+  const record = parseLeaseRecord(buffer, PEER_MAGIC)
+  return record && { ...record, killAfterMs: buffer.readUInt32LE(20) }
 }
 
 function checkOf(buffer: Buffer): bigint {

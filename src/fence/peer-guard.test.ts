@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Instant, later } from '../cluster/time.ts'
+import type { Log } from '../ports/log.ts'
+import { systemClock } from '../system/clock.ts'
+import { earlierGuards } from './earlier-guards.ts'
+import { LeaseGuard } from './lease-guard.ts'
+import { PeerLeaseGuard } from './peer-guard.ts'
+
+const PROGRAM = resolve(`fence/guard-linux-${process.arch}`)
+const skip = LeaseGuard.isAvailable(PROGRAM) ? false : `no lease guard for ${process.platform} ${process.arch}`
+const options = { skip, timeout: 30_000 }
+const log: Log = { debug() {}, info() {}, warning() {}, error() {}, critical() {} }
+
+const inMs = (ms: number): Instant => later(systemClock.now(), ms)
+const statOf = (pid: number): readonly string[] =>
+  readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? []
+
+interface Rig {
+  readonly directory: string
+  readonly server: { readonly pid: number; readonly startTicks: number }
+  readonly newGuard: (program?: string) => PeerLeaseGuard
+  /** Waits until the "postmaster" and its child are both stopped (T) or sleeping (S). */
+  readonly untilBoth: (state: 'T' | 'S') => Promise<void>
+  readonly exited: Promise<readonly unknown[]>
+}
+
+async function setUp(t: TestContext): Promise<Rig> {
+  const directory = mkdtempSync(join(tmpdir(), 'peer-guard-'))
+  const child = spawn('sh', ['-c', 'sleep 60 & echo $!; wait'], { stdio: ['ignore', 'pipe', 'ignore'], detached: true })
+  const pid = child.pid ?? assert.fail('sh did not start')
+  t.after(() => {
+    if (child.signalCode === null) process.kill(-pid, 'SIGKILL')
+    rmSync(directory, { recursive: true })
+  })
+  const backend = Number(String(await once(child.stdout, 'data')))
+  const server = { pid, startTicks: Number(statOf(pid)[19]) }
+  const file = async (): Promise<string> => join(directory, 'lease')
+  return {
+    directory,
+    server,
+    newGuard: (program = PROGRAM) =>
+      new PeerLeaseGuard({ program, file }, { clock: systemClock, log, postmaster: () => server }),
+    untilBoth: async (state) => {
+      while ([pid, backend].some((one) => statOf(one)[0] !== state)) await sleep(5, null, { signal: t.signal })
+    },
+    exited: once(child, 'exit'),
+  }
+}
+
+test('the server and its children are suspended at the deadline, and resumed by a later one', options, async (t) => {
+  const { newGuard, untilBoth, server } = await setUp(t)
+  const guard = newGuard()
+  const deadline = inMs(400)
+  assert.equal(await guard.bind(deadline, 60_000), null)
+  guard.extend(inMs(-1000))
+  await untilBoth('T')
+  assert.ok(systemClock.now() >= deadline - 100, 'not before the deadline')
+  assert.ok(guard.hasExpired() && guard.isWatching())
+  assert.deepEqual(await earlierGuards(server), [], 'it is not ended as a left-over guard of the DCS lease')
+  guard.extend(inMs(2000))
+  await untilBoth('S')
+  await guard.unbind()
+})
+
+test('the next agent inherits a suspended server, and resumes it', options, async (t) => {
+  const { newGuard, untilBoth, directory } = await setUp(t)
+  const [first, next] = [newGuard(), newGuard()]
+  assert.equal(await next.inherit(), false)
+  await first.bind(inMs(0), 60_000)
+  await untilBoth('T')
+  assert.equal(await next.inherit(), true)
+  await next.unbind()
+  await untilBoth('S')
+  assert.deepEqual(readdirSync(directory), [])
+  await first.unbind()
+})
+
+test('a suspended server is killed on order, and without one when its time is over', options, async (t) => {
+  for (const isOrdered of [true, false]) {
+    const { newGuard, exited } = await setUp(t)
+    const guard = newGuard()
+    await guard.bind(inMs(0), isOrdered ? 60_000 : 300)
+    if (isOrdered) await guard.kill()
+    assert.deepEqual(await exited, [null, 'SIGKILL'])
+    await guard.unbind()
+  }
+})
+
+test('a guard program that does not know the peer lease binds nothing, and the reason names it', options, async (t) => {
+  const { newGuard, directory } = await setUp(t)
+  const guard = newGuard('/bin/false')
+  assert.match((await guard.bind(inMs(0), 60_000)) ?? '', /\/bin\/false --peer exited with 1/)
+  assert.deepEqual(readdirSync(directory), [])
+})

@@ -1,0 +1,157 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { writeSync } from 'node:fs'
+import { type FileHandle, rm } from 'node:fs/promises'
+import type { Instant } from '../cluster/time.ts'
+import { openOwn } from '../files/own-file.ts'
+import type { PeerGuard } from '../ports/peer-lease.ts'
+import { bootTimeMs } from './boot-clock.ts'
+import { type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
+import type { LeaseGuardDeps, LeaseGuardOptions } from './lease-guard.ts'
+
+type Options = Pick<LeaseGuardOptions, 'program' | 'file'>
+type Deps = Pick<LeaseGuardDeps, 'clock' | 'log' | 'postmaster'>
+
+interface Binding {
+  readonly path: string
+  readonly file: FileHandle
+  /** From the agent's clock to the guard's. It is never measured again: after a sleep of the host the lease stays expired. */
+  readonly offsetMs: number
+  record: PeerRecord
+  watcher: ChildProcess | null
+}
+
+const START_MS = 2000
+/** The resolution of `bootTimeMs`. */
+const TICK_MS = 10
+/** Of fence/guard.c: nothing to guard any more, the server was killed. */
+const GOOD_EXITS: readonly (number | null)[] = [0, 3]
+
+/**
+ * A second process of the guard's program, for the peer lease. It has a file of its own for each epoch, so the lease file and
+ * a running guard of an earlier release are not affected, and pausing the cluster does not unbind the server.
+ */
+export class PeerLeaseGuard implements PeerGuard {
+  readonly #options: Options
+  readonly #deps: Deps
+  #binding: Binding | null = null
+
+  constructor(options: Options, deps: Deps) {
+    this.#options = options
+    this.#deps = deps
+  }
+
+  async inherit(): Promise<boolean> {
+    const path = await this.#path().catch(() => null)
+    const file = path === null ? null : await openOwn(path, 'update').catch(() => null)
+    if (path === null || !file) return false
+    const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
+    const record = parsePeerRecord(buffer)
+    if (record && record.deadlineMs !== 0 && this.#isCurrent(record)) {
+      this.#binding = { path, file, offsetMs: 0, record, watcher: null }
+      return true
+    }
+    await file.close()
+    await rm(path, { force: true })
+    return false
+  }
+
+  async bind(until: Instant, killAfterMs: number): Promise<string | null> {
+    const server = this.#deps.postmaster()
+    if (!server) return 'PostgreSQL is not running'
+    try {
+      const offsetMs = bootTimeMs() - this.#deps.clock.now()
+      const path = await this.#path()
+      await rm(path, { force: true })
+      const record = { pid: server.pid, startTicks: server.startTicks, deadlineMs: until + offsetMs, killAfterMs }
+      const binding: Binding = { path, file: await openOwn(path, 'create'), offsetMs, record, watcher: null }
+      this.#binding = binding
+      write(binding, {})
+      binding.watcher = await this.#run(binding, 'ready')
+      return null
+    } catch (error) {
+      // A guard that starts late finds nothing to do.
+      await this.#end({ deadlineMs: 0 }, false).catch(() => this.#discard())
+      return error instanceof Error ? error.message : String(error)
+    }
+  }
+
+  extend(until: Instant): void {
+    const binding = this.#binding
+    if (!binding || until + binding.offsetMs <= binding.record.deadlineMs) return
+    try {
+      write(binding, { deadlineMs: until + binding.offsetMs })
+    } catch (error) {
+      this.#deps.log.error(`The peer lease cannot be written to ${binding.path}: ${String(error)}`)
+    }
+  }
+
+  isWatching(): boolean {
+    const binding = this.#binding
+    return binding?.watcher?.exitCode === null && binding.watcher.signalCode === null && this.#isCurrent(binding.record)
+  }
+
+  hasExpired(): boolean {
+    return this.#binding !== null && this.#binding.record.deadlineMs <= bootTimeMs() + TICK_MS
+  }
+
+  unbind(): Promise<void> {
+    return this.#end({ deadlineMs: 0 }, this.hasExpired())
+  }
+
+  kill(): Promise<void> {
+    return this.#end({ deadlineMs: 1, killAfterMs: 0 }, true)
+  }
+
+  /** @param mustAct the order is carried out now by a new process, because the watching one may have died */
+  async #end(order: Partial<PeerRecord>, mustAct: boolean): Promise<void> {
+    const binding = this.#binding
+    if (!binding) return
+    write(binding, order)
+    if (mustAct) await this.#run(binding, 'exit')
+    await this.#discard()
+  }
+
+  async #discard(): Promise<void> {
+    const binding = this.#binding
+    if (!binding) return
+    this.#binding = null
+    await binding.file.close()
+    await rm(binding.path, { force: true })
+  }
+
+  #isCurrent({ pid, startTicks }: PeerRecord): boolean {
+    const server = this.#deps.postmaster()
+    return server?.pid === pid && server.startTicks === startTicks
+  }
+
+  async #path(): Promise<string> {
+    return `${await this.#options.file()}.peer`
+  }
+
+  /** The file is its standard input: the name may have been removed, as systemd's RemoveIPC does. */
+  #run({ file }: Binding, until: 'ready' | 'exit'): Promise<ChildProcess> {
+    const { program } = this.#options
+    const child = spawn(program, ['--peer'], { detached: true, stdio: [file.fd, 'pipe', 'inherit'], env: {}, cwd: '/' })
+    child.unref()
+    let late: NodeJS.Timeout | undefined
+    return new Promise<ChildProcess>((resolve, reject) => {
+      late = setTimeout(() => reject(new Error(`${program} did not respond within ${START_MS} ms`)), START_MS)
+      if (until === 'ready') child.stdout?.once('data', () => resolve(child))
+      child.on('error', reject)
+      child.on('exit', (code, signal) => {
+        if (until === 'exit' && GOOD_EXITS.includes(code)) resolve(child)
+        else reject(new Error(`${program} --peer exited with ${signal ?? code}; is it of an older release?`))
+      })
+    }).finally(() => {
+      clearTimeout(late)
+      child.stdout?.destroy()
+    })
+  }
+}
+
+/** Synchronous: the file is in memory, and the thread pool may be waiting for a disk. */
+function write(binding: Binding, changes: Partial<PeerRecord>): void {
+  const record = { ...binding.record, ...changes }
+  writeSync(binding.file.fd, printPeerRecord(record), 0, RECORD_BYTES, 0)
+  binding.record = record
+}
