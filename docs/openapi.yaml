@@ -2578,6 +2578,75 @@ paths:
               schema: {type: string}
         default: {$ref: '#/components/responses/ErrorPage500'}
     x-501-methods: [DELETE, PATCH, PUT]
+  /peer-lease:
+    get:
+      tags: [unrouted]
+      operationId: get_peer_lease
+      summary: No such read endpoint; falls through to the health-check handler
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/StatusNotOk'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [unrouted]
+      operationId: head_peer_lease
+      summary: Falls through to the health-check handler, which matches no condition for this path
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/Bare503'}
+    options:
+      tags: [unrouted]
+      operationId: options_peer_lease
+      summary: Falls through to the health-check handler, which matches no condition for this path
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/Bare503'}
+    post:
+      tags: [action]
+      operationId: post_peer_lease
+      summary: One message of fast failover, from one member to another
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [kind]
+              properties:
+                kind: {type: string, enum: [enroll, heartbeat, release, consent, revoked]}
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200':
+          description: Granted; the body is the voter's ticket
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '400':
+          description: The message is malformed
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '409':
+          description: Refused, and why
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    x-501-methods: [PUT, PATCH, DELETE]
   /upgrade:
     get:
       tags: [unrouted]

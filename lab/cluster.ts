@@ -279,7 +279,7 @@ export class Cluster {
   }
 
   #removeLease(path: string): void {
-    rmSync(path, { force: true })
+    for (const file of [path, `${path}.peer`]) rmSync(file, { force: true })
     try {
       rmdirSync(dirname(path))
     } catch {

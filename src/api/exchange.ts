@@ -133,7 +133,13 @@ async function guarded(message: IncomingMessage, route: Route, status: MemberSta
   if (isFromForeignPage(message.headers, () => knownHosts(config, status)))
     return text(403, 'this was sent by a web page of another site, which may not do it')
   const { authorization } = message.headers
-  const world = { config, allowlist, status, isForRouters: route.isForRouters === true }
+  const world = {
+    config,
+    allowlist,
+    status,
+    knownMembers: () => service.control.knownMembers?.(),
+    isForRouters: route.isForRouters === true,
+  }
   const refusal = await denial(route.guard ?? 'members-of-view', clientOf(message), authorization, world)
   // The page asks for the password itself. With that header the browser would, and would keep it for every page.
   return refusal && message.headers['x-matriarch'] !== undefined ? { ...refusal, headers: [] } : refusal

@@ -16,6 +16,8 @@ export async function denial(
     readonly config: RestapiConfig
     readonly allowlist: Allowlist
     readonly status: MemberStatus
+    /** REST addresses by name, as the DCS had them last. */
+    readonly knownMembers?: () => Readonly<Record<string, string>> | undefined
     /** Routers may do it with a user of their own. */
     readonly isForRouters?: boolean
   },
@@ -23,7 +25,9 @@ export async function denial(
   const { config, allowlist, status } = world
   const rules: AccessRules = {
     addresses: isFiltered(guard, config, allowlist)
-      ? await allowlist.allowed(config.allowlistIncludeMembers ? memberHosts(guard, status) : [])
+      ? await allowlist.allowed(
+          config.allowlistIncludeMembers ? memberHosts(guard, status, world.knownMembers?.()) : [],
+        )
       : null,
     needsCertificate: config.certfile !== null && config.verifyClient !== 'none',
     credentials: [config.authentication, world.isForRouters ? config.routers : null].filter((user) => user !== null),
@@ -38,15 +42,19 @@ export function knownHosts({ connectAddress }: RestapiConfig, status: MemberStat
 
 /** A primary that asks for consent is only turned away by an explicit list. */
 function isFiltered(guard: Route['guard'], config: RestapiConfig, allowlist: Allowlist): boolean {
-  return allowlist.isConfigured || (config.allowlistIncludeMembers && guard === 'members-of-view')
+  return allowlist.isConfigured || (config.allowlistIncludeMembers && guard !== 'members-of-failsafe')
 }
 
 /** Whoever needs our consent to stay primary has lost the store, and we may have as well: memory must do. */
-function memberHosts(guard: Route['guard'], status: MemberStatus): string[] {
+function memberHosts(
+  guard: Route['guard'],
+  status: MemberStatus,
+  known: Readonly<Record<string, string>> = {},
+): string[] {
   const urls =
     guard === 'members-of-view'
       ? (status.view?.members ?? []).map((member) => member.data.apiUrl)
-      : Object.values(topologyUrls(status))
+      : Object.values(guard === 'last-known-members' ? known : topologyUrls(status))
   return urls.flatMap((url) => (typeof url === 'string' ? [hostOf(url) ?? []].flat() : []))
 }
 

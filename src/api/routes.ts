@@ -6,6 +6,7 @@ import { workerEvent } from './citus-endpoint.ts'
 import { patchConfig, readConfig, replaceConfig } from './config-endpoint.ts'
 import { act as actOnMember, dashboard } from './dashboard/endpoints.ts'
 import { journal } from './journal-page.ts'
+import { peerLease } from './peer-lease-endpoint.ts'
 import { probe } from './probe-endpoint.ts'
 import { cluster, description, failsafe, healthCheck, history, liveness, metrics, ready, status } from './reading.ts'
 import { routing, routingAnswer } from './routing-endpoint.ts'
@@ -15,7 +16,7 @@ import { followUpgrade } from './upgrade-endpoint.ts'
 export interface Route {
   readonly handler: Handler
   /** `null`: anybody may. Else whose addresses are let in by `allowlist_include_members` (spec rest-api.md 4). */
-  readonly guard: 'members-of-view' | 'members-of-failsafe' | null
+  readonly guard: 'members-of-view' | 'members-of-failsafe' | 'last-known-members' | null
   readonly readsBody: boolean
   /** Also with the credentials of `restapi.routers`, which are good for nothing else. */
   readonly isForRouters?: true
@@ -48,6 +49,8 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   probe: { GET: read(probe) },
   readiness: { GET: read(ready) },
   failsafe: { GET: read(failsafe), POST: { handler: grantFailsafe, guard: 'members-of-failsafe', readsBody: true } },
+  // Heartbeats have to get through while the DCS does not answer, and are too many for the journal.
+  'peer-lease': { POST: { handler: peerLease, guard: 'last-known-members', readsBody: true } },
   reload: { POST: act(reload, NO_BODY) },
   restart: { POST: act(restart), DELETE: act(cancelRestart, NO_BODY) },
   reinitialize: { POST: act(reinitialize) },

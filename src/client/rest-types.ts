@@ -295,6 +295,8 @@ export interface MemberReport {
     /** Clients belong to the other cluster of an upgrade */
     readonly closed?: boolean
     readonly stuck_on?: 'disk' | 'standby'
+    /** Replay waits for recovery_min_apply_delay */
+    readonly replay_delayed?: boolean
     /** Commits that a rewind or a new copy discarded, as in `report.json` */
     readonly diverged_wal?: ReadonlyArray<Readonly<Record<string, unknown>>>
     readonly slots: ReadonlyArray<Readonly<Record<string, unknown>>>

@@ -6,6 +6,7 @@ import type { Seen } from '../cluster/journal-event.ts'
 import type { Json, JsonObject } from '../cluster/json.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { MemberProblem } from '../cluster/member-problem.ts'
+import type { PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/peer-lease.ts'
 import type { ProgressVerdict } from '../cluster/progress.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { Tags } from '../cluster/tags.ts'
@@ -130,6 +131,8 @@ export interface AgentControl {
   readonly backups?: BackupDesk
   /** Of a member of the coordinator of a Citus formation. */
   readonly coordinator?: CoordinatorDesk
+  /** One message of fast failover from another member. */
+  receivePeerLease?(request: PeerLeaseRequest): PeerLeaseAnswer
   /** Makes this side of an upgrade what the record in the store says now, and answers when it is so. */
   followUpgrade?(budget: Budget): Promise<RequestAnswer>
   /** What the last cycles did and why, oldest first: records that ended at `sinceMs` (since 1970) or later. */

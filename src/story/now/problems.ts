@@ -13,6 +13,7 @@ import {
   type SeenMember,
   successors,
 } from './facts.ts'
+import { failoverDelayText, fastFailoverNotArmed } from './fast-failover.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { isAsIntended, type Verdict } from './verdict.ts'
@@ -85,6 +86,7 @@ type ClusterCheck = (facts: ClusterFacts) => Found | null
 type MemberCheck = (member: HeardMember, facts: ClusterFacts) => Found | readonly Found[] | null
 
 const CLUSTER_CHECKS: readonly ClusterCheck[] = [
+  fastFailoverNotArmed,
   (facts) =>
     hearsStore(facts)
       ? null
@@ -277,7 +279,7 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
     `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})}`
   // Among equals the faster one wins.
   const equals = successors(facts).filter((name) => rank(name) === rank(next))
-  return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, within about ${spanText(settings.ttlMs)}; ${lossText(syncMode(settings), leader, theirs)}.`
+  return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, ${failoverDelayText(facts)}; ${lossText(syncMode(settings), leader, theirs)}.`
 }
 
 function lossText(mode: SyncMode, { report }: HeardMember, theirs: number | null): string {

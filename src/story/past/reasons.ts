@@ -2,6 +2,7 @@ import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { isLoss, isStoreSilent, isTaking } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
 import { planOf } from './planned.ts'
+import { revocationWords } from './revocation.ts'
 import { stallReason } from './stalls.ts'
 import { actionText, aimed, stepWords } from './step-words.ts'
 import type { Story } from './story.ts'
@@ -33,6 +34,7 @@ function firstSign(story: Story): string {
   if (isTakenOverRunning(story)) return `${subject} ran as a primary already, and nobody had the leader key.`
   if (story.kind === 'refusal') return `${anchor.member} ${stepWords(anchor) ?? ''}.`
   return (
+    revocationWords(story.events) ??
     ofMember(leaders ? leaders.before : subject, events, story) ??
     lossWords(story, events) ??
     (leaders ? 'Nobody had the leader key.' : 'The journal does not say.')
@@ -152,7 +154,7 @@ export function storyTimes({ kind, events, leaders, from, request, anchor }: Sto
   const gone = events.find(isLoss)
   const ttlMs = gone && isStep(gone, 'saw', 'leader') ? numberOf(gone.detail.ttlMs) : null
   // A key that was given back in good order made nobody wait.
-  if (leaders && !request && gone?.at === from && ttlMs !== null)
+  if (leaders && !request && gone?.at === from && ttlMs !== null && revocationWords(events) === null)
     times.push({
       what: `before that, waiting for the lease of ${leaders.before ?? 'the leader'} to end`,
       ms: ttlMs,

@@ -34,7 +34,7 @@ export function lastThatMatters(stories: readonly Story[]): Story | null {
 type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
 /** What a smaller story can be named after. */
 const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; readonly did: Kinds<Done> } = {
-  saw: { 'lease guard struck': 'demotion', 'PostgreSQL is not running': 'crash' },
+  saw: { 'lease guard struck': 'demotion', 'peer lease expired': 'stall', 'PostgreSQL is not running': 'crash' },
   decided: { 'refuse request': 'refusal', 'stand back': 'refusal' },
   did: {
     demote: 'demotion',

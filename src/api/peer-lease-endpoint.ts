@@ -1,0 +1,15 @@
+import { parsePeerLeaseRequest } from '../cluster/peer-lease.ts'
+import { badRequest } from './actions.ts'
+import { parseBody } from './body.ts'
+import type { Handler } from './call.ts'
+import { text } from './response.ts'
+
+/** `POST /peer-lease`: one message of fast failover. A granted one is answered with the voter's ticket. */
+export const peerLease: Handler = (request, call) => {
+  const body = parseBody(request.body, 'required')
+  if (body.kind === 'bad') return badRequest(call, body)
+  const message = parsePeerLeaseRequest(body.object)
+  if (typeof message === 'string') return text(400, message)
+  const answer = call.control.receivePeerLease?.(message)
+  return answer?.kind === 'granted' ? text(200, answer.ticket) : text(409, answer?.reason ?? 'fast_failover is off')
+}

@@ -1,0 +1,31 @@
+import { type FastFailoverState, parseFastFailoverState } from '../../cluster/peer-lease.ts'
+import { spanText } from '../../cluster/quantities.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import { type ClusterFacts, leaderOf } from './facts.ts'
+import type { Found } from './problems.ts'
+
+/** As the leader has published it; `null`: the setting is off, or there is no leader. */
+function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
+  const leader = memberNamed(facts.view, leaderOf(facts)?.name ?? null)
+  if (facts.settings.fastFailoverMs === null || !leader) return null
+  const reason = `${leader.name} runs Patroni or an older Matriarch, or has not read the setting yet`
+  return parseFastFailoverState(leader.data.raw['fast_failover']) ?? { armed: false, reason }
+}
+
+export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
+  const state = stateOfLeader(facts)
+  if (!state || state.armed || facts.settings.paused) return null
+  return {
+    severity: 'note',
+    text: `Fast failover is not armed: ${state.reason}.`,
+    todo: `Until it is, a failover waits for ttl (${spanText(facts.settings.ttlMs)}).`,
+  }
+}
+
+/** How long the replicas would wait for a lost leader. */
+export function failoverDelayText(facts: ClusterFacts): string {
+  const { fastFailoverMs, ttlMs } = facts.settings
+  const state = stateOfLeader(facts)
+  if (!state?.armed || fastFailoverMs === null) return `within about ${spanText(ttlMs)}`
+  return `after about ${fastFailoverMs / 1000} s (fast failover is armed, voters: ${state.voters.join(', ')})`
+}
