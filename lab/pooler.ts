@@ -15,6 +15,8 @@ export interface PoolerOptions {
   /** Where members that are Patronis say that they stop. */
   readonly listen?: string
   readonly holdLimitSeconds?: number
+  /** Databases that lead to replicas: name for clients to name on the server. */
+  readonly readers?: Readonly<Record<string, string>>
 }
 
 /** A PgBouncer before a cluster, and the router that leads its clients. */
@@ -87,7 +89,7 @@ export class Pooler {
   }
 
   /** @param secret as the server keeps it: PgBouncer needs 4 ms of processor time at each login for a password in plain text */
-  #write({ holdLimitSeconds, ...router }: PoolerOptions, secret: string): void {
+  #write({ holdLimitSeconds, readers, ...router }: PoolerOptions, secret: string): void {
     const { folder } = this
     const include = join(folder, 'databases.ini')
     const sockets = [join(folder, `.s.PGSQL.${this.#port}`)]
@@ -112,7 +114,7 @@ ignore_startup_parameters = extra_float_digits,options
       writeFileSync(join(folder, 'users.txt'), `"${SUPERUSER.user}" "${secret}"\n`)
       writeFileSync(join(folder, 'pgbouncer.ini'), settings)
       const clusters = {
-        [this.#cluster.scope]: { members, hold_limit: holdLimitSeconds, pgbouncer: { sockets, include } },
+        [this.#cluster.scope]: { members, hold_limit: holdLimitSeconds, pgbouncer: { sockets, include, readers } },
       }
       writeFileSync(this.configFile, stringify({ name: `router-${this.#port}`, ...router, clusters }))
     })

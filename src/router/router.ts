@@ -12,7 +12,7 @@ import { step } from './core/step.ts'
 import { Haproxy } from './haproxy/haproxy.ts'
 import { discover } from './members/discovery.ts'
 import { Members } from './members/members.ts'
-import { refusesConnections } from './members/probe.ts'
+import { isSilent, refusesConnections } from './members/probe.ts'
 import { type Held, Pooler, textOf } from './pgbouncer/pooler.ts'
 
 export interface RouterParts {
@@ -69,6 +69,7 @@ export class Router {
       authorization,
       scope,
       onNews: this.#news,
+      hasReaders: poolers.some(({ readers }) => Object.keys(readers).length > 0),
       isPoolerFailing: () => this.#poolers.some((pooler) => pooler.isFailing),
       areClientsWaiting: () => this.#route.hold !== null,
     })
@@ -211,6 +212,15 @@ export class Router {
     if (concerned.length === 0) return
     this.#parts.log.info(`${this.#config.scope}: clients that only read go to ${list(chosen)}`)
     await Promise.all(concerned.map((pooler) => pooler.lead(target, chosen)))
+    const dropped = before.chosen.filter(({ member }) => ![target, ...chosen].some((one) => one.member === member))
+    for (const replica of dropped)
+      this.#cutIfSilent(replica, concerned).catch((error: unknown) => this.#parts.log.warning(textOf(error)))
+  }
+
+  /** Queries may finish on a replica that only lags, or has only lost its agent. */
+  async #cutIfSilent(replica: Reader, poolers: readonly Pooler[]): Promise<void> {
+    if (await isSilent(replica, this.#parts.clock))
+      await Promise.all(poolers.map((pooler) => pooler.cutReaders(replica)))
   }
 
   #waited({ hold }: Route): string {

@@ -5,6 +5,8 @@ import { Cluster } from '../../lab/cluster.ts'
 import { CountingClients } from '../../lab/counting-clients.ts'
 import { agentCommand, ctl } from '../../lab/ctl.ts'
 import { Pooler } from '../../lab/pooler.ts'
+import { processTree, signalAll } from '../../lab/processes.ts'
+import { query, Session } from '../../lab/sql.ts'
 import { until } from '../../lab/wait.ts'
 import { withLogs } from '../support/story.ts'
 
@@ -135,6 +137,34 @@ test('matriarch router check finds nothing wrong with the configuration that it 
   const { code, stdout, stderr } = await agentCommand(cluster, ['router', 'check', pooler.configFile])
   assert.equal(code, 0, `${stdout}${stderr}`)
   assert.match(stdout, /^pooled .*\n {2}ok\n$/)
+})
+
+test('a replica whose host freezes loses its readers, also those that hang on it; writers go on', {
+  skip,
+  timeout: 3 * LIMIT_MS,
+}, async (t) => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const replica = cluster.members.find((member) => member !== leader) ?? assert.fail('no replica')
+  const own = await Pooler.start(cluster, { readers: { reports: 'postgres' } })
+  t.after(() => own.stop())
+  const reports = { ...own.address, database: 'reports' }
+  const isOnReplica = async (): Promise<unknown> =>
+    (await query(reports, 'SELECT pg_is_in_recovery() AS is'))[0]?.['is']
+  await until('readers go to the replica', LIMIT_MS, isOnReplica)
+  const [reader, writer] = await Promise.all([Session.open(reports, LIMIT_MS), Session.open(own.address, LIMIT_MS)])
+  for (const session of [reader, writer]) {
+    t.after(() => session.destroy())
+    await session.query('BEGIN')
+  }
+  const pids = [replica.agentPid, replica.postmasterPid()].filter((pid) => pid !== null).flatMap(processTree)
+  t.after(() => signalAll(pids, 'SIGCONT'))
+  replica.freezeHost()
+  const since = performance.now()
+  await assert.rejects(reader.query('SELECT 1', [], 20_000))
+  t.diagnostic(`the hanging query ended after ${Math.ceil(performance.now() - since)} ms`)
+  await until('the router has ended it', 5000, () => own.routerLog().includes(`1 clients that hung on ${replica.name}`))
+  assert.equal(await isOnReplica(), false)
+  await writer.query('COMMIT')
 })
 
 // The last test: it leaves two primaries behind.

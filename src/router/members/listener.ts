@@ -25,10 +25,14 @@ export interface ListenerParts {
   readonly onNews: () => void
   readonly isPoolerFailing: () => boolean
   readonly areClientsWaiting: () => boolean
+  /** Clients are sent to replicas too. */
+  readonly hasReaders?: boolean
 }
 
 /** A member answers at the latest after this; then it is asked again. */
 const WAIT_S = 25
+/** The same for a replica that serves clients: a frozen host shows only by an answer that does not come. */
+const READER_WAIT_S = 2
 /** While a pooler fails: the member soon learns that it works again. */
 const FAILING_WAIT_S = 2
 /** What an answer may take beyond that. */
@@ -122,11 +126,13 @@ export class MemberListener {
     const { picture, isHeard } = this.#seen
     const since = picture && isHeard ? `&since=${encodeURIComponent(picture.seq)}` : ''
     const cluster = scope === null ? '' : `&scope=${encodeURIComponent(scope)}`
-    const wait = this.#parts.isPoolerFailing() ? `${FAILING_WAIT_S}&pooler=failing` : WAIT_S
+    const isFailing = this.#parts.isPoolerFailing()
+    const usualS = this.#parts.hasReaders && picture?.reads ? READER_WAIT_S : WAIT_S
+    const wait = isFailing ? `${Math.min(FAILING_WAIT_S, usualS)}&pooler=failing` : usualS
     const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${wait}${since}${cluster}`
     return http.request(
       { method: 'GET', url, headers: this.#headers() },
-      { deadline: later(clock.now(), WAIT_S * 1000 + GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },
+      { deadline: later(clock.now(), usualS * 1000 + GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },
     )
   }
 

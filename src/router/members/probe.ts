@@ -24,3 +24,27 @@ export function refusesConnections(
     signal.addEventListener('abort', () => end(!parent.aborted), { once: true })
   })
 }
+
+/** The protocol's SSLRequest, which PostgreSQL answers without a login. */
+const SSL_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 47])
+const SILENT_MS = 3000
+
+/** Whether PostgreSQL there gives no sign of life. The kernel still accepts connections for a server that is frozen. */
+export function isSilent(
+  { host, port }: { readonly host: string; readonly port: number },
+  clock: Clock,
+): Promise<boolean> {
+  const { signal, done } = clock.deadline(later(clock.now(), SILENT_MS))
+  return new Promise((resolve) => {
+    const socket = connect({ host, port }, () => socket.write(SSL_REQUEST))
+    const end = (silent: boolean): void => {
+      resolve(silent)
+      done()
+      socket.destroy()
+    }
+    socket.once('data', () => end(false))
+    socket.once('end', () => end(false))
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => end(code === 'EHOSTUNREACH' || code === 'ENETUNREACH'))
+    signal.addEventListener('abort', () => end(true), { once: true })
+  })
+}

@@ -10,6 +10,7 @@ import type { Target } from '../core/route.ts'
 import { Insistence } from '../insistence.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
 import { cutConnections } from './cut.ts'
+import { cutReaders } from './cut-readers.ts'
 import { DeadMan } from './dead-man.ts'
 import { type Databases, includeText, putIncludeFile } from './include-file.ts'
 
@@ -185,6 +186,21 @@ export class Pooler {
     try {
       const count = await cutConnections(console, this.#clock, whom === 'all' ? [] : Object.keys(this.config.readers))
       if (count > 0) this.#log.info(`${this.config.socket}: ended ${count} clients that hung on another server`)
+    } finally {
+      console.close()
+    }
+  }
+
+  /** Ends the read-only clients that wait for this replica. */
+  async cutReaders(replica: Reader): Promise<void> {
+    const { socket, readers, databases } = this.config
+    const isForReaders = (name: string): boolean =>
+      Object.hasOwn(readers, name) || ('*' in readers && !Object.hasOwn(databases, name))
+    const console = await Console.open(socket)
+    try {
+      const count = await cutReaders(console, replica, isForReaders)
+      if (count > 0)
+        this.#log.warning(`${socket}: ended ${count} clients that hung on ${replica.member}, which does not answer`)
     } finally {
       console.close()
     }
