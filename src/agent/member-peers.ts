@@ -1,3 +1,4 @@
+import { isObject } from '../cluster/json.ts'
 import { VERSION } from '../cluster/version.ts'
 import type { Config } from '../config/types.ts'
 import { createPeers, type PeersDeps } from '../peers/peers.ts'
@@ -28,12 +29,13 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   readonly ask: Insight['ask'] = (apiUrl, request, budget) => this.#peers.ask(apiUrl, request, budget)
 }
 
-function connect({ ctl, restapi }: Config, deps: PeersDeps): ReturnType<typeof createPeers> {
+function connect({ ctl, restapi, document }: Config, deps: PeersDeps): ReturnType<typeof createPeers> {
   return createPeers(
     {
       credentials: ctl.authentication ?? restapi.authentication,
       client: ctl,
       cacert: ctl.cacert ?? restapi.cafile,
+      mustVerify: !ctl.insecure && isObject(document['ctl']) && Boolean(document['ctl']['cacert']),
       userAgent: `Patroni/${VERSION}`,
     },
     deps,

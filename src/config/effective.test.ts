@@ -486,3 +486,34 @@ test('a parameter with a name that PostgreSQL cannot read is left out, wherever 
   }
   assert.equal(build('', dynamic).kind === 'ok' && config('', dynamic).unusable.length, 5)
 })
+
+const superuser = (keys: string): string => `postgresql: {authentication: {superuser: {${keys}}}}`
+
+test('a security setting that cannot be enforced is refused, without showing a password', () => {
+  for (const [text, expected] of [
+    ['restapi: {certfile: /c, verify_client: require}', /require; expected none, optional or required/],
+    ['restapi: {verify_client: required}', /verify_client.*needs TLS/],
+    ['restapi: {certfile: [/c]}', /certfile.*must be a string/],
+    ['restapi: {allowlist: {a: b}}', /allowlist.*must be a list/],
+    ['restapi: {auth: sesame}', /auth.*username:password/],
+    ['restapi: {authentication: "admin:sesame"}', /authentication.*username and password/],
+    ['restapi: {authentication: {user: admin, pass: sesame}}', /authentication.*username and password/],
+    ['exhibitor: {hosts: [a], use_ssl: required}\netcd3: null', /use_ssl.*expected true or false/],
+    [superuser('channel_binding: required'), /channel_binding.*'required': expected/],
+    [superuser('require_auth: [md5]'), /require_auth.*must be a string/],
+  ] as const) {
+    const outcome = build(text)
+    const said = outcome.kind === 'broken' ? outcome.problems.map(printProblem).join() : `accepted ${text}`
+    assert.match(said, expected)
+    assert.doesNotMatch(said, /sesame/)
+  }
+})
+
+test('security settings are read as they are meant, and unused certificate files are reported', () => {
+  assert.deepEqual(config('restapi: {allowlist: "a, 10.0.0.0/8"}').restapi.allowlist, ['a', '10.0.0.0/8'])
+  assert.equal(config('ctl: {insecure: "false"}').ctl.insecure, false)
+  assert.equal(config(superuser('require_auth: md5')).postgresql.superuser.options['require_auth'], 'md5')
+  assert.match(warnings('etcd3: {cacert: /ca}').join(), /cacert.*set protocol: https/)
+  assert.deepEqual(warnings('etcd3: {cacert: /ca, protocol: https}'), [])
+  assert.match(warnings(superuser('sslmode: prefer, sslcrl: /crl')).join(), /sslcrl.*protects nothing/)
+})

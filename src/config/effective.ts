@@ -18,6 +18,7 @@ import { ctlConfig, restapiConfig } from './section-restapi.ts'
 import { noStoreMessage, storeConfig, storePrefix } from './section-store.ts'
 import { virtualIpConfig } from './section-virtual-ip.ts'
 import { watchdogConfig } from './section-watchdog.ts'
+import { checkSecurity } from './security.ts'
 import type { Config, Problem } from './types.ts'
 import { unknownKeys } from './unknown-keys.ts'
 
@@ -172,6 +173,7 @@ function typed(
     virtualIp: virtualIpConfig(root.section('virtual_ip')),
     tags: tagsConfig(root.section('tags')),
   }
+  checkSecurity(root, config)
   if (store.kind === null) findings.push({ severity: 'fatal', path: [], message: noStoreMessage() })
   return { config, findings }
 }

@@ -1,3 +1,4 @@
+import { isTruthy, parseBool } from '../cluster/values.ts'
 import type { Section } from './section.ts'
 import type { Credentials, CtlConfig, RestapiConfig } from './types.ts'
 
@@ -36,7 +37,7 @@ export function restapiConfig(restapi: Section): RestapiConfig {
 export function ctlConfig(ctl: Section, restapi: Section): CtlConfig {
   return {
     authentication: credentials(ctl) ?? credentials(restapi),
-    insecure: ctl.flag('insecure'),
+    insecure: parseBool(ctl.get('insecure')) === true,
     cacert: ctl.text('cacert') ?? restapi.text('cafile'),
     certfile: ctl.text('certfile'),
     keyfile: ctl.text('keyfile'),
@@ -64,7 +65,11 @@ function user(section: Section): Credentials | null {
 function verifyClient(restapi: Section): RestapiConfig['verifyClient'] {
   const value = (restapi.text('verify_client') ?? 'none').toLowerCase()
   if (value === 'none' || value === 'optional' || value === 'required') return value
-  restapi.warning('verify_client', `Bad value in the "restapi.verify_client": ${value}`)
+  if (parseBool(value) !== false)
+    restapi.fatal(
+      'verify_client',
+      `Bad value in the "restapi.verify_client": ${value}; expected none, optional or required`,
+    )
   return 'none'
 }
 
@@ -77,7 +82,9 @@ function serverTokens(restapi: Section): RestapiConfig['serverTokens'] {
 
 function allowlist(restapi: Section): readonly string[] {
   const value = restapi.get('allowlist')
-  if (typeof value !== 'string') return restapi.list('allowlist') ?? []
-  restapi.warning('allowlist', 'is not a list, ignored')
+  if (!isTruthy(value)) return []
+  if (Array.isArray(value)) return restapi.list('allowlist') ?? []
+  if (typeof value === 'string') return value.split(',').map((entry) => entry.trim())
+  restapi.fatal('allowlist', 'must be a list of hosts, addresses and networks')
   return []
 }

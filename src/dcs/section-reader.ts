@@ -72,10 +72,10 @@ export class SectionReader {
   }
 
   /** User information never appears in a message. */
-  url(key: string): ParsedUrl | null {
+  url(key: string, defaultScheme = 'http'): ParsedUrl | null {
     const text = this.text(key)
     if (text === null) return null
-    const withScheme = text.includes('://') ? text : `http://${text}`
+    const withScheme = text.includes('://') ? text : `${defaultScheme}://${text}`
     const url = URL.canParse(withScheme) ? new URL(withScheme) : null
     if (!url || (url.protocol !== 'http:' && url.protocol !== 'https:') || url.hostname === '') {
       this.complain(key, `is not a URL of the form http[s]://host[:port]`)
@@ -95,15 +95,17 @@ export class SectionReader {
 
   /** URLs without a path, of a list or of what commas separate. */
   hosts(key: string, protocol: string, port: number): string[] {
-    return this.texts(key)
-      .flatMap((item) => this.#hostAndPort(key, item, port))
-      .map(({ name, port }) => `${protocol}://${name}:${port}`)
+    return this.texts(key).flatMap((item) =>
+      this.#hostAndPort(key, item, port).map(
+        ({ name, port }) => `${asksForTls(item) ? 'https' : protocol}://${name}:${port}`,
+      ),
+    )
   }
 
   host(protocol: 'http' | 'https', port: number): HostAddress | null {
     const text = this.text('host')
     const [parsed] = text === null ? [] : this.#hostAndPort('host', text.trim(), port)
-    return parsed ? { protocol, ...parsed } : null
+    return parsed ? { protocol: asksForTls(text ?? '') ? 'https' : protocol, ...parsed } : null
   }
 
   #hostAndPort(key: string, text: string, defaultPort: number): { readonly name: string; readonly port: number }[] {
@@ -125,6 +127,10 @@ export class SectionReader {
   complain(key: string, message: string): void {
     this.problems.push({ severity: 'error', key: `${this.#name}.${key}`, message, file: null, line: null })
   }
+}
+
+function asksForTls(address: string): boolean {
+  return address.trim().startsWith('https://')
 }
 
 function isPort(port: number): boolean {

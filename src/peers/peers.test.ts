@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import http from 'node:http'
+import https from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { afterEach, test } from 'node:test'
+import { Authority } from '../../test/support/certificates.ts'
 import { LogBook, systemClock } from '../../test/support/real.ts'
 import { lsn } from '../cluster/lsn.ts'
 import { later } from '../cluster/time.ts'
@@ -266,4 +268,25 @@ test('ha.md 6.4 a member whose server is about to start says how far its data go
     ...unreachable,
     startsFrom,
   })
+})
+
+test('with ctl.cacert a member with a certificate of another authority gets no request', async () => {
+  const authority = new Authority()
+  const member = https.createServer(authority.signed('member'), (_, response) => response.end(REPLICA))
+  await new Promise<void>((resolve) => member.listen(0, '127.0.0.1', resolve))
+  cleanups.push(
+    () => authority.remove(),
+    () => member.close(),
+  )
+  const apiUrl = `https://127.0.0.1:${(member.address() as AddressInfo).port}/patroni`
+  const client = { certfile: null, keyfile: null, keyfilePassword: null }
+  for (const [{ certfile: cacert }, kind] of [
+    [authority.own, 'reachable'],
+    [authority.selfSigned('other'), 'unreachable'],
+  ] as const) {
+    const options = { credentials: null, client, cacert, mustVerify: true, userAgent: 'Patroni/5' }
+    const peers = createPeers(options, { clock: systemClock, log: new LogBook() })
+    cleanups.push(() => peers.close())
+    assert.equal((await peers.statuses([{ name: 'b', apiUrl }], within(5000)))[0]?.kind, kind)
+  }
 })

@@ -36,6 +36,8 @@ export interface PeersOptions {
   readonly client: TlsFiles
   /** `ctl.cacert`, else `restapi.cafile`. */
   readonly cacert: string | null
+  /** `ctl.cacert` itself is set, and `ctl.insecure` is not. */
+  readonly mustVerify?: boolean
   readonly userAgent: string
 }
 
@@ -53,9 +55,9 @@ const FAILSAFE_RETRIES = 1
 export function createPeers(options: PeersOptions, deps: PeersDeps): Peers & Pick<Insight, 'ask'> & { close(): void } {
   const { client, cacert, credentials, userAgent } = options
   const files = { cacert, cert: client.certfile, key: client.keyfile, keyPassword: client.keyfilePassword }
-  // Members are often reached by addresses that no certificate names. Without a certificate of our own nothing is
+  // Members are often reached by addresses that no certificate names. Without `ctl.cacert` or `ctl.certfile` nothing is
   // verified at all, as existing clusters rely on.
-  const tls = () => loadTls(files, client.certfile ? 'chain' : 'none')
+  const tls = () => loadTls(files, client.certfile || options.mustVerify ? 'chain' : 'none')
   return new HttpPeers(createHttpClient({ tls, credentials, userAgent }, deps.clock), deps.log)
 }
 

@@ -7,10 +7,13 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { Authority, type Certificate } from '../../test/support/certificates.ts'
-import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
+import { leaveRoot, newCluster, postgresBinDir, type TestCluster } from '../../test/support/postgres.ts'
+import { LogBook } from '../../test/support/real.ts'
+import type { Config } from '../config/types.ts'
 import { systemClock as clock } from '../system/clock.ts'
 import { sqlConnector } from './connection.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
+import { PasswordFile } from './password-file.ts'
 import { askOnce, failureText } from './sql.ts'
 
 const PASSWORD = 'correct horse'
@@ -97,6 +100,22 @@ test('sslpassword opens the key of a client certificate; a certificate without a
   assert.equal(await login({ ...keywords, sslkey, sslpassword: 'sesame' }), 'tls')
   assert.match(await login({ ...keywords, sslkey, sslpassword: 'sesame', sslcertmode: 'disable' }), /certificate/)
   assert.match(await login({ ...keywords, user: 'scram' }), /set sslkey/)
+})
+
+test("PostgreSQL's tools get sslpassword without it being on their command line", async () => {
+  const client = authority.signed('certified')
+  const files = `sslcert=${client.certfile} sslkey=${authority.encryptedKey(client, 'open sesame')}`
+  const conninfo = `host=127.0.0.1 port=${cluster.port} user=certified dbname=postgres sslmode=require ${files}`
+  const user = await new PasswordFile(() => ({}) as Config, new LogBook()).lend(
+    { sslpassword: 'open sesame' },
+    async (env) =>
+      execFileSync(join(await postgresBinDir(), 'psql'), ['-XAtwc', 'SELECT current_user', conninfo], {
+        env: { ...process.env, ...env },
+        encoding: 'utf8',
+        timeout: 20_000,
+      }),
+  )
+  assert.equal(user.trim(), 'certified')
 })
 
 test('a revoked certificate is refused by sslcrl and by sslcrldir', async () => {

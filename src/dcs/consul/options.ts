@@ -38,9 +38,9 @@ export function parseConsulOptions(
   environment: Readonly<Record<string, string | undefined>>,
 ): ConsulOptionsOutcome {
   const reader = new SectionReader(section, 'consul', DEFAULT_PORT)
-  const url = reader.url('url')
   const secure = parseBool(environment['CONSUL_HTTP_SSL']) === true
   const scheme = reader.text('scheme') === null && secure ? 'https' : reader.protocol('scheme')
+  const url = reader.url('url', scheme)
   const hosts = reader.hosts('host', scheme, reader.port())
   const address = environment['CONSUL_HTTP_ADDR']
   const given = address

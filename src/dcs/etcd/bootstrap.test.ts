@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { budget, LogBook, systemClock } from '../../../test/support/real.ts'
 import { later } from '../../cluster/time.ts'
 import { NameCache } from '../../http/lookup.ts'
-import { type BootstrapDeps, bootstrapEndpoints, clientUrls } from './bootstrap.ts'
+import { type BootstrapDeps, bootstrapEndpoints, clientUrls, withoutDowngrade } from './bootstrap.ts'
 import type { EndpointSource } from './options.ts'
 
 const NOWHERE: EndpointSource = { srv: null, srvSuffix: null, urls: [], host: null }
@@ -116,4 +116,11 @@ test('only URLs are taken from a member list', () => {
     'https://b:2',
   ])
   assert.deepEqual(clientUrls('http://a:1'), [])
+})
+
+test('a member list that came over TLS leads to no unencrypted address', () => {
+  const both = ['http://a:1', 'https://a:2']
+  assert.deepEqual(withoutDowngrade(both, 'https://seed:2'), ['https://a:2'])
+  assert.deepEqual(withoutDowngrade(['http://a:1'], 'https://seed:2'), ['https://seed:2'])
+  assert.deepEqual(withoutDowngrade(both, 'http://seed:1'), both)
 })

@@ -82,6 +82,13 @@ export function clientUrls(value: unknown): string[] {
     .map((url) => url.replace(/(?<!\/)\/+$/, ''))
 }
 
+/** Members that were listed over TLS are reached over TLS only, whatever else they advertise. */
+export function withoutDowngrade(urls: readonly string[], listedBy: string): string[] {
+  if (urls.length === 0 || !listedBy.startsWith('https:')) return [...urls]
+  const secure = urls.filter((url) => url.startsWith('https:'))
+  return secure.length > 0 ? secure : [listedBy]
+}
+
 /** A look-up cannot be cancelled; who waits for it can. */
 export function within<T>(budget: Budget, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {

@@ -98,3 +98,9 @@ test('a url that cannot be read is not repeated: it may hold a password', () => 
   const [text] = problems({ url: 'ftp://user:secret@host' })
   assert.equal(text, 'etcd3.url: is not a URL of the form http[s]://host[:port]')
 })
+
+test('https counts wherever it is written', () => {
+  assert.deepEqual(parse({ hosts: ['https://a:1'] }).source.urls, ['https://a:1'])
+  assert.equal(parse({ host: 'https://a:1' }).source.host?.protocol, 'https')
+  assert.deepEqual(parse({ url: 'a:1', protocol: 'https' }).source.urls, ['https://a:1'])
+})

@@ -32,8 +32,9 @@ const DEFAULT_PORT = 2379
 /** @param sectionName `etcd3` or `etcd`, for messages */
 export function parseEtcdOptions(section: JsonObject, sectionName: string): OptionsOutcome {
   const reader = new SectionReader(section, sectionName, DEFAULT_PORT)
-  const proxy = reader.url('proxy')
-  const url = proxy ?? reader.url('url')
+  const scheme = reader.text('protocol')?.toLowerCase() === 'https' ? 'https' : 'http'
+  const proxy = reader.url('proxy', scheme)
+  const url = proxy ?? reader.url('url', scheme)
   const protocol = url?.protocol ?? reader.protocol('protocol')
   const port = reader.port()
   const hosts = reader.hosts('hosts', protocol, port)

@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
-import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn } from '../etcd/bootstrap.ts'
+import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn, withoutDowngrade } from '../etcd/bootstrap.ts'
 import type { EtcdOptions } from '../etcd/options.ts'
 import type { Gateway } from '../http-gateway.ts'
 
@@ -62,7 +62,7 @@ export class Servers {
       const answer = await http.request({ method: 'GET', url: `${endpoint}/v2/machines`, headers }, budget)
       const isGood = answer.kind === 'response' && answer.status === 200
       const urls = isGood ? clientUrls(answer.body.split(',').map((url) => url.trim())) : []
-      return urls.length > 0 ? urls : Promise.reject(new Error('no list of members'))
+      return urls.length > 0 ? withoutDowngrade(urls, endpoint) : Promise.reject(new Error('no list of members'))
     })
     return Promise.any(asked).catch(() => [])
   }

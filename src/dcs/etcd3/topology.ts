@@ -2,7 +2,7 @@ import { isObject } from '../../cluster/json.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn } from '../etcd/bootstrap.ts'
+import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn, withoutDowngrade } from '../etcd/bootstrap.ts'
 import type { EtcdOptions } from '../etcd/options.ts'
 import type { Connection } from './connection.ts'
 import { needsToken, type ServerError, TEXT } from './errors.ts'
@@ -138,7 +138,7 @@ export class Topology {
             )
           : []
         if (urls.length === 0) return { kind: 'nothing', reason: `${endpoint}: lists no member with a client URL` }
-        return { kind: 'members', dialect: version.dialect, urls }
+        return { kind: 'members', dialect: version.dialect, urls: withoutDowngrade(urls, endpoint) }
       }
     }
   }
