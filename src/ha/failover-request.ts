@@ -2,6 +2,7 @@ import { actionName, bareAction, type FailoverRequest, pending, titleCase } from
 import { isStarting } from '../cluster/instance.ts'
 import { type LongAction, longAction } from '../cluster/long-action.ts'
 import { elapsedMs } from '../cluster/time.ts'
+import { withBudget } from '../ports/clock.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { demote, endLongAction } from './demotion.ts'
 import { objectionToStop } from './gentle-stop.ts'
@@ -15,6 +16,8 @@ import { type CycleResult, result } from './messages.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
 import { whenDue } from './schedule.ts'
 import { type Cycle, did } from './world.ts'
+
+const HURRIED_QUERY_MS = 700
 
 /** The lock owner looks whether it is asked to go (spec ha.md 12.2). `null`: no, or not now. */
 export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | null> {
@@ -39,13 +42,26 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
   return accept(c, request, await observation(c))
 }
 
-/** A manual failover does not queue behind a restart or a switchover that hangs. `null`: the action goes on. */
+function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverRequest | null {
+  const request = pending(view.failover)
+  return request?.leader === null && request.scheduledAt === null && request.candidate !== name ? request : null
+}
+
+/** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. @returns whether one is */
+export async function hurryForFailover(c: Cycle): Promise<boolean> {
+  if (!manualFailover(c)) return false
+  await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
+  return true
+}
+
+/** A manual failover does not queue behind a restart, a switchover or a disk that hangs. `null`: the action goes on. */
 export async function interruptForFailover(c: Cycle, action: LongAction): Promise<CycleResult | null> {
-  const request = pending(c.view.failover)
-  if (!request || request.leader !== null || request.scheduledAt !== null || request.candidate === c.name) return null
+  const request = manualFailover(c)
+  if (!request) return null
   const isPlanned = action.kind === 'restart' || action.text === longAction('demote-for-request', 'switchover').text
   const { since } = c.actions
-  if (!isPlanned || since === null || elapsedMs(since, c.clock.now()) < c.settings.retryTimeoutMs) return null
+  const isOverdue = isPlanned && since !== null && elapsedMs(since, c.clock.now()) >= c.settings.retryTimeoutMs
+  if (!isOverdue && action.kind !== 'wait-for-disk') return null
   if (!(await isSwitchoverPossible(c))) return null
   c.log.warning(`Cancelling "${action.text}" for a manual failover`)
   await endLongAction(c)

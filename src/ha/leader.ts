@@ -1,7 +1,7 @@
 import { pending } from '../cluster/failover-request.ts'
 import { lockOwner } from '../cluster/view.ts'
 import { demote } from './demotion.ts'
-import { handleRequestAsLeader } from './failover-request.ts'
+import { handleRequestAsLeader, hurryForFailover } from './failover-request.ts'
 import { endIdlePrimary } from './idle-primary.ts'
 import { isPrimary, isPrimaryOrPromoting } from './local-server.ts'
 import { deleteLock, renewLockWithStatus } from './lock.ts'
@@ -22,6 +22,7 @@ export function locked(c: Cycle): Promise<CycleResult> {
 
 async function withLock(c: Cycle): Promise<CycleResult> {
   const { settings, view, name } = c
+  const isOrderedAway = await hurryForFailover(c)
   if (settings.paused && !(await isPrimary(c))) {
     if (pending(view.failover)?.candidate === name) return result('waiting-to-become-primary')
     if (!settings.standbyCluster) {
@@ -32,6 +33,7 @@ async function withLock(c: Cycle): Promise<CycleResult> {
   const answer = await renewLockWithStatus(c)
   if (answer === 'unknown') return storeOutage(c)
   if (answer === 'refused') return renewalRefused(c)
+  if (isOrderedAway) return asLockOwner(c)
   return (await endStalledPrimary(c)) ?? (await endIdlePrimary(c)) ?? asLockOwner(c)
 }
 

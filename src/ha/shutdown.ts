@@ -117,8 +117,8 @@ async function stopServer(
       limitMs: primaryStopLimitMs(memory.settings),
       untilFenced: true,
       stallLimitMs,
-      onSafePoint: async () => {
-        await fence.disable()
+      onSafePoint: () => fence.disable(),
+      beforeSignal: async () => {
         if (stallLimitMs !== null) renewing = renewUntil(ha, checkpointed.signal, signal)
       },
       ...(leader ? { onShutdownCheckpoint: release } : {}),

@@ -3,6 +3,7 @@ import type { LongAction, LongActionKind } from '../cluster/long-action.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { isLocked } from '../cluster/view.ts'
 import { demote, endLongAction } from './demotion.ts'
+import { interruptForFailover } from './failover-request.ts'
 import { isFailoverPossible, type SuccessorSearch } from './leadership/successors.ts'
 import { renewLock } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
@@ -30,7 +31,7 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
       await demote(c, 'immediate', c.signal)
       return result('crash-recovery-too-slow')
     }
-    return result('kept-lock-during-action', action.text)
+    return (await interruptForFailover(c, action)) ?? result('kept-lock-during-action', action.text)
   }
   if (!memory.bootstrap.active && !settings.paused) {
     if (action.kind === 'promote' && cancelPromotion(c)) return result('promotion-cancelled-lock-lost')
