@@ -21,6 +21,8 @@ export class Durability {
   readonly #exemptions: Exemptions
   readonly #rule: () => LossRule
   readonly #acknowledged = new Map<Branch, Lsn>()
+  /** Of a primary that gave up the lock as planned, until the next one opens. */
+  #handedOver: Branch | null = null
   rows = 0
   lostBytes = 0
 
@@ -34,6 +36,10 @@ export class Durability {
     this.rows++
     const last = this.#acknowledged.get(branch)
     if (last === undefined || last < end) this.#acknowledged.set(branch, end)
+  }
+
+  handedOver(branch: Branch): void {
+    this.#handedOver = branch
   }
 
   /** This server takes writes from now on. */
@@ -54,6 +60,7 @@ export class Durability {
       this.#acknowledged.set(branch, kept)
       this.#lost(server, branch, kept, end)
     }
+    this.#handedOver = null
   }
 
   /** The cluster is whole: everybody has what this server has, and old timelines need no more watching. */
@@ -69,7 +76,8 @@ export class Durability {
     const { lossless, maximumLagBytes, publishedLsn } = this.#rule()
     const what = `${server.host} opens without ${end - kept} bytes acknowledged on timeline ${branch.timeline} of ${branch.owner}`
     if (lossless) this.#violations.report('no acknowledged row lost', what)
-    else if (kept + maximumLagBytes < Math.min(publishedLsn, end))
+    else if (branch === this.#handedOver) this.#violations.report('a planned stop loses nothing', what)
+    else if (!this.#exemptions.allows('unbounded loss') && kept + maximumLagBytes < Math.min(publishedLsn, end))
       this.#violations.report('loss is bounded', `${what}, more than maximum_lag_on_failover behind ${publishedLsn}`)
   }
 }

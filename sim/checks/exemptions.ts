@@ -4,6 +4,8 @@ import type { Scheduler } from '../engine/scheduler.ts'
 export type Exempted =
   | 'two writers'
   | 'lost rows'
+  /** A failover may lose more than `maximum_lag_on_failover`. */
+  | 'unbounded loss'
   | 'timeline twice'
   | 'mixed histories'
   | 'two clusters'

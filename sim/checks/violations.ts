@@ -4,6 +4,7 @@ import type { Scheduler } from '../engine/scheduler.ts'
 export type Invariant =
   | 'one writable primary'
   | 'no acknowledged row lost'
+  | 'a planned stop loses nothing'
   | 'loss is bounded'
   | 'no timeline twice'
   | 'one cluster'

@@ -46,7 +46,7 @@ function isTooFarBehind(world: World, lsn: number): boolean {
   const { config, status } = viewFromKeys(world.store.tree.keys)
   if (!config?.valid) return false
   const { maximumLagOnFailover } = clusterSettings(config.document, DEFAULT_TIMING)
-  return status.lastLsn - lsn > maximumLagOnFailover
+  return status.lastLsn - lsn > (status.shutdownLsn === undefined ? maximumLagOnFailover : 0)
 }
 
 /** An old copy of the store has brought back `standby_cluster`, or taken it away: whoever changed it does so again. */

@@ -20,6 +20,18 @@ export function requestSwitchover(world: World, from: Host, to: Host | null): vo
   from.agent?.wake()
 }
 
+/** These standbys receive no WAL; their agents still reach every member. @returns what ends that */
+export function cutReplication(world: World, standbys: readonly Host[]): () => void {
+  const servers = standbys.flatMap(({ server }) => (server.postmaster?.receiver.link ? [server.postmaster] : []))
+  for (const { receiver, server } of servers) {
+    world.trace.add(server.host, '!!! replication cut')
+    receiver.stop()
+  }
+  return () => {
+    for (const one of servers) if (one.phase === 'ready' && one.inRecovery && !one.isPromoting) one.receiver.start()
+  }
+}
+
 export const switchover: Fault = ({ world, rng }) => {
   const from = primaryOf(world)
   if (!from) return undefined
@@ -28,9 +40,12 @@ export const switchover: Fault = ({ world, rng }) => {
     (host) => host !== from && (sync.leader === null || sync.voters.includes(host.name)),
   )
   // The candidate that is named gets the lock however far it is, if the leader is gone before it could refuse.
-  if (!world.isSynchronous) world.handsIn(['lost rows'])
+  if (!world.isSynchronous) world.handsIn(['unbounded loss'])
   requestSwitchover(world, from, others.length > 0 && rng.chance(0.6) ? rng.pick(others) : null)
-  return undefined
+  return cutReplication(
+    world,
+    others.filter(() => rng.chance(0.3)),
+  )
 }
 
 /**

@@ -4,6 +4,7 @@ import * as idle from './idle-primaries.ts'
 import * as leases from './leases.ts'
 import * as lost from './lost-sessions.ts'
 import * as pause from './pause.ts'
+import * as planned from './planned-stops.ts'
 import * as replication from './replication.ts'
 import * as snapshots from './snapshots.ts'
 import * as standbys from './stalled-standbys.ts'
@@ -20,6 +21,7 @@ export const MUSEUM: readonly Scenario[] = [
   ...Object.values(idle),
   ...Object.values(stalls),
   ...Object.values(pause),
+  ...Object.values(planned),
   ...Object.values(lost),
   ...Object.values(snapshots),
 ]

@@ -177,10 +177,14 @@ export const candidateMissedCommits: Scenario = {
     requestSwitchover(world, leader, candidate)
     await stage.run(60)
     crashHost(world, candidate)
-    await stage.until('the lock is free', () => stage.holder === undefined, 120_000)
+    // A living leader would keep the lock.
+    await stage.run(3000)
+    crashHost(world, leader)
     bootHost(world, candidate)
+    await stage.until('the lock is free', () => stage.holder === undefined, 120_000)
     await stage.run(20_000)
     leader.server.disk.factor = 1
+    bootHost(world, leader)
     await stage.settled()
   },
 }

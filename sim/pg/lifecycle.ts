@@ -78,12 +78,15 @@ export class SimLifecycle implements ServerLifecycle {
     return stopped ? 'stopped' : 'failed'
   }
 
-  async restart({ beforeSignal, ...request }: RestartRequest, signal: AbortSignal): Promise<StartOutcome> {
+  async restart(
+    { beforeSignal, stallLimitMs = null, ...request }: RestartRequest,
+    signal: AbortSignal,
+  ): Promise<StartOutcome> {
     const launch = newLaunch(request)
     this.#launch = launch
     this.#postgres.enters('restarting')
     const hook = beforeSignal ? { beforeSignal } : {}
-    const stop: StopRequest = { mode: 'fast', checkpoint: true, limitMs: null, forRestart: true, ...hook }
+    const stop: StopRequest = { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook }
     if (!(await stopServer(this.#local, stop, signal)) || launch.cancelled) return 'failed'
     this.#takeRoleOfFiles()
     return this.start(request, signal, launch)

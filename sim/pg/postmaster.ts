@@ -103,6 +103,10 @@ export class Postmaster {
     })
   }
 
+  get isPromoting(): boolean {
+    return this.#promoting
+  }
+
   get clientsAreGone(): boolean {
     return this.phase === 'ended' || this.#clientsEnded
   }

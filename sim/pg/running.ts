@@ -7,6 +7,9 @@ import { askServer, type Local, pause, waitUntil } from './context.ts'
 /** `pg_ctl_timeout`. */
 export const DEFAULT_START_MS = 60_000
 const POLL_MS = 100
+const STALL_LOOK_MS = 1000
+/** The default of `retry_timeout`. */
+const SENDERS_MS = 10_000
 const IMMEDIATE_STOP_MS = 5000
 
 /** Launches the server with the files as they are and waits for it. */
@@ -21,6 +24,27 @@ export async function startServer(local: Local, timeoutMs: number | null, signal
 
 /** Stops the server, harder and harder when the limit is over. @returns whether no postmaster is left */
 export async function stopServer(local: Local, request: StopRequest, signal: AbortSignal): Promise<boolean> {
+  const over = new AbortController()
+  void endStalledStop(local, request, over.signal)
+  try {
+    return await shutDown(local, request, signal)
+  } finally {
+    over.abort()
+  }
+}
+
+/** As the real stop does: a server that hangs is killed, and WAL senders get only so long after the shutdown checkpoint. */
+async function endStalledStop(local: Local, { stallLimitMs }: StopRequest, signal: AbortSignal): Promise<void> {
+  const { server } = local
+  let [hungMs, sendingMs] = [0, 0]
+  for (await pause(local, STALL_LOOK_MS, signal); !signal.aborted; await pause(local, STALL_LOOK_MS, signal)) {
+    hungMs = server.disk.isHung || server.postmaster?.process.isFrozen ? hungMs + STALL_LOOK_MS : 0
+    if (server.postmaster?.phase === 'stopping' && server.files?.state === 'shut down') sendingMs += STALL_LOOK_MS
+    if (hungMs >= (stallLimitMs ?? Number.POSITIVE_INFINITY) || sendingMs >= SENDERS_MS) server.kill()
+  }
+}
+
+async function shutDown(local: Local, request: StopRequest, signal: AbortSignal): Promise<boolean> {
   const { server, clock } = local
   const began = clock.now()
   const gone = (): boolean => server.postmaster === null

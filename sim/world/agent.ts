@@ -11,6 +11,7 @@ import { NO_COORDINATOR } from '../../src/ports/citus.ts'
 import type { Dcs } from '../../src/ports/dcs.ts'
 import type { Log } from '../../src/ports/log.ts'
 import { Haste } from '../checks/haste.ts'
+import { watchPlannedStops } from '../checks/planned-stops.ts'
 import { ProcessClock } from '../engine/clock.ts'
 import { Process } from '../engine/process.ts'
 import { type SimPostgres, simPostgres } from '../pg/adapter.ts'
@@ -58,6 +59,7 @@ export class Agent {
     })
     this.routers = new SimRouters(world, host, clock)
     const haste = new Haste(world, host.name)
+    const plannedStops = watchPlannedStops(host.server, world.durability)
     this.ha = createHa(
       {
         name: host.name,
@@ -74,6 +76,7 @@ export class Agent {
           record: (entry) => {
             world.coverage.step(entry)
             haste.step(entry)
+            plannedStops(entry)
           },
           endCycle: (cycle) => world.coverage.cycle(cycle),
         },
