@@ -79,6 +79,18 @@ const CASES: readonly (readonly [
   ['healthy for long', {}, 110, []],
   ['the host of the primary is lost, n2 takes over', { n1: lost, n2: TAKES_OVER }, 12, ['LeaderChanged']],
   ['the primary is lost, nobody takes over', { n1: lost }, 7, ['NoPrimary']],
+  [
+    'the disk of the primary hangs',
+    { n1: { matriarch_writes_stalled: then(0, 1), 'matriarch_stall_seconds{cause="disk_stalled"}': '_x19 0+15x460' } },
+    9,
+    ['WritesStalled'],
+  ],
+  [
+    'replay is stuck',
+    { n2: { 'matriarch_stall_seconds{cause="replay_stuck"}': '_x19 0+15x460' } },
+    9,
+    ['MemberStalled'],
+  ],
   ['two primaries', { n2: { patroni_primary: then(0, 1) } }, 7, ['TwoPrimaries']],
   ['the store is silent', { n3: { patroni_dcs_last_seen: '0+15x19 300x460' } }, 8, ['StoreUnreachable']],
   ['n3 is behind', { n3: { patroni_xlog_replayed_location: then(7 * GB, 6 * GB) } }, 11, ['ReplicaBehind']],
