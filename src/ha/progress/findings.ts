@@ -65,14 +65,9 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
     // A hung disk explains a silent server.
     (disk && !silent?.confirmed ? null : silent) ?? unreachable(signals, sample, peersFail),
     disk ? null : walStall(signals, sample),
-    lasting('commits_wait', signals.syncStandby, STALL_MS, 'commits wait for a synchronous standby'),
+    lasting('commits_wait', signals.syncStandby, STALL_MS, 'the confirmed WAL position does not advance'),
     disk ? null : lasting('replay_stuck', signals.replay, LONG_STALL_MS, replay),
-    lasting(
-      'connections_full',
-      signals.slotsFull,
-      answer?.kind === 'unreachable' ? 0 : PROBE_LATE_MS,
-      `all connection slots are in use: ${full}`,
-    ),
+    lasting('connections_full', signals.slotsFull, answer?.kind === 'unreachable' ? 0 : PROBE_LATE_MS, full),
     unavailable('disk', sample.disk) ?? (answer && unavailable('connection', sample.connection)),
   ].filter((finding) => finding !== null)
 }

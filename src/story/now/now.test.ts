@@ -383,6 +383,11 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
+  test('waiting commits count from the fault, not from the first look', () => {
+    const n1 = leader(stalled('commits_wait'), { stuck_ms: 600, stuck_on: 'standby' })
+    assert.match(stateOf(factsOf({ members: { n1 } })).verdict.sentence, /For 12 s no synchronous/)
+  })
+
   test('silent standbys alone do not make the port unreachable', () => {
     const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
     assert.deepEqual(

@@ -82,7 +82,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
   const wal = all.in(all.has('wal') ? 'wal' : 'xlog')
   const own = all.in('dashboard')
   const location = wal.number('location')
-  const stuckMs = own.number('stuck_ms')
+  const progress = parseProgress(all.json('progress'))
   const clone = all.in('clone')
   return {
     version: all.in('patroni').text('version'),
@@ -94,8 +94,8 @@ export function readReport(document: Json | undefined): MemberReport | null {
     leaseLeftMs: own.number('lease_left_ms'),
     storeHeardMsAgo: own.number('store_heard_ms_ago'),
     isStoreSilent: own.flag('store_silent'),
-    stuck: stuckMs === null ? null : { forMs: stuckMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' },
-    progress: parseProgress(all.json('progress')),
+    stuck: stuckOf(own, progress),
+    progress,
     hasSyncStandby: all.list('replication', (sender) => sender.text('sync_state')).some((one) => one !== 'async'),
     isSuspended: own.flag('suspended'),
     isClosed: own.flag('closed'),
@@ -131,6 +131,14 @@ export function readReport(document: Json | undefined): MemberReport | null {
     divergedWal: parseDivergedWalList(own.json('diverged_wal')),
     wallMs: own.number('now'),
   }
+}
+
+/** The cycle counts from the fault. `stuck_ms` counts from the first question, but may know of it before the next cycle. */
+function stuckOf(own: Fields, { stalls }: ProgressVerdict): MemberReport['stuck'] {
+  const stall = stalls.find(({ cause }) => cause === 'commits_wait')
+  if (stall) return { forMs: stall.forMs, on: 'standby' }
+  const forMs = own.number('stuck_ms')
+  return forMs === null ? null : { forMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' }
 }
 
 function highest(a: number | null, b: number | null): number | null {

@@ -1,3 +1,4 @@
+import type { Json } from '../../cluster/json.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { isLoss, isStoreSilent, isTaking } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
@@ -11,13 +12,24 @@ import type { Story } from './story.ts'
 export function reasonWords(story: Story): string {
   const stall = stallReason(story)
   const cause = stall !== null && !story.request ? [stall] : [firstSign(story), ...(stall === null ? [] : [stall])]
-  const obstacles = story.events.filter(isObstacle).map((event) => `${event.member} ${stepWords(event)}.`)
-  return [...new Set([...cause, ...obstacles])].join(' ')
+  return [...new Set([...cause, ...obstacles(story)])].join(' ')
 }
 
-/** The agent had to remove something that blocked a stop or a promotion. */
-function isObstacle(event: JournalEvent): boolean {
-  return isStep(event, 'did', 'terminate sessions blocking replay')
+/** What blocked a stop or a promotion. A shutdown reports each thing that it waits for: the last one held it up. */
+function obstacles({ events, subject }: Story): readonly string[] {
+  const problems = events.flatMap((event) =>
+    event.member === subject && isStep(event, 'saw', 'problems') && Array.isArray(event.detail.texts)
+      ? (event.detail.texts as readonly Json[])
+      : [],
+  )
+  const waits = problems.flatMap(
+    (text) => /^the shutdown of PostgreSQL waits for (.+)/.exec(textOf(text) ?? '')?.[1] ?? [],
+  )
+  const unblocked = events.filter((event) => isStep(event, 'did', 'terminate sessions blocking replay'))
+  return [
+    ...waits.slice(-1).map((what) => `The shutdown of ${subject} had to wait for ${what}.`),
+    ...unblocked.slice(0, 1).map((event) => `${event.member} ${stepWords(event)}.`),
+  ]
 }
 
 /** In one sentence. Where the journal that would know cannot be read, it says "may". */
@@ -51,7 +63,8 @@ export function isTakenOverRunning(story: Story): boolean {
 }
 
 /** What the member whose part changed says itself. */
-function ofMember(member: string | null, events: readonly JournalEvent[], { kind }: Story): string | null {
+function ofMember(member: string | null, events: readonly JournalEvent[], story: Story): string | null {
+  const { kind } = story
   const own = events.filter((event) => event.member === member)
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown')))
     return `The agent of ${member} was told to end.`
@@ -72,7 +85,7 @@ function ofMember(member: string | null, events: readonly JournalEvent[], { kind
     if (wasPrimary) return `PostgreSQL of ${member} had ended although it was the primary.`
     if (kind === 'crash') return `PostgreSQL of ${member} had ended.`
   }
-  return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own)
+  return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own, story)
 }
 
 /** The agent itself set out to stop its primary. If the stop then outlasted the lease, that is not the cause. */
@@ -87,10 +100,14 @@ function onPurpose(own: readonly JournalEvent[]): string | null {
 }
 
 /** A lock that was released did not expire: the rule of that cycle says why. */
-function releaseWords(own: readonly JournalEvent[]): string | null {
+function releaseWords(own: readonly JournalEvent[], { events }: Story): string | null {
   const released = own.find((event) => isStep(event, 'did', 'delete leader key'))
   if (!released) return null
-  const result = own.find((event) => event.kind === 'result' && event.cycle === released.cycle && isNotable(event))
+  // That cycle may end after the successor has taken the lock.
+  const result = events.find(
+    (event) =>
+      event.member === released.member && event.kind === 'result' && event.cycle === released.cycle && isNotable(event),
+  )
   return `${released.member} released the leader lock${result ? `: ${stepWords(result)}` : ''}.`
 }
 

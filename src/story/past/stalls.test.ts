@@ -64,3 +64,16 @@ test('a switchover that has not finished is told as the reason of the demotion',
     ['demotion from 10: n1 accepted a switchover to n2, and began to stop PostgreSQL.'],
   )
 })
+
+test('what held up a shutdown is told afterwards', () => {
+  const waits = (what: string): Step => [
+    11,
+    'n1',
+    'saw',
+    'problems',
+    { texts: [`the shutdown of PostgreSQL waits for ${what}`] },
+  ]
+  assert.deepEqual(told([10, 'n1', 'did', 'restart', {}], waits('a CHECKPOINT'), waits('the archiver')), [
+    'restart from 10: A restart of n1 was asked for. The shutdown of n1 had to wait for the archiver.',
+  ])
+})
