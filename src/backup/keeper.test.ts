@@ -237,3 +237,20 @@ test('a corrected section is tried at once, not after the pause that the wrong o
   assert.deepEqual(site.begun, ['full'])
   leader.keeper.end()
 })
+
+test('with backup.external the agent makes no backup although pgBackRest would allow it', async () => {
+  const site = new Site()
+  const leader = site.member({ plan: parseBackupPlan({ external: true }) })
+  await site.cycle(leader)
+  assert.deepEqual(site.begun, [])
+  assert.match(leader.problems.list[0]?.text ?? '', /has not made the one that was due/)
+})
+
+test('backups go on while another repository is broken, and it is reported', async () => {
+  const site = new Site()
+  site.repository = { ...site.repository, otherProblem: 'repo2: Permission denied' }
+  const leader = site.member()
+  await site.cycle(leader)
+  await site.finish()
+  assert.deepEqual([site.begun, leader.problems.list[0]?.text], [['full'], 'repo2: Permission denied'])
+})

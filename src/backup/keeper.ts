@@ -217,7 +217,7 @@ export class BackupKeeper implements BackupDesk {
     const due = dueBackup(plan, repository, clock.wallMs())
     const type: BackupType | null =
       ordered === 'full' || ordered === 'incremental' ? ordered : due.kind === 'backup' ? due.type : null
-    if (facts.leads && type !== null && ordered !== 'test' && !(this.#isMadeElsewhere && ordered === null)) {
+    if (facts.leads && type !== null && ordered !== 'test' && !(this.#isExternal(plan) && ordered === null)) {
       begin(type)
       log.info(`${WORDS[type]} begins`)
       const outcome = await tool.backup(type, facts.source, signal)
@@ -234,7 +234,7 @@ export class BackupKeeper implements BackupDesk {
       log.info('Only the host of the repository makes backups')
       if (ordered !== null) return this.#failed(type, 'only the host of the repository makes backups: begin it there')
     }
-    const overdue = this.#isMadeElsewhere ? dueBackup(plan, repository, clock.wallMs() - ELSEWHERE_MS) : null
+    const overdue = this.#isExternal(plan) ? dueBackup(plan, repository, clock.wallMs() - ELSEWHERE_MS) : null
     if (overdue?.kind === 'backup')
       return this.#failed(
         overdue.type,
@@ -251,6 +251,10 @@ export class BackupKeeper implements BackupDesk {
     }
     this.#succeeded()
     this.#lookWhenDue(plan)
+  }
+
+  #isExternal(plan: BackupPlan): boolean {
+    return plan.isExternal ?? this.#isMadeElsewhere
   }
 
   async #expire(tool: BackupTool, { retention }: BackupPlan, signal: AbortSignal): Promise<void> {
@@ -297,7 +301,13 @@ export class BackupKeeper implements BackupDesk {
     }
     let found = await read()
     const isUpgraded = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
-    if (found && (!found.database || isUpgraded) && found.problem === null && facts.leads && tool.createStanza) {
+    if (
+      found &&
+      (!found.database || found.lacksStanza || isUpgraded) &&
+      found.problem === null &&
+      facts.leads &&
+      tool.createStanza
+    ) {
       log.info(
         isUpgraded
           ? `The cluster has another major version: the stanza ${tool.stanza} follows it`
@@ -322,7 +332,7 @@ export class BackupKeeper implements BackupDesk {
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
     const problem = tested?.test?.problem ?? null
     const text = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
-    const told = text ?? this.#testTrouble?.reason ?? this.#expiryTrouble
+    const told = text ?? this.#testTrouble?.reason ?? this.#expiryTrouble ?? this.#repository?.otherProblem ?? null
     if (problems.report('backup_fails', told)) log.error(String(told))
   }
 
@@ -340,7 +350,7 @@ export class BackupKeeper implements BackupDesk {
     const { clock } = this.#parts
     const nowMs = clock.wallMs()
     const due = this.#repository ? dueBackup(plan, this.#repository, nowMs) : null
-    const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : this.#isMadeElsewhere ? LOOK_EVERY_MS : 0
+    const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : this.#isExternal(plan) ? LOOK_EVERY_MS : 0
     this.#lookAt = later(clock.now(), Math.min(waitMs, LOOK_EVERY_MS))
   }
 }

@@ -1,6 +1,6 @@
 import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
-import { isTruthy, parseInteger, textForm } from './values.ts'
+import { isTruthy, parseBool, parseInteger, textForm } from './values.ts'
 
 /**
  * When something is due again and again. All moments are on one grid in UTC, counted from 1970: whoever asks, on whatever host and
@@ -24,6 +24,10 @@ export interface BackupPlan {
   readonly command: readonly string[]
   /** `null`: named as the cluster. */
   readonly stanza: string | null
+  /** Which of pgBackRest's repositories gets the backups. */
+  readonly repository?: number
+  /** A job outside of the cluster makes the scheduled backups. */
+  readonly isExternal?: true
   readonly full: Schedule
   readonly incremental: Schedule | null
   readonly testRestore: Schedule | null
@@ -102,8 +106,11 @@ export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   if (!isObject(section)) return null
   const { command, stanza } = section
   const tool = parseBackupTool(section['tool']) ?? 'pgbackrest'
+  const repository = parseKept(section['repository'] ?? null)
   return {
     tool,
+    ...(repository === null ? {} : { repository }),
+    ...(parseBool(section['external']) ? { isExternal: true } : {}),
     command: isTruthy(command) ? textForm(command).split(/\s+/).filter(Boolean) : [tool],
     stanza: stanza !== undefined && isStanza(stanza) ? textForm(stanza) : null,
     full: parseSchedule(section['full']) ?? DEFAULT_FULL,

@@ -100,6 +100,8 @@ const RULES: Readonly<Record<string, Rule>> = {
     expected: BACKUP_TOOLS.join(' or '),
     instead: DEFAULT,
   },
+  'backup.repository': { ...KEPT, instead: DEFAULT },
+  'backup.external': BOOLEAN,
   'backup.keep_full': KEPT,
   'backup.keep_days': KEPT,
   'backup.stanza': {

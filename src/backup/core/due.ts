@@ -12,7 +12,7 @@ export type Due =
  */
 export function dueBackup({ full, incremental }: BackupPlan, { backups }: Repository, nowMs: number): Due {
   const isMade = (schedule: Schedule, accepted: readonly Backup[]): boolean =>
-    accepted.some(({ startMs }) => startMs >= lastDueMs(schedule, nowMs))
+    accepted.some(({ startMs, isInOtherRepository }) => !isInOtherRepository && startMs >= lastDueMs(schedule, nowMs))
   const fulls = backups.filter(({ type }) => type === 'full')
   if (!isMade(full, fulls)) return { kind: 'backup', type: 'full', sinceMs: lastDueMs(full, nowMs) }
   if (incremental && !isMade(incremental, backups))

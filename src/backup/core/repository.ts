@@ -10,6 +10,8 @@ export type BackupType = 'full' | 'incremental'
 export interface Backup {
   readonly label: string
   readonly type: BackupType
+  /** It can be restored, but lies in another repository than the one that scheduled backups go to. */
+  readonly isInOtherRepository?: true
   readonly startMs: number
   /** What was committed until then is in it for certain. */
   readonly stopMs: number
@@ -36,25 +38,67 @@ export interface Repository {
   readonly databaseId?: string
   /** The repository's own words where it cannot be used. */
   readonly problem: string | null
+  /** The same for the other repositories of pgBackRest. */
+  readonly otherProblem?: string
+  /** One of several repositories is new. */
+  readonly lacksStanza?: true
 }
 
 /** Key of pgBackRest's annotations under which a test restore is kept: it goes where the backup goes. */
 export const TEST_ANNOTATION = 'matriarch-test'
 export const BACKUPS_MAX = 10_000
 const NO_STANZA = 1
+const NO_BACKUP = 2
 
 /**
  * Reads `pgbackrest info --output=json` for one stanza.
  * @param major the last database of this version, if the stanza has had one; else that of today
+ * @param wanted number of the repository that scheduled backups go to; like pgBackRest, the lowest by default
  * @returns `null`: it is something else
  */
-export function parseRepository(text: string, major?: string): Repository | null {
+export function parseRepository(text: string, major?: string, wanted?: number): Repository | null {
   // The identifier has more digits than a number can hold.
   const document = parseJson(text.replace(/"system-id":\s*(\d+)/g, '"system-id":"$1"'))
   const [stanza] = Array.isArray(document) ? (document as readonly Json[]) : []
   if (!isObject(stanza)) return null
-  const status = isObject(stanza['status']) ? stanza['status'] : {}
-  const databases = objects(stanza['db'])
+  const listed = objects(stanza['repo'])
+  const parts = (listed.length > 0 ? listed : [stanza]).map((one) => readPart(stanza, one, major))
+  const target = parts.find(({ key }) => wanted === undefined || key === wanted)
+  const current = target?.current ?? parts.find((part) => part.current)?.current
+  const usable = parts.filter((part) => part.problem === null && part.current?.['system-id'] === current?.['system-id'])
+  const named = ({ key, problem }: Part): string | null =>
+    problem !== null && parts.length > 1 ? `repo${key}: ${problem}` : problem
+  const otherProblem = parts.flatMap((part) => (part === target ? [] : (named(part) ?? []))).join('; ')
+  const configured = parts.map(({ key }) => `repo${key}`).join(', ')
+  return {
+    backups: usable
+      .flatMap((part) =>
+        part.backups.map((one): Backup => (part === target ? one : { ...one, isInOtherRepository: true })),
+      )
+      .sort((one, other) => one.stopMs - other.stopMs),
+    database: current
+      ? { systemIdentifier: textForm(current['system-id']), version: textForm(current['version']) }
+      : null,
+    ...(current ? { databaseId: textForm(current['id']) } : {}),
+    problem: target ? named(target) : `backup.repository is ${wanted}, but pgBackRest has only ${configured}`,
+    ...(otherProblem === '' ? {} : { otherProblem }),
+    ...(current && otherProblem === '' && parts.some((part) => !part.current) ? { lacksStanza: true } : {}),
+  }
+}
+
+/** One repository of a stanza. Each has a status of its own, and numbers its databases by itself. */
+interface Part {
+  readonly key: number
+  readonly current: JsonObject | undefined
+  readonly backups: readonly Backup[]
+  readonly problem: string | null
+}
+
+function readPart(stanza: JsonObject, repository: JsonObject, major: string | undefined): Part {
+  const key = Number(repository['key'] ?? 1)
+  const isHere = (database: JsonObject): boolean => (database['repo-key'] ?? 1) === key
+  const status = isObject(repository['status']) ? repository['status'] : {}
+  const databases = objects(stanza['db']).filter(isHere)
   const current = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
   // A database that came back from an upgrade is in the list twice.
   const same = databases.filter((one) =>
@@ -62,18 +106,15 @@ export function parseRepository(text: string, major?: string): Repository | null
   )
   const ids = new Set(same.map(({ id }) => id))
   const code = Number(status['code'] ?? 0)
-  const message = inOneLine(textForm(status['message']), 200)
+  const isUsable = code === 0 || code === NO_BACKUP || (code === NO_STANZA && !current)
   return {
+    key,
+    current,
     backups: objects(stanza['backup'])
       .slice(-BACKUPS_MAX)
-      .filter((one) => isObject(one['database']) && ids.has(one['database']['id']))
+      .filter(({ database }) => isObject(database) && isHere(database) && ids.has(database['id']))
       .flatMap((one) => parseBackup(one) ?? []),
-    database: current
-      ? { systemIdentifier: textForm(current['system-id']), version: textForm(current['version']) }
-      : null,
-    ...(current ? { databaseId: textForm(current['id']) } : {}),
-    // 2: there is no backup yet.
-    problem: code === 0 || code === 2 || (code === NO_STANZA && !current) ? null : message,
+    problem: isUsable ? null : inOneLine(textForm(status['message']), 200),
   }
 }
 

@@ -31,7 +31,7 @@ export function backupFor(
   stanza: string,
   history: History | null,
 ): Backup | string {
-  if (problem !== null) return `the repository has no usable stanza ${stanza}: ${problem}`
+  if (problem !== null && all.length === 0) return `the repository has no usable stanza ${stanza}: ${problem}`
   const backups = all.filter((one) => isInHistory(one, history))
   const [first] = backups
   if (!first)

@@ -3,6 +3,9 @@ import { pgBackRest } from './pgbackrest.ts'
 import type { BackupTool } from './port.ts'
 import { WalG } from './wal-g.ts'
 
-export function backupTool({ tool, command }: Pick<BackupPlan, 'tool' | 'command'>, stanza: string): BackupTool {
-  return tool === 'wal-g' ? new WalG(command, stanza) : pgBackRest(command, stanza)
+export function backupTool(
+  { tool, command, repository }: Pick<BackupPlan, 'tool' | 'command' | 'repository'>,
+  stanza: string,
+): BackupTool {
+  return tool === 'wal-g' ? new WalG(command, stanza) : pgBackRest(command, stanza, repository)
 }

@@ -1,10 +1,18 @@
+import { inOneLine } from '../../cluster/values.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../core/recovery-settings.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
-import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, TRANSFER_LIMIT_MS } from './port.ts'
+import {
+  type BackupSource,
+  type BackupTool,
+  QUESTION_LIMIT_MS,
+  type RecoveryEnd,
+  type RestoreOutcome,
+  TRANSFER_LIMIT_MS,
+} from './port.ts'
 
 /** pgBackRest 2.41 or later. Where and how it stores is in its own file, `/etc/pgbackrest.conf`. */
-export function pgBackRest(command: readonly string[], stanza: string): BackupTool {
+export function pgBackRest(command: readonly string[], stanza: string, target?: number): BackupTool {
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
   const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
@@ -12,10 +20,13 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
     name: 'pgbackrest',
     stanza,
     async list(signal, major) {
-      const outcome = await run(['--output=json', 'info'], { limitMs: QUESTION_LIMIT_MS, signal })
+      const outcome = await run([...quiet, '--output=json', 'info'], { limitMs: QUESTION_LIMIT_MS, signal })
       if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
-      const repository = parseRepository(outcome.output, major)
-      return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
+      // From 2.53 on, warnings about the configuration come first on standard output, whatever the log levels are.
+      const json = outcome.output.slice(outcome.output.search(/^\[/m))
+      const repository = parseRepository(json, major, target)
+      if (repository) return { kind: 'read', repository }
+      return { kind: 'unknown', reason: `its answer cannot be understood: ${inOneLine(outcome.output, 200)}` }
     },
     createStanza: (source, signal, how = 'create') =>
       run([...quiet, ...serverOptions(source), `stanza-${how}`], {
@@ -24,7 +35,8 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
         env: password(source),
       }),
     async backup(type, source, signal) {
-      const words = [`--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
+      const repository = target === undefined ? [] : [`--repo=${target}`]
+      const words = [...repository, `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
       const outcome = await run([...quiet, ...serverOptions(source), ...words], {
         limitMs: TRANSFER_LIMIT_MS,
         signal,
@@ -50,13 +62,18 @@ export function pgBackRest(command: readonly string[], stanza: string): BackupTo
           'restore',
         ],
         { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: true },
-      ),
+      ).then(lockAsRefusal),
     noteTest: (label, test, signal) =>
       run([...quiet, `--set=${label}`, `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
         limitMs: QUESTION_LIMIT_MS,
         signal,
       }),
   }
+}
+
+/** Newer versions allow one restore at a time on a host. */
+function lockAsRefusal(outcome: ToolOutcome): RestoreOutcome {
+  return outcome.kind === 'failed' && outcome.reason.includes('[050]') ? { ...outcome, kind: 'refused' } : outcome
 }
 
 function serverOptions({ dataDir, port, socketDir, user }: BackupSource): readonly string[] {

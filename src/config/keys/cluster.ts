@@ -123,6 +123,14 @@ export const CLUSTER_KEYS: readonly Key[] = [
     ],
     keep_days: ['WAL-G only: every moment of so many days stays restorable.', { type: 'integer' }],
     stanza: ['Name of the cluster in the repository of pgBackRest.', { otherwise: '`scope`', type: 'string' }],
+    repository: [
+      'pgBackRest only: number of the repository that gets the backups.',
+      { otherwise: 'the lowest', type: 'integer' },
+    ],
+    external: [
+      'A job of yours makes the scheduled backups; the agents only monitor and test them.',
+      { default: false, type: 'boolean' },
+    ],
     full: [`When a full backup is due: ${SCHEDULE_FORMS}.`, { default: 'sunday 02:00', type: 'string' }],
     incremental: ['When an incremental one is due; without it there are none.', { type: 'string' }],
     test_restore: [

@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict'
+import { appendFile, chmod, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { withoutPgBackRest } from '../../../test/support/pgbackrest.ts'
+import { leaveRoot, newCluster, postgresBinDir } from '../../../test/support/postgres.ts'
+import { parseBackupPlan } from '../../cluster/backup-plan.ts'
+import { dueBackup } from '../core/due.ts'
+import { backupFor } from '../core/restorable.ts'
+import { pgBackRest } from './pgbackrest.ts'
+
+const skip = withoutPgBackRest(await postgresBinDir())
+
+test('pgBackRest with two repositories', { skip }, async (t) => {
+  await leaveRoot()
+  const cluster = await newCluster()
+  t.after(() => cluster.remove())
+  const { root, dataDir, socketDir } = cluster
+  const { signal } = t
+  const file = join(root, 'pgbackrest.conf')
+  await writeFile(
+    file,
+    `[global]\nrepo1-path=${root}/one\nlock-path=${root}/lock\nlog-level-file=off\ncompress-type=none\nrepo1-bundle=y\n`,
+  )
+  const command = ['pgbackrest', `--config=${file}`]
+  await cluster.configure(
+    `archive_mode = on\narchive_command = '${command.join(' ')} --pg1-path=${dataDir} --stanza=s archive-push %p'\n`,
+  )
+  await cluster.start()
+  const source = { dataDir, socketDir, port: String(cluster.port), user: 'postgres', password: null }
+  const [first, second] = [pgBackRest(command, 's'), pgBackRest(command, 's', 2)]
+  const read = async (tool = first) => {
+    const outcome = await tool.list(signal)
+    assert.ok(outcome.kind === 'read', JSON.stringify(outcome))
+    return outcome.repository
+  }
+  const DONE = { kind: 'done', output: '' }
+  const plan = parseBackupPlan({ full: 'every 9999 weeks' })
+  assert.ok(plan)
+
+  await t.test('a repository that is not configured is named; one that is added gets the stanza', async () => {
+    assert.deepEqual(await first.createStanza?.(source, signal), DONE)
+    assert.match((await read(second)).problem ?? '', /backup.repository is 2, but pgBackRest has only repo1/)
+    await appendFile(file, `repo2-path=${root}/two\nrepo2-bundle=y\n`)
+    assert.equal((await read()).lacksStanza, true)
+    assert.deepEqual(await first.createStanza?.(source, signal), DONE)
+  })
+
+  await t.test('a backup in only one of them is no problem, and counts for that one alone', async () => {
+    assert.deepEqual(await second.backup('full', source, signal), DONE)
+    assert.equal((await read()).problem, null)
+    assert.equal(dueBackup(plan, await read(first), Date.now()).kind, 'backup')
+    assert.equal(dueBackup(plan, await read(second), Date.now()).kind, 'nothing')
+  })
+
+  await t.test('a warning about the configuration does not hide the backups', async () => {
+    await appendFile(file, 'misspelt-option=1\n')
+    assert.equal((await read()).backups.length, 1)
+  })
+
+  await t.test('a broken repository is named, and the backup in the other one is restored', async (step) => {
+    await chmod(join(root, 'one'), 0)
+    step.after(() => chmod(join(root, 'one'), 0o700))
+    assert.match((await read(first)).problem ?? '', /^repo1: .*Permission denied/)
+    assert.equal((await read(second)).problem, null)
+    assert.match((await read(second)).otherProblem ?? '', /^repo1: .*Permission denied/)
+    const backup = backupFor(await read(first), null, 's', null)
+    assert.ok(typeof backup !== 'string')
+    assert.deepEqual(await first.restore({ into: join(root, 'copy'), backup, until: { kind: 'newest' } }, signal), DONE)
+  })
+})
+
+test('a restore that finds the lock taken says nothing about the backup', async (t) => {
+  const tool = pgBackRest(['sh', '-c', 'echo "ERROR: [050]: unable to acquire lock on file" >&2; exit 50'], 's')
+  const outcome = await tool.restore({ into: 'unused', backup: { label: 'b' }, until: { kind: 'newest' } }, t.signal)
+  assert.equal(outcome.kind, 'refused')
+})
+
+test('a warning before the JSON, as pgBackRest 2.60 prints it, is skipped; other output is quoted', async (t) => {
+  const listed = (output: string) => pgBackRest(['sh', '-c', 'echo "$0"', output], 's').list(t.signal)
+  const warning = "P00   WARN: configuration file contains invalid option 'misspelt'"
+  assert.equal((await listed(`${warning}\n[{"backup":[],"db":[]}]`)).kind, 'read')
+  assert.match(JSON.stringify(await listed(warning)), /cannot be understood: .*invalid option 'misspelt'/)
+})
