@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { appendFile, chmod, writeFile } from 'node:fs/promises'
+import { appendFile, chmod, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { withoutPgBackRest } from '../../../test/support/pgbackrest.ts'
@@ -53,7 +53,9 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
     assert.equal(dueBackup(plan, await read(second), Date.now()).kind, 'nothing')
   })
 
-  await t.test('a warning about the configuration does not hide the backups', async () => {
+  await t.test('a warning about the configuration does not hide the backups', async (step) => {
+    const correct = await readFile(file)
+    step.after(() => writeFile(file, correct))
     await appendFile(file, 'misspelt-option=1\n')
     assert.equal((await read()).backups.length, 1)
   })
