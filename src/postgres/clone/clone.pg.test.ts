@@ -282,3 +282,14 @@ test('13.3 before data are given up for a copy it is known that one can be made'
   const alone = await herd.member('node-10', { postgresql: needsNobody })
   assert.equal(await obstacle(alone, at('postgres://127.0.0.1:1/postgres')), null)
 })
+
+test('the tablespace of the source itself is never set aside for a copy', async () => {
+  const place = join(scripts, 'shared')
+  await mkdir(place)
+  await source.ask(`CREATE TABLESPACE shared LOCATION '${place}'`)
+  const entries = await readdir(place)
+  const member = await herd.member('node-20')
+  assert.equal(await member.copies.make({ source: source.upstream }, never), false)
+  assert.deepEqual([await readdir(place), await exists(`${place}.failed`)], [entries, false])
+  await source.ask('DROP TABLESPACE shared')
+})

@@ -17,9 +17,17 @@ import { toolArguments } from '../tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
-import { emptyPlaces, freePlaces, setOldWalAside, walDirectoryOf } from './outside-places.ts'
+import {
+  emptyPlaces,
+  freePlaces,
+  setOldTablespaceAside,
+  setOldWalAside,
+  tablespacePlaces,
+  walDirectoryOf,
+} from './outside-places.ts'
 import { BackupProgress } from './progress.ts'
 import { removeDataDirectory } from './remove-data-directory.ts'
+import { formerWalOption, settleWalLink } from './wal-link.ts'
 import { wrongCopy } from './wrong-copy.ts'
 
 interface CopyParts extends Context {
@@ -109,6 +117,7 @@ export class ReplicaCopies implements Copies {
         const because = this.#refusals.at(-1) ?? 'no replica method can be used without a source'
         problems.report('cannot_copy', `no copy of the cluster's data could be made: ${because}`)
       }
+      if (done) await settleWalLink(config.postgresql.dataDir, log)
       if (done) await files.adoptCopy(signal)
       await note().remove()
       return done
@@ -138,7 +147,8 @@ export class ReplicaCopies implements Copies {
     for (const attempt of [1, 2]) {
       let lastWord = ''
       await this.#emptyDataDirectory(copy.config)
-      const places = await this.#prepareOutside(copy, args, signal)
+      const wal = walDirectoryOf(args) === null ? await formerWalOption(postgresql.dataDir, log) : []
+      const places = await this.#prepareOutside(copy, [...args, ...wal], signal)
       if (places === null) return false
       this.#progress.begin()
       const onErrorLine = (line: string): boolean => {
@@ -147,7 +157,7 @@ export class ReplicaCopies implements Copies {
         return false
       }
       const { code, failure } = await commands
-        .tool('pg_basebackup', all, { env: copy.env, inheritOutput: true, onErrorLine, signal })
+        .tool('pg_basebackup', [...all, ...wal], { env: copy.env, inheritOutput: true, onErrorLine, signal })
         .finally(() => this.#progress.end())
       if (code === 0) return true
       await emptyPlaces(places, log)
@@ -197,7 +207,9 @@ export class ReplicaCopies implements Copies {
   async #prepareOutside(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[] | null> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
-    const places = await freePlaces(this.#parts, copy.upstream, args, signal)
+    const tablespaces = await tablespacePlaces(this.#parts, copy.upstream, args, signal)
+    for (const place of tablespaces) await setOldTablespaceAside(this.#parts, copy.upstream, place, signal)
+    const places = await freePlaces([...tablespaces, ...(wal === null ? [] : [wal])])
     return (await this.#note(places)) ? places : null
   }
 

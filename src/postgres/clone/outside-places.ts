@@ -1,12 +1,12 @@
-import { readdir, readlink, rename, rm } from 'node:fs/promises'
+import { randomUUID } from 'node:crypto'
+import { mkdir, readdir, realpath, rename, rm, writeFile } from 'node:fs/promises'
 import { join, normalize } from 'node:path'
 import type { Log } from '../../ports/log.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import { askUpstream } from '../ask-upstream.ts'
 import type { Context } from '../context.ts'
-import { rewindUser, upstreamKeywords } from '../credentials.ts'
 import { errorCode, errorText } from '../files.ts'
 import { processIds } from '../process-table.ts'
-import { askOnce } from '../sql.ts'
 
 /*
  * pg_basebackup writes tablespaces first, to the paths that they have at the source, and the links to them last. One that is cut
@@ -19,7 +19,6 @@ const VERSION_FOLDER = /^PG_\d+(?:\.\d+)?_\d+$/
 /** What lies in `pg_wal`: segments, also unfinished ones, histories, labels of backups, and folders. */
 const WAL_ENTRY =
   /^(?:[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+)$/
-const ANSWER_LIMIT_MS = 3000
 
 /** The WAL directory that the options of pg_basebackup name; `null`: it is in the data directory. */
 export function walDirectoryOf(args: readonly string[]): string | null {
@@ -27,21 +26,24 @@ export function walDirectoryOf(args: readonly string[]): string | null {
   return option === undefined ? null : normalize(option.slice(option.indexOf('=') + 1))
 }
 
-/**
- * Places outside of the data directory that a copy will write to and that are free now. Where the source does not let any of our
- * users ask for its tablespaces, they are not among them.
- */
-export async function freePlaces(
+/** Where a copy will put the tablespaces of its source. None if the source lets none of our users ask for them. */
+export async function tablespacePlaces(
   context: Context,
   upstream: Upstream | null,
   args: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
   const moved = new Map(args.flatMap(mappingOf))
-  const places = (await tablespacesOf(context, upstream, signal)).map((place) => moved.get(place) ?? place)
-  const wal = walDirectoryOf(args)
+  const rows = (await askUpstream(context, upstream, { sql: TABLESPACES }, signal)) ?? []
+  return rows.flatMap(({ place }) =>
+    typeof place === 'string' && place.startsWith('/') ? [moved.get(place) ?? place] : [],
+  )
+}
+
+/** Those that are empty or missing now. */
+export async function freePlaces(places: readonly string[]): Promise<string[]> {
   const free: string[] = []
-  for (const place of [...places, ...(wal === null ? [] : [wal])]) {
+  for (const place of places) {
     const entries = await readdir(place).catch((error: unknown) => (errorCode(error) === 'ENOENT' ? [] : null))
     if (entries?.length === 0) free.push(place)
   }
@@ -56,20 +58,6 @@ function mappingOf(arg: string): [string, string][] {
 }
 
 const TABLESPACES = `SELECT pg_catalog.pg_tablespace_location(oid) AS place FROM pg_catalog.pg_tablespace WHERE spcname NOT IN ('pg_default', 'pg_global')`
-
-async function tablespacesOf(context: Context, upstream: Upstream | null, signal: AbortSignal): Promise<string[]> {
-  const config = context.config()
-  const { superuser, replication } = config.postgresql
-  for (const user of new Set([rewindUser(config, 110000), superuser, replication])) {
-    const keywords = upstreamKeywords(upstream, user, config)
-    if (!keywords) return []
-    const session = { connect_timeout: '3', ...keywords }
-    const answer = await askOnce(context, session, { sql: TABLESPACES, limitMs: ANSWER_LIMIT_MS }, signal)
-    if (answer.kind !== 'rows') continue
-    return answer.rows.flatMap(({ place }) => (typeof place === 'string' && place.startsWith('/') ? [place] : []))
-  }
-  return []
-}
 
 /** Removes what a copy left in places that were free before it. Anything that no copy makes stays. */
 export async function emptyPlaces(places: readonly string[], log: Log): Promise<void> {
@@ -89,23 +77,58 @@ export async function emptyPlaces(places: readonly string[], log: Log): Promise<
  * It may hold the last transactions of a former primary: it is moved to `<name>.failed`, not deleted.
  */
 export async function setOldWalAside(wal: string, log: Log): Promise<void> {
-  const entries = await readdir(wal).catch((): string[] => [])
-  if (entries.length === 0 || !entries.every((name) => WAL_ENTRY.test(name)) || (await isInUse(wal))) return
-  const aside = `${wal}.failed`
+  if (await isLeftOver(wal, WAL_ENTRY)) await setAside(wal, 'WAL', log)
+}
+
+/** The same for a tablespace. Its path comes from the source, so it is first proved not to be the source's own directory. */
+export async function setOldTablespaceAside(
+  context: Context,
+  upstream: Upstream | null,
+  place: string,
+  signal: AbortSignal,
+): Promise<void> {
+  if (!(await isLeftOver(place, VERSION_FOLDER))) return
+  // On shared storage, or in another container of this host, the source's processes cannot be seen. But it would see this file.
+  const marker = `.matriarch-${randomUUID()}`
   try {
-    await rm(aside, { recursive: true, force: true })
-    await rename(wal, aside)
-    log.warning(`${wal} holds WAL of a data directory that is gone: renamed to ${aside}`)
+    await writeFile(join(place, marker), '', { flag: 'wx' })
+    const seen = await askUpstream(context, upstream, { sql: SEES_FILE, parameters: [marker] }, signal)
+    await rm(join(place, marker))
+    if (seen?.length === 0) await setAside(place, 'a tablespace', context.log)
+    else context.log.error(`${place} is left as it is: it may be the tablespace of the source itself`)
   } catch (error) {
-    log.error(`${wal} holds WAL of a data directory that is gone, and could not be renamed: ${errorText(error)}`)
+    context.log.error(`${place} holds a tablespace, and cannot be set aside: ${errorText(error)}`)
   }
 }
 
-/** A server works in its data directory: the link there tells where its WAL is. */
-async function isInUse(wal: string): Promise<boolean> {
+const SEES_FILE = `SELECT oid FROM pg_tablespace WHERE (pg_stat_file('pg_tblspc/' || oid || '/' || $1, true)).size IS NOT NULL`
+
+async function isLeftOver(place: string, entry: RegExp): Promise<boolean> {
+  const entries = await readdir(place).catch((): string[] => [])
+  return entries.length > 0 && entries.every((name) => entry.test(name)) && !(await isInUse(place))
+}
+
+async function setAside(place: string, what: string, log: Log): Promise<void> {
+  try {
+    // Not a link to it: the copy would then land on the disk of the link.
+    const real = await realpath(place)
+    const aside = `${real}.failed`
+    await rm(aside, { recursive: true, force: true })
+    await rename(real, aside)
+    if (real !== place) await mkdir(real, { mode: 0o700 })
+    log.warning(`${place} holds ${what} of a data directory that is gone: renamed to ${aside}`)
+  } catch (error) {
+    log.error(`${place} holds ${what} of a data directory that is gone, and could not be renamed: ${errorText(error)}`)
+  }
+}
+
+/** A server works in its data directory: the links there tell where its WAL and its tablespaces are. */
+async function isInUse(place: string): Promise<boolean> {
+  const real = await realpath(place)
   for (const pid of processIds()) {
-    const link = await readlink(`/proc/${pid}/cwd/pg_wal`).catch(() => null)
-    if (link !== null && normalize(link) === wal) return true
+    const oids = await readdir(`/proc/${pid}/cwd/pg_tblspc`).catch((): string[] => [])
+    for (const link of ['pg_wal', ...oids.map((oid) => `pg_tblspc/${oid}`)])
+      if ((await realpath(`/proc/${pid}/cwd/${link}`).catch(() => null)) === real) return true
   }
   return false
 }

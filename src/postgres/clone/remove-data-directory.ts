@@ -2,6 +2,7 @@ import { lstat, readdir, readlink, rename, rm, symlink, unlink } from 'node:fs/p
 import { dirname, join, resolve } from 'node:path'
 import type { Log } from '../../ports/log.ts'
 import { errorCode, errorText, syncDirectory } from '../files.ts'
+import { noteWalLink } from './wal-link.ts'
 
 /** Places outside the data directory that belong to it: WAL and tablespaces behind symbolic links. */
 interface LinkedPlace {
@@ -24,12 +25,14 @@ export async function removeDataDirectory(dataDir: string, log: Log): Promise<vo
     if (!found) return
     if (!found.isDirectory()) return await unlink(dataDir)
     const places = await linkedPlaces(dataDir)
+    await noteWalLink(dataDir, log)
     // pg_control first: whatever is left of a killed removal is no longer taken for a server
     await rm(join(dataDir, 'global', 'pg_control'), { force: true })
     for (const place of places) {
       try {
         await rm(place.target, { recursive: true, force: true })
       } catch (error) {
+        if (await isEmptied(place.target)) continue
         if (!place.isTablespace) throw error
         log.warning(`Could not remove tablespace ${place.target}: ${errorText(error)}`)
       }
@@ -61,6 +64,7 @@ export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix =
   const moved = `${dataDir}.${suffix}`
   log.info(`renaming data directory to ${moved}`)
   try {
+    await noteWalLink(dataDir, log)
     await rm(moved, { recursive: true, force: true })
     for (const { link, target } of await linkedPlaces(dataDir)) {
       const aside = `${target}.${suffix}`

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { chmod, rename, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import type { TestMember } from '../../../test/support/member.ts'
+import { Herd } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+import { systemClock } from '../../system/clock.ts'
+import { Commands } from '../command-runner.ts'
+import { exists, readText } from '../files.ts'
+import { removeEmptyLockFiles } from './empty-lock-files.ts'
+
+const never = new AbortController().signal
+const herd = new Herd()
+const STANDBY = { upstream: null, role: 'replica', timeoutMs: null, reload: false } as const
+let member: TestMember
+
+before(async () => {
+  await leaveRoot()
+  member = await herd.primary('node-1', { parameters: { logging_collector: 'on', log_destination: 'csvlog' } })
+})
+after(() => herd.removeAll())
+
+const reason = (): string => member.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
+
+test('an empty postmaster.pid stays while its server runs, and does not stop the recovery after a crash', async () => {
+  const { config, log, dataDir } = member
+  const path = join(dataDir, 'postmaster.pid')
+  const content = await readText(path)
+  await writeFile(path, '')
+  await removeEmptyLockFiles({ config, log, clock: systemClock, commands: new Commands(config, systemClock) }, null)
+  assert.ok(await exists(path))
+  await writeFile(path, content ?? '')
+  await member.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  await writeFile(path, Buffer.alloc(90))
+  assert.equal(await member.recovery.recoverAlone(never), 'done')
+})
+
+test('a data directory that cannot be written, and a FATAL line in the log file, are reported until it starts', async () => {
+  await chmod(member.dataDir, 0o500)
+  assert.equal(await member.lifecycle.follow(STANDBY, never), 'failed')
+  await chmod(member.dataDir, 0o700)
+  assert.match(reason(), /EACCES/)
+  const needed = join(member.dataDir, 'pg_twophase')
+  await rename(needed, `${needed}.away`)
+  assert.equal(await member.lifecycle.follow(STANDBY, never), 'failed')
+  assert.match(reason(), /FATAL: could not open directory "pg_twophase"/)
+  await rename(`${needed}.away`, needed)
+  assert.equal(await member.lifecycle.follow(STANDBY, never), 'running')
+  assert.equal(reason(), '')
+})
