@@ -2505,6 +2505,11 @@ paths:
         required: false
         description: Seconds
         schema: {type: integer, minimum: 0, maximum: 50, default: 0}
+      - name: pooler
+        in: query
+        required: false
+        description: '`failing`: the router cannot control one of its poolers. The primary reports that as a problem'
+        schema: {type: string}
       security:
       - {}
       - basicAuth: []
