@@ -2,6 +2,7 @@ import type { RestServer } from '../api/rest-server.ts'
 import type { BackupKeeper } from '../backup/keeper.ts'
 import { roleClass } from '../cluster/instance.ts'
 import type { JsonObject } from '../cluster/json.ts'
+import { standbyStall } from '../cluster/progress.ts'
 import { publishedTags } from '../cluster/tags.ts'
 import { VERSION } from '../cluster/version.ts'
 import { type ClusterView, memberNamed } from '../cluster/view.ts'
@@ -9,6 +10,8 @@ import { saveCache } from '../config/cache.ts'
 import { createHa } from '../ha/create.ts'
 import { isLeader } from '../ha/lease.ts'
 import { Loop } from '../ha/loop.ts'
+import { unlessDiskHangs } from '../ha/progress/disk-wait.ts'
+import { isDiskStalled, progressVerdict } from '../ha/progress/watch.ts'
 import { shutdown, successorsMayAsk } from '../ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
 import type { Ha, Identity } from '../ha/world.ts'
@@ -269,7 +272,17 @@ export class Agent {
   async #beforeCycle(): Promise<void> {
     await this.#inPlace.notice()
     if (this.#guardEnded) await this.#tellStrike()
-    if (!this.#reloadAsked) return
+    if (this.#reloadAsked) await this.#withDisk(() => this.#reload())
+  }
+
+  /** A step that writes into the data directory. While the disk hangs it is left to a later cycle. */
+  async #withDisk(step: () => Promise<void>): Promise<void> {
+    const { memory, actions } = this.#ha
+    if (isDiskStalled(memory) || actions.running?.kind === 'wait-for-disk') return
+    await unlessDiskHangs({ ...this.#ha, signal: this.#end.signal }, step)
+  }
+
+  async #reload(): Promise<void> {
     this.#reloadAsked = false
     const { settings, notify, log } = this.#parts
     notify('RELOADING=1')
@@ -305,11 +318,16 @@ export class Agent {
     this.#parts.problems.report('upgrade_unfollowed', this.#upgrade.problem)
     const { memory } = this.#ha
     this.#lost.note(memory.store.view, this.#parts.clock.now())
+    await this.#withDisk(() => this.#followConfiguration())
+    await this.#inPlace.notice()
+  }
+
+  async #followConfiguration(): Promise<void> {
+    const { memory } = this.#ha
     if (memory.store.dynamicConfig !== this.#dynamicInForce) await this.#useDynamic(memory.store.dynamicConfig)
     else if (roleClass(this.#parts.server.ports.postgres.role) !== this.#roleClass)
       await this.#applyConfiguration({ local: false, sighup: false })
     await this.#saveDynamic()
-    await this.#inPlace.notice()
   }
 
   async #useDynamic(document: JsonObject): Promise<void> {
@@ -369,7 +387,9 @@ export class Agent {
       systemIdentifier: memory.bootstrap.systemIdentifier,
       ...serverAddress(postgresql.connectAddress ?? server.ports.sql.clientAddress),
       members: { ...upgrade?.members, ...knownMembers(this.#ha) },
-      reads: isGoodForReaders(memory.store.lockedView, name, memory.settings.routingMaxLagBytes),
+      reads:
+        standbyStall(progressVerdict(this.#ha)) === null &&
+        isGoodForReaders(memory.store.lockedView, name, memory.settings.routingMaxLagBytes),
     }
   }
 

@@ -1,13 +1,14 @@
 import type { JsonObject } from '../cluster/json.ts'
-import { MINIMUM_GUARDED_TIMING } from '../cluster/settings.ts'
+import { MINIMUM_GUARDED_TIMING, MINIMUM_STALL_TIMEOUT, parseStallTimeout } from '../cluster/settings.ts'
 import type { Version } from '../cluster/stored.ts'
+import { shortForm } from '../cluster/values.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import { readDynamic } from '../config/dynamic.ts'
 import { mergePatch, sameDocument } from '../config/merge.ts'
 import { parseBody } from './body.ts'
 import { type Call, freshView, type Handler, within } from './call.ts'
 import type { ApiRequest } from './request.ts'
-import { type ApiResponse, errorPage, json, storeUnavailable } from './response.ts'
+import { type ApiResponse, errorPage, json, storeUnavailable, text } from './response.ts'
 
 /** `GET /config`: the stored object, verbatim. */
 export const readConfig: Handler = async (_request, call) => {
@@ -73,6 +74,13 @@ function warnOfUnusable(document: JsonObject, call: Call): void {
     )
 }
 
+/** Patroni has no such key, so no client relies on a bad value being stored. */
+function refuseStallTimeout({ primary_stall_timeout: value = null }: JsonObject): ApiResponse | null {
+  if (value === null || parseStallTimeout(value) !== undefined) return null
+  const expected = `a whole number of seconds, at least ${MINIMUM_STALL_TIMEOUT}, or 0 to only report stalls`
+  return text(400, `primary_stall_timeout: ${shortForm(value)} is not usable; expected: ${expected}`)
+}
+
 function writeLimitMs(call: Call): number {
   return call.status.settings.retryTimeoutMs
 }
@@ -83,7 +91,7 @@ async function withObject(
   answer: (object: JsonObject) => Promise<ApiResponse>,
 ): Promise<ApiResponse> {
   const body = parseBody(request.body, 'required')
-  if (body.kind === 'object') return answer(body.object)
+  if (body.kind === 'object') return refuseStallTimeout(body.object) ?? answer(body.object)
   call.log.info(`Bad request: ${body.because}`)
   return errorPage(body.status)
 }
