@@ -7,7 +7,12 @@ import type { Host } from '../world/host.ts'
 
 const SHUTDOWN_POSITION: Scenario['guard'] = {
   name: 'the status key says where the primary was shut down',
-  out: { filters: misreading(({ status: { shutdownLsn: _, ...status }, ...view }) => ({ ...view, status })) },
+  out: {
+    filters: misreading((view) => {
+      const { shutdownLsn: _, ...status } = view.status
+      return { ...view, status }
+    }),
+  },
 }
 
 export const replicationBreaksInSwitchover: Scenario = {

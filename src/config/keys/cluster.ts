@@ -56,7 +56,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
       { type: 'integer' },
     ],
     primary_stop_timeout: [
-      'Seconds that a primary may take to stop, in synchronous mode; then it is killed; 0: as long as it needs.',
+      'Seconds that a primary may take to stop, in synchronous mode; then it is killed; 0: as long as it makes progress.',
       { default: 0 },
     ],
     master_stop_timeout: ['Older spelling of it.', { type: 'integer' }],

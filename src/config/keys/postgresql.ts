@@ -99,7 +99,10 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
       'Command that runs before a promotion; if it fails, the member does not become primary.',
       { type: 'string' },
     ],
-    before_stop: ['Command that runs before each stop.', { type: 'string' }],
+    before_stop: [
+      'Command that runs before each stop. An immediate stop or a manual failover waits at most `retry_timeout` for it.',
+      { type: 'string' },
+    ],
     use_slots: ['Has no effect here: see the dynamic configuration.', { type: 'boolean' }],
   }),
   ...user('superuser', 'of the agent in PostgreSQL', ''),

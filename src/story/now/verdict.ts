@@ -211,6 +211,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (facts.settings.paused) return say('no-primary', 'Automatic failover is off: nobody takes over by itself.')
       if (!heard.some(({ name }) => hearsStore(facts, name)))
         return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
+      if (next.length === 0 && facts.view.status.shutdownLsn !== undefined)
+        return say(
+          'no-primary',
+          `${facts.view.status.leader?.name ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL. Start it again, or accept the loss with matriarchctl failover.`,
+        )
       return next.length > 0
         ? say('no-primary', `Nobody has the lock. ${namesText(next, 'or')} can take over by itself now.`)
         : say('no-primary', 'Nobody has the lock, and no member may take over: see why below.')
