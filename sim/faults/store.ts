@@ -1,3 +1,4 @@
+import { bootHost, crashHost } from './processes.ts'
 import { KEYS } from '../../src/cluster/view.ts'
 import type { Exempted } from '../checks/exemptions.ts'
 import { illness } from '../checks/health.ts'
@@ -50,8 +51,8 @@ export const sessionLost: Fault = ({ world, rng }) => {
 }
 
 /**
- * A leader that is cut off from others does not hear that its lock is gone, and goes on until its lease ends. The others cannot
- * know when that is, and take the lock, for that is what the store offers them: two faults at once that no program can bear.
+ * A leader that is cut off from others does not hear that its lock is gone, and goes on until its lease ends. The others wait for
+ * that only if they saw it renew a moment ago, which other faults can prevent. The museum has that case without this pardon.
  */
 function pardonWhileUnheard(world: World, leader: Host): void {
   const { scheduler, network, hosts } = world
@@ -91,7 +92,7 @@ export const storeWiped: Fault = ({ world }) => {
   return undefined
 }
 
-/** A snapshot from up to two minutes ago comes back. */
+/** A snapshot from up to two minutes ago comes back, sometimes after a power failure in which all agents forget what they saw. */
 export const storeRestored: Fault = ({ world, rng }) => {
   const { tree } = world.store
   const backup: Keys = tree.past(rng.between(5000, 120_000), 0)
@@ -104,6 +105,12 @@ export const storeRestored: Fault = ({ world, rng }) => {
   )
   if (isSameCluster) pardonBlindElection(world)
   else world.handsIn(STORE_LOST)
+  if (rng.chance(0.3)) {
+    for (const host of [...world.hosts.values()].filter(({ isUp }) => isUp)) {
+      crashHost(world, host)
+      world.scheduler.after(rng.between(0, 3000), () => bootHost(world, host))
+    }
+  }
   const identifier = tree.keys.get(KEYS.initialize)
   tree.restore(backup)
   if (identifier && tree.keys.get(KEYS.initialize)?.text === FOREIGN_IDENTIFIER)
