@@ -3,12 +3,13 @@ import { cpus, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Cluster } from '../lab/cluster.ts'
+import { armedPrimary } from '../lab/fast-failover.ts'
 import { STORE_KINDS } from '../lab/store.ts'
 import { exitAfterOutput } from '../src/system/exit.ts'
 import { DIVERGED_COMMITS } from './diverged-commits.ts'
 import { FAULTY_SWITCHOVER } from './faulty-switchover.ts'
 import { destroyOnInterrupt } from './interrupt.ts'
-import type { Figures } from './probe.ts'
+import { type Figures, HEAL_MS } from './probe.ts'
 import { type Result, save, table } from './results.ts'
 import { type Bench, bootstrap, SCENARIOS } from './scenarios.ts'
 import { STORE_TRAPS } from './store-traps.ts'
@@ -31,6 +32,7 @@ Measures three members from the outside, as a client sees them.
                          diverged-commits too: the commits reported as lost in a failover against the writer's account
   --repeat N             runs of each scenario that can be repeated (default 5)
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
+  --fast-failover        with fast_failover: true
   --rest-seconds N       how long the agents are watched at rest (default 60)
   --results FOLDER       default: bench/results; 'none' keeps nothing
 Servers run as MATRIARCH_SERVER_USER (default postgres) when started as root.
@@ -48,6 +50,7 @@ async function main(): Promise<number> {
       'loop-wait': { type: 'string', default: '10' },
       'retry-timeout': { type: 'string', default: '10' },
       'rest-seconds': { type: 'string', default: '60' },
+      'fast-failover': { type: 'boolean', default: false },
       results: { type: 'string', default: 'bench/results' },
       help: { type: 'boolean', default: false },
     },
@@ -75,6 +78,7 @@ async function main(): Promise<number> {
     timing,
     store,
     purpose: 'bench',
+    ...(options['fast-failover'] ? { dcs: { fast_failover: true } } : {}),
     ...(options['agent-cmd'] === undefined ? {} : { agentCommand: options['agent-cmd'].split(/\s+/) }),
   })
   destroyOnInterrupt(cluster)
@@ -96,9 +100,11 @@ async function main(): Promise<number> {
   try {
     for (const { prepare } of chosen) await prepare?.(cluster)
     await measure('bootstrap', () => bootstrap(cluster))
+    const ready = async (): Promise<unknown> => options['fast-failover'] && armedPrimary(cluster, HEAL_MS)
     const bench: Bench = { cluster, timing, restMs: number(options['rest-seconds']) * 1000 }
     for (const { name, repeats, run } of chosen) {
-      for (let i = 0; i < (repeats ? number(options.repeat) : 1); i += 1) await measure(name, () => run(bench))
+      for (let i = 0; i < (repeats ? number(options.repeat) : 1); i += 1)
+        await measure(name, () => ready().then(() => run(bench)))
     }
     const { postgresBin, etcd } = cluster.programs
     const result: Result = {

@@ -14,6 +14,7 @@ const USAGE = `Runs clusters of the real decision code in a virtual world with f
       --without 3,1004  leave out faults by number
       --pardon NAMES    do not look at these invariants
       --store NAME      the clusters have this store: ${Object.keys(REAL_STORES).join(', ')}
+      --fast-failover   the clusters have fast_failover on
       --lines N         lines of log to show of a failure (60)
       --no-shrink       do not look for a smaller failure
       --keep-going      do not stop at the first seed that fails
@@ -37,6 +38,7 @@ async function main(): Promise<number> {
       lines: { type: 'string', default: '60' },
       'no-shrink': { type: 'boolean', default: false },
       'keep-going': { type: 'boolean', default: false },
+      'fast-failover': { type: 'boolean', default: false },
       coverage: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
@@ -64,7 +66,15 @@ async function main(): Promise<number> {
   const total = new Total()
   let failures = 0
   for (const seed of seeds) {
-    const request: RunRequest = { seed, hours, without, traceLines: 0, pardoned, store }
+    const request: RunRequest = {
+      seed,
+      hours,
+      without,
+      traceLines: 0,
+      pardoned,
+      store,
+      fastFailover: values['fast-failover'],
+    }
     const result = await runSeed(request)
     total.add(result)
     if (!result.violation) continue
@@ -104,7 +114,9 @@ async function explain(
   for (const line of again.trace) say(line)
   const option = smaller.without.size > 0 ? ` --without ${[...smaller.without].join(',')}` : ''
   const store = request.store === null ? '' : ` --store ${request.store}`
-  say(`\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${option}`)
+  say(
+    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${option}`,
+  )
 }
 
 process.exitCode = await main()

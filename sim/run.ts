@@ -19,6 +19,8 @@ export interface RunRequest {
   readonly pardoned: ReadonlySet<string>
   /** The store that all clusters have; `null`: each seed draws one. */
   readonly store: RealStore | null
+  /** All clusters have `fast_failover` on. Their heartbeats make the run several times slower. */
+  readonly fastFailover?: boolean
 }
 
 export interface RunResult {
@@ -50,7 +52,9 @@ export function healingBoundMs(ttlSeconds: number): number {
 export async function runSeed(request: RunRequest): Promise<RunResult> {
   const rng = new Rng(`swarm/${request.seed}`)
   const { options, kinds } = swarm(rng, request.seed, request)
-  const world = new World(options)
+  const world = new World(
+    request.fastFailover ? { ...options, dynamicConfig: { ...options.dynamicConfig, fast_failover: true } } : options,
+  )
   const happened: PlannedFault[] = []
   const bound = healingBoundMs(Number(options.dynamicConfig['ttl']))
   for (const host of world.hosts.values()) world.startAgent(host)

@@ -12,6 +12,7 @@ import {
   repeat,
   stallLogicalConsumer,
 } from '../../chaos/gray-faults.ts'
+import { armedPrimary } from '../../lab/fast-failover.ts'
 import { signalHost } from '../../lab/host-processes.ts'
 import type { Member } from '../../lab/member.ts'
 import { sleep } from '../../lab/wait.ts'
@@ -145,7 +146,39 @@ const STUCK_REPLAY = {
   victim: 'standby',
 } as const
 
+const DEFAULT_TIMING = { ttl: 30, loop_wait: 10, retry_timeout: 10 }
+const SILENT_PRIMARY: Scenario = {
+  settings: DEFAULT_TIMING,
+  begin: (scene) => loseHost(scene, scene.primary),
+  cause: HOST_LOST,
+}
+
+const LOST_PRIMARY = {
+  primary_silent: SILENT_PRIMARY,
+  primary_silent_sync: { ...SILENT_PRIMARY, settings: { ...DEFAULT_TIMING, synchronous_mode: true } },
+  primary_silent_raft: { ...SILENT_PRIMARY, isRaft: true },
+  // Its kernel is left, and refuses connections.
+  primary_killed: { ...SILENT_PRIMARY, begin: ({ primary }) => primary.killHost().then(() => NOTHING) },
+  // It keeps running, and clients still reach it.
+  primary_isolated: {
+    ...SILENT_PRIMARY,
+    begin: ({ world: { network, cluster }, primary, standby, other }) =>
+      network.drop(
+        [standby, other, ...cluster.stores].flatMap(({ name }) => [
+          { from: name, to: primary.name, share: 1 },
+          { from: primary.name, to: name, share: 1 },
+        ]),
+      ),
+  },
+} as const satisfies Record<string, Scenario>
+
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...LOST_PRIMARY,
+  ...variants('fast', LOST_PRIMARY, ({ settings, isRaft }) => ({
+    settings: { ...settings, fast_failover: true },
+    prepare: ({ world }) => armedPrimary(world.cluster, 60_000).then(() => NOTHING),
+    target: isRaft ? 4 : 2,
+  })),
   ...HUNG,
   disk_hang_raft: { ...HUNG.disk_hang, isRaft: true },
   disk_hang_sync: { ...HUNG.disk_hang, settings: { synchronous_mode: true } },

@@ -1,14 +1,15 @@
 import type { JsonObject } from '../../src/cluster/json.ts'
 import { MemberProblems } from '../../src/cluster/member-problem.ts'
 import { adjustedTiming } from '../../src/cluster/settings.ts'
+import type { Store } from '../../src/dcs/tree/store.ts'
 import { createHa } from '../../src/ha/create.ts'
 import { receiveFailsafe } from '../../src/ha/failsafe.ts'
+import { FastFailover } from '../../src/ha/fast-failover/fast-failover.ts'
 import { Loop } from '../../src/ha/loop.ts'
 import { shutdown } from '../../src/ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../../src/ha/waiting-clients.ts'
 import type { Ha } from '../../src/ha/world.ts'
 import { NO_COORDINATOR } from '../../src/ports/citus.ts'
-import type { Dcs } from '../../src/ports/dcs.ts'
 import type { Log } from '../../src/ports/log.ts'
 import { Haste } from '../checks/haste.ts'
 import { watchPlannedStops } from '../checks/planned-stops.ts'
@@ -28,7 +29,8 @@ export class Agent {
   readonly host: Host
   readonly process: Process
   readonly postgres: SimPostgres
-  readonly dcs: Dcs
+  readonly dcs: Store
+  readonly fastFailover: FastFailover
   readonly ha: Ha
   readonly routers: SimRouters
   readonly #loop = new Loop()
@@ -60,14 +62,15 @@ export class Agent {
     this.routers = new SimRouters(world, host, clock)
     const haste = new Haste(world, host.name)
     const plannedStops = watchPlannedStops(host.server, world.durability)
-    this.ha = createHa(
+    const peers = new SimPeers(world, this)
+    const ha = createHa(
       {
         name: host.name,
         clock: world.filters.clock(clock, host),
         random: world.rng.fork(`agent/${host.name}/${host.incarnations}`),
         dcs: world.filters.dcs(this.dcs, host),
         ...world.filters.postgres(this.postgres, host),
-        peers: world.filters.peers(new SimPeers(world, this), host),
+        peers: world.filters.peers(peers, host),
         routers: this.routers,
         coordinator: NO_COORDINATOR,
         fence: world.options.fence ? new SimFence(host.guard) : NO_FENCE,
@@ -94,6 +97,15 @@ export class Agent {
       inForce,
       this.#loop.wake,
     )
+    let tickets = 0
+    this.fastFailover = new FastFailover(ha, {
+      lock: this.dcs,
+      guard: host.peerGuard,
+      send: peers.sendPeerLease,
+      newTicket: () => `${incarnation}/${++tickets}`,
+      localObstacle: () => (world.options.fence ? null : 'there is no lease guard'),
+    })
+    this.ha = this.fastFailover.ha
   }
 
   /** Starts as the program does: the first cycle runs now. */
@@ -121,12 +133,15 @@ export class Agent {
   }
 
   async #main(): Promise<void> {
-    const nothing = async (): Promise<void> => {}
+    const beforeCycle = (): Promise<void> => this.fastFailover.beforeCycle()
     const afterCycle = async (): Promise<void> => {
+      this.fastFailover.afterCycle()
       this.host.dynamicConfig = this.ha.memory.store.dynamicConfig
     }
     try {
-      await this.#loop.run(this.ha, { beforeCycle: nothing, afterCycle }, this.#ending.signal)
+      await this.fastFailover.start()
+      await this.#loop.run(this.ha, { beforeCycle, afterCycle }, this.#ending.signal)
+      await this.fastFailover.end()
       await letClientsWaitForShutdown(this.ha, new AbortController().signal)
       await shutdown(this.ha, new AbortController().signal)
     } catch (error) {

@@ -6,6 +6,7 @@ import { PgServer } from '../pg/server.ts'
 import type { PgSurroundings } from '../pg/surroundings.ts'
 import type { Agent } from './agent.ts'
 import { LeaseGuard } from './guard.ts'
+import { SimPeerGuard } from './peer-guard.ts'
 
 /** Clocks of good machines differ by some tens of millionths; this is generous. */
 const DRIFT_PPM = 200
@@ -16,6 +17,7 @@ export class Host {
   readonly clock: HostClock
   readonly server: PgServer
   readonly guard: LeaseGuard
+  readonly peerGuard: SimPeerGuard
   tags: Tags
   isUp = true
   agent: Agent | null = null
@@ -30,6 +32,7 @@ export class Host {
     this.clock = new HostClock(around.scheduler, rng.between(-DRIFT_PPM, DRIFT_PPM), -rng.between(1e4, 1e8))
     this.server = new PgServer(name, around)
     this.guard = new LeaseGuard(around.scheduler, this.clock, this.server)
+    this.peerGuard = new SimPeerGuard(this, () => around.observer.writableChanged(this.server))
   }
 }
 

@@ -1,9 +1,11 @@
 import type { JsonObject } from '../../src/cluster/json.ts'
 import { maxLsn, ZERO_LSN } from '../../src/cluster/lsn.ts'
+import type { PeerLeaseAnswer } from '../../src/cluster/peer-lease.ts'
 import { isNofailover } from '../../src/cluster/tags.ts'
 import { isFailsafeActive } from '../../src/ha/failsafe.ts'
 import { Witness } from '../../src/ha/progress/witness.ts'
 import type { Budget } from '../../src/ports/clock.ts'
+import type { SendPeerLease } from '../../src/ports/peer-lease.ts'
 import type {
   FailsafeAnswer,
   FailsafeBody,
@@ -52,6 +54,11 @@ export class SimPeers implements Peers {
       void new Witness(agent.ha).answer(question).then(reply)
     })
   }
+
+  readonly sendPeerLease: SendPeerLease = (apiUrl, request, budget) =>
+    this.#request<PeerLeaseAnswer>(apiUrl, budget, { kind: 'refused', reason: 'no answer' }, (agent, reply) =>
+      reply(agent.fastFailover.receive(request)),
+    )
 
   isAlive(apiUrl: string, budget: Budget): Promise<boolean> {
     return this.#request<boolean>(apiUrl, budget, false, (_agent, reply) => reply(true))

@@ -8,6 +8,7 @@ import { VERSION } from '../cluster/version.ts'
 import { type ClusterView, memberNamed } from '../cluster/view.ts'
 import { saveCache } from '../config/cache.ts'
 import { createHa } from '../ha/create.ts'
+import { FastFailover } from '../ha/fast-failover/fast-failover.ts'
 import { isLeader } from '../ha/lease.ts'
 import { Loop } from '../ha/loop.ts'
 import { unlessDiskHangs } from '../ha/progress/disk-wait.ts'
@@ -22,6 +23,7 @@ import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
 import { createControl, knownMembers } from './control.ts'
 import { Disks } from './disks.ts'
+import { peerLeasePorts } from './fast-failover.ts'
 import { type Formation, formationOf } from './formation.ts'
 import { connUrl, serverAddress } from './identity.ts'
 import { createInsight } from './insight.ts'
@@ -49,6 +51,7 @@ const FIRST_READ_PAUSE_MS = 5000
 export class Agent {
   readonly #parts: AgentParts
   readonly #ha: Ha
+  readonly #fastFailover: FastFailover
   readonly #loop = new Loop()
   readonly #routing: Routing
   readonly #formation: Formation
@@ -107,7 +110,9 @@ export class Agent {
       minimumTiming: settings.minimumTiming,
     }
     journal.cycles.record({ kind: 'did', what: 'start agent', detail: { version: VERSION } })
-    this.#ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
+    const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
+    this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts))
+    this.#ha = this.#fastFailover.ha
     this.#backups = backupKeeper({ ha: this.#ha, config: () => settings.config, server, log: log.log('backup') })
     this.#inPlace = new InPlaceUpgrade({
       ha: this.#ha,
@@ -172,6 +177,7 @@ export class Agent {
       log.log('agent').critical(`Can't start; there is already a node named '${name}' running${at}`)
       return refused()
     }
+    await this.#fastFailover.start()
     await this.#inPlace.start(view)
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
       await this.#attempt(this.#useDynamic(view.config.document))
@@ -204,6 +210,7 @@ export class Agent {
       }),
       backups: this.#backups,
       coordinator: this.#formation.desk,
+      receivePeerLease: (request) => this.#fastFailover.receive(request),
       followUpgrade: (budget) => this.#upgrade.follow(budget.signal),
       journal: (sinceMs) => this.#parts.journal.cycles.records(sinceMs),
       requestReload: this.requestReload,
@@ -230,6 +237,7 @@ export class Agent {
     const { notify, store, server, journal } = this.#parts
     notify('STOPPING=1')
     this.#backups.end()
+    await this.#attempt(this.#fastFailover.end())
     // The REST server ends before PostgreSQL does, so that balancers see it: routers have to be told before that.
     await this.#attempt(letClientsWaitForShutdown(this.#ha, new AbortController().signal))
     await this.#attempt(this.#api?.stop(API_GRACE_MS))
@@ -270,6 +278,7 @@ export class Agent {
   }
 
   async #beforeCycle(): Promise<void> {
+    await this.#fastFailover.beforeCycle()
     await this.#inPlace.notice()
     if (this.#guardEnded) await this.#tellStrike()
     if (this.#reloadAsked) await this.#withDisk(() => this.#reload())
@@ -309,6 +318,7 @@ export class Agent {
 
   async #afterCycle(): Promise<void> {
     this.#hasRun = true
+    this.#fastFailover.afterCycle()
     this.#routing.noticeCluster()
     void this.#disks.look(this.#parts.clock.now())
     void this.#parts.server.ports.recovery.divergedWal.saved.refresh()

@@ -103,6 +103,7 @@ export async function assemble(
     reconnectPeers: (changed) => peers.reconnect(changed),
     fence: new FenceLayers(watchdog, guard.fence),
     reconfigureFence: () => watchdog.reconfigured(),
+    peerGuard: guard.peerGuard,
     newStrike: guard.newStrike,
     leaveGuard: guard.leave,
     serve: (control) => new RestServer({ control, clock, log: log.log('api') }, settings.config.restapi),

@@ -21,6 +21,7 @@ async function hanging(scene: (s: Scene) => void) {
   })
   const control = createControl({
     isClosed: () => false,
+    receivePeerLease: () => ({ kind: 'refused', reason: 'fast_failover is off' }),
     ha: s.ha,
     loop,
     observer: new Observer(sql, clock),

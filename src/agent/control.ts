@@ -38,6 +38,7 @@ export interface ControlParts {
   readonly backups: NonNullable<AgentControl['backups']>
   readonly coordinator: CoordinatorDesk | null
   readonly followUpgrade: NonNullable<AgentControl['followUpgrade']>
+  readonly receivePeerLease: NonNullable<AgentControl['receivePeerLease']>
   readonly journal: NonNullable<AgentControl['journal']>
   readonly requestReload: () => void
   readonly terminate: () => void
@@ -65,6 +66,7 @@ export function createControl(parts: ControlParts): AgentControl {
     backups: parts.backups,
     ...(parts.coordinator ? { coordinator: parts.coordinator } : {}),
     followUpgrade: parts.followUpgrade,
+    receivePeerLease: parts.receivePeerLease,
     journal: parts.journal,
     knownMembers: () => knownMembers(ha),
     noteRequest: (request) => saw(ha, 'REST request', request),

@@ -6,11 +6,13 @@ import { LeaseGuard, type LeaseGuardDeps } from '../fence/lease-guard.ts'
 import { LeasePlace } from '../fence/lease-place.ts'
 import { linuxWatchdog } from '../fence/linux-watchdog.ts'
 import { noFence } from '../fence/none.ts'
+import { PeerLeaseGuard } from '../fence/peer-guard.ts'
 import { removeIdleLease, type Strike, takeStrike } from '../fence/strike.ts'
 import { Watchdog } from '../fence/watchdog.ts'
 import { type OpenWatchdog, openTestingWatchdog } from '../fence/watchdog-device.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
+import type { PeerGuard } from '../ports/peer-lease.ts'
 import { systemClock } from '../system/clock.ts'
 
 /** Whether a lease guard will watch over this member's server. */
@@ -21,6 +23,7 @@ export function hasGuard(config: Config): boolean {
 /** What there is of the lease guard in an agent. */
 export interface GuardParts {
   readonly fence: Fence
+  readonly peerGuard: PeerGuard
   /** Once for each server of this member that the guard has killed; `null`: nothing new. */
   readonly newStrike: () => Promise<Strike | null>
   /** At the end of the agent: its file in memory goes where it is not needed any more. */
@@ -33,6 +36,10 @@ export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
   const file = (): Promise<string> => place.path()
   return {
     fence: fenceFor(config, file, deps),
+    peerGuard: new PeerLeaseGuard(
+      { program: guardProgram(), file: () => (hasGuard(config) ? file() : Promise.reject(new Error('it is off'))) },
+      deps,
+    ),
     // Where there is no place for the file, its start tells.
     newStrike: async () => (hasGuard(config) ? file().then(takeStrike, () => null) : null),
     leave: async () => (hasGuard(config) ? removeIdleLease(await file()) : undefined),

@@ -8,6 +8,7 @@ import type { Clock, Random } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Insight } from '../ports/insight.ts'
+import type { PeerGuard } from '../ports/peer-lease.ts'
 import type { Peers } from '../ports/peers.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 import type { CycleJournal } from './journal.ts'
@@ -32,6 +33,7 @@ export interface AgentParts {
   /** The credentials and certificates for calls to other members have changed. */
   readonly reconnectPeers: (config: Config) => void
   readonly fence: Fence
+  readonly peerGuard: PeerGuard
   /** The configuration of the fence, or the lease it watches over, has changed. */
   readonly reconfigureFence: () => Promise<void>
   /** What the lease guard did since this was asked last, also in the time of an earlier agent. */

@@ -7,6 +7,7 @@ import {
   SCHEDULE_FORMS,
 } from '../cluster/backup-plan.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
+import { parseFastFailoverTimeout } from '../cluster/peer-lease.ts'
 import { isRouterName } from '../cluster/routing.ts'
 import {
   isHoldLimit,
@@ -75,6 +76,12 @@ const RULES: Readonly<Record<string, Rule>> = {
   synchronous_mode_strict: BOOLEAN,
   synchronous_node_count: NUMBER,
   failsafe_mode: BOOLEAN,
+  fast_failover: BOOLEAN,
+  fast_failover_timeout: {
+    fits: (value) => parseFastFailoverTimeout(value) !== null,
+    expected: 'a number of seconds from 1 to 10',
+    instead: DEFAULT,
+  },
   pause: BOOLEAN,
   member_slots_ttl: whole('a time, such as 30min', 's'),
   slots: { ...MAPPING, instead: 'there are none' },

@@ -71,6 +71,14 @@ export const CLUSTER_KEYS: readonly Key[] = [
       'Without the store a primary goes on as long as all members agree.',
       { default: false, type: 'boolean' },
     ],
+    fast_failover: [
+      'The replicas replace a lost primary after `fast_failover_timeout` instead of `ttl`.',
+      { default: false, schema: { type: 'boolean' } },
+    ],
+    fast_failover_timeout: [
+      'Seconds without a heartbeat after which the replicas revoke the leader key, from 1 to 10.',
+      { default: 1.5, schema: { type: 'number' } },
+    ],
     pause: ['Nothing is done automatically: `matriarchctl pause`.', { default: false, type: 'boolean' }],
     member_slots_ttl: [
       'How long the slot of a member that is gone is kept; seconds, or with a unit.',

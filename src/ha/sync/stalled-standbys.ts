@@ -9,7 +9,7 @@ import { conditionOf, isStalled, judgeStandbys, type ReplicationProgress } from 
 const RESAMPLE_MS = 800
 
 /** Samples the standbys' positions once per cycle. The choice of synchronous standbys reads the verdict from memory. */
-export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
+export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFailover'>): Promise<void> {
   const { memory, settings, clock } = c
   const seen = await observation(c)
   if (!seen || seen.inRecovery) return
@@ -20,6 +20,7 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm'>): Promis
     primaryLsn: seen.primaryLsn,
     standbys,
     members: c.view.members.map(({ name }) => name),
+    lostVoters: c.fastFailover?.lostVoters() ?? [],
     replaceAfterMs: settings.retryTimeoutMs,
     removeAfterMs: settings.ttlMs,
   })
@@ -44,7 +45,9 @@ function reportChanges(
 ): void {
   for (const [member, { condition, waiting, lsn }] of progress.standbys) {
     if (isStalled(condition) === isStalled(conditionOf(before, member))) continue
-    if (isStalled(condition) && waiting) {
+    if (isStalled(condition) && (waiting?.samples ?? 0) <= 1) {
+      c.log.warning(`Synchronous standby ${member} does not answer the heartbeats of fast failover`)
+    } else if (isStalled(condition) && waiting) {
       const stalledMs = Math.round(elapsedMs(waiting.since, c.clock.now()))
       const lagBytes = progress.primaryLsn - lsn
       const seconds = Math.round(stalledMs / 1000)

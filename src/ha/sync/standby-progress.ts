@@ -40,6 +40,8 @@ export interface ProgressFacts {
   /** Streaming members that may be synchronous. */
   readonly standbys: readonly StandbySample[]
   readonly members: readonly string[]
+  /** Members that have stopped answering the heartbeats of fast failover. */
+  readonly lostVoters?: readonly string[]
   readonly replaceAfterMs: number
   /** Without a replacement durability is at stake, so this is longer. */
   readonly removeAfterMs: number
@@ -61,7 +63,9 @@ export function judgeStandbys(before: ReplicationProgress | null, facts: Progres
         : null
     const condition: StandbyCondition =
       before && known
-        ? (stall(sample, waiting, before, facts) ?? recovery(known.condition, sample, before, facts))
+        ? (stall(sample, waiting, before, facts) ??
+          loss(sample, facts) ??
+          recovery(known.condition, sample, before, facts))
         : { kind: 'healthy' }
     standbys.set(sample.name, { lsn: sample.lsn, waiting, condition })
   }
@@ -82,6 +86,15 @@ function stall(
   const canReplace = ({ name, lsn, isListed }: StandbySample): boolean =>
     !isListed && lsn > sample.lsn && lsn > (before.standbys.get(name)?.lsn ?? lsn)
   return stalledMs >= facts.replaceAfterMs && facts.standbys.some(canReplace) ? { kind: 'replaced' } : null
+}
+
+/** Only a swap, never a removal: just the agent of the standby may be gone. */
+function loss(sample: StandbySample, { lostVoters = [], standbys }: ProgressFacts): StandbyCondition | null {
+  if (!sample.isListed || !lostVoters.includes(sample.name)) return null
+  const hasReplacement = standbys.some(
+    ({ name, lsn, isListed }) => !isListed && lsn >= sample.lsn && !lostVoters.includes(name),
+  )
+  return hasReplacement ? { kind: 'replaced' } : null
 }
 
 function recovery(

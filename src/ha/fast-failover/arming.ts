@@ -1,0 +1,37 @@
+import { type Member, mayBePromoted } from '../../cluster/member.ts'
+import { VOTERS_MAX } from '../../cluster/peer-lease.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+
+export interface ArmingFacts {
+  readonly settings: Pick<ClusterSettings, 'fastFailoverMs' | 'paused' | 'standbyCluster' | 'ttlMs'>
+  readonly isLeader: boolean
+  readonly isRunningPrimary: boolean
+  /** The long action that runs, in words. */
+  readonly action: string | null
+  /** What the local configuration or the platform rules out. */
+  readonly localObstacle: string | null
+  readonly others: readonly Member[]
+}
+
+/** Why this member must not arm, or stay armed; `null`: it may. */
+export function armingObstacle(facts: ArmingFacts): string | null {
+  const { settings, others } = facts
+  if (settings.fastFailoverMs === null) return 'fast_failover is off'
+  if (!facts.isLeader) return 'this member is not the leader'
+  if (settings.paused) return 'the cluster is paused'
+  if (settings.standbyCluster) return 'standby clusters are not supported'
+  if (facts.localObstacle !== null) return facts.localObstacle
+  if (settings.fastFailoverMs > settings.ttlMs / 2)
+    return `fast_failover_timeout is ${settings.fastFailoverMs / 1000} s, more than half of ttl`
+  if (facts.action !== null) return `${facts.action} in progress`
+  if (!facts.isRunningPrimary) return 'PostgreSQL is not running as a primary'
+  const unaware = others.find(({ data }) => data.raw['fast_failover'] === undefined)
+  if (unaware) return `${unaware.name} runs Patroni or an older Matriarch, or has not read the setting yet`
+  if (others.length > VOTERS_MAX) return `the cluster has more than ${VOTERS_MAX} replicas`
+  return others.some(canTakeOver) ? null : 'no running replica may be promoted'
+}
+
+/** Without such a voter a revocation would only stop the one primary that there is. */
+export function canTakeOver(member: Member): boolean {
+  return member.data.state === 'running' && mayBePromoted(member)
+}

@@ -1,0 +1,41 @@
+import type { Clock } from '../../ports/clock.ts'
+import type { PeerGuard, RevocableLock, SendPeerLease } from '../../ports/peer-lease.ts'
+import type { Ha } from '../world.ts'
+
+export interface PeerLeasePorts {
+  readonly lock: RevocableLock
+  readonly guard: PeerGuard
+  readonly send: SendPeerLease
+  /** Unique across restarts of the agent. */
+  readonly newTicket: () => string
+  /** Why this member cannot arm with its local configuration; `null`: it can. */
+  readonly localObstacle: () => string | null
+}
+
+/** What both sides of the protocol work with. They run beside the cycle, which may wait for the DCS or a suspended server. */
+export type PeerLeaseContext = PeerLeasePorts &
+  Pick<
+    Ha,
+    'name' | 'clock' | 'memory' | 'actions' | 'postgres' | 'recovery' | 'dcs' | 'peers' | 'log' | 'journal' | 'wake'
+  > & {
+    readonly signal: AbortSignal
+  }
+
+/** A sleep that an event may cut short. */
+export class Wakeup {
+  readonly #clock: Clock
+  #event = new AbortController()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  sleep(ms: number): Promise<void> {
+    if (this.#event.signal.aborted) this.#event = new AbortController()
+    return this.#clock.sleep(Math.max(1, ms), this.#event.signal)
+  }
+
+  wake(): void {
+    this.#event.abort()
+  }
+}

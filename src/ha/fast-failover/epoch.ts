@@ -1,0 +1,112 @@
+import type { Voter } from '../../cluster/peer-lease.ts'
+import type { Version } from '../../cluster/stored.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { inStore } from '../world.ts'
+import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { DCS_REPEAT_MS, type PeerTiming, peerTiming } from './timing.ts'
+
+type Scope = Pick<PeerLeaseContext, 'clock' | 'signal' | 'memory' | 'send' | 'lock' | 'guard' | 'log'>
+
+/** `disarmed`: no revocation has happened, and none can. `lost`: one may have happened. */
+export type EpochEnd = 'disarmed' | 'lost'
+
+/** One peer lease with fixed voters, as the primary holds it. */
+export class Epoch {
+  readonly voters: readonly Voter[]
+  readonly timeoutMs: number
+  readonly timing: PeerTiming
+  readonly #c: Scope
+  readonly #ended: Wakeup
+  /** By voter: when the newest heartbeat that it acknowledged was sent. */
+  readonly #heard = new Map<string, Instant>()
+  #lock: Version | null
+  #sequence = 0
+  #end: EpochEnd | null = null
+  #toldFailure = false
+
+  /** @param lock `null` for the epoch of an earlier agent, which can only be disarmed */
+  constructor(scope: Scope, voters: readonly Voter[], timeoutMs: number, lock: Version | null) {
+    this.#c = scope
+    this.voters = voters
+    this.timeoutMs = timeoutMs
+    this.timing = peerTiming(timeoutMs)
+    this.#lock = lock
+    this.#ended = new Wakeup(scope.clock)
+    for (const { name } of voters) this.#heard.set(name, scope.clock.now())
+  }
+
+  /** The voters that have acknowledged nothing for so long. */
+  silentFor(ms: number): readonly string[] {
+    const now = this.#c.clock.now()
+    return [...this.#heard].filter(([, at]) => elapsedMs(at, now) >= ms).map(([name]) => name)
+  }
+
+  get isUnheard(): boolean {
+    return this.silentFor(this.timing.silenceMs).length === this.voters.length
+  }
+
+  /** The first one arms the epoch: the guard must be bound by then. None is sent once `disarm` was called. */
+  sendHeartbeat(): void {
+    const { clock, signal, send, guard } = this.#c
+    // Some DCSs change the version with every renewal.
+    const lock = this.#c.lock.ownLockVersion() ?? this.#lock
+    if (lock === null) return
+    this.#lock = lock
+    const { voters } = this
+    const sequence = ++this.#sequence
+    const sentAt = clock.now()
+    void withBudget(clock, this.timing.leaseMs, signal, (budget) =>
+      Promise.all(
+        voters.map(async ({ name, url, ticket }) => {
+          const answer = await send(url, { kind: 'heartbeat', ticket, sequence, lock, voters }, budget)
+          if (answer.kind !== 'granted' || this.#end !== null) return
+          if (sentAt > (this.#heard.get(name) ?? sentAt)) this.#heard.set(name, sentAt)
+          guard.extend(later(sentAt, this.timing.leaseMs))
+        }),
+      ),
+    )
+  }
+
+  /**
+   * A revocation needs every voter and the announced version of the leader key. So one voter's release ends the epoch, and so
+   * does a new version. Until then the guard stays bound, and limits the wait by killing the server.
+   * @returns `null`: the agent ends
+   */
+  async disarm(): Promise<EpochEnd | null> {
+    const { signal, guard } = this.#c
+    for (let round = 0; this.#end === null && !signal.aborted; round++) {
+      for (const voter of this.voters) void this.#askForRelease(voter)
+      if (round > 0 || this.isUnheard) void this.#rewriteLock()
+      const pauseMs = guard.hasExpired() ? DCS_REPEAT_MS * Math.min(round + 1, 4) : this.timing.heartbeatMs
+      await this.#ended.sleep(pauseMs)
+    }
+    return this.#end
+  }
+
+  async #askForRelease({ url, ticket }: Voter): Promise<void> {
+    const { clock, signal, send } = this.#c
+    const answer = await withBudget(clock, this.timeoutMs, signal, (budget) =>
+      send(url, { kind: 'release', ticket }, budget),
+    )
+    if (answer.kind === 'granted') this.#finish('disarmed')
+  }
+
+  async #rewriteLock(): Promise<void> {
+    const { lock, guard, log } = this.#c
+    const outcome = await inStore(this.#c, (budget) => lock.rewriteLock(this.#lock, budget))
+    if (this.#end !== null) return
+    if (outcome.kind === 'done') this.#finish('disarmed')
+    // While the peer lease holds, the key was not revoked: the cycle deals with its loss as it does without fast failover.
+    else if (outcome.kind === 'refused') this.#finish(guard.hasExpired() ? 'lost' : 'disarmed')
+    else if (!this.#toldFailure) {
+      this.#toldFailure = true
+      log.warning(`Fast failover cannot disarm, PostgreSQL is suspended when its peer lease ends: ${outcome.reason}`)
+    }
+  }
+
+  #finish(end: EpochEnd): void {
+    this.#end ??= end
+    this.#ended.wake()
+  }
+}

@@ -1,0 +1,139 @@
+import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import { type Instant, later } from '../../cluster/time.ts'
+import type { Budget } from '../../ports/clock.ts'
+import { type Dcs, DONE, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
+import type { FastFailoverHooks } from '../../ports/peer-lease.ts'
+import { isLeader } from '../lease.ts'
+import type { Ha } from '../world.ts'
+import type { PeerLeaseContext, PeerLeasePorts } from './context.ts'
+import { overriding } from './overriding.ts'
+import { PrimarySide } from './primary-side.ts'
+import { ReplicaSide } from './replica-side.ts'
+import { answeringForRevoked } from './revocation.ts'
+
+const STILL_BOUND = { kind: 'unknown', reason: 'fast failover could not be disarmed in time' } as const
+const REVOKED = { kind: 'refused', reason: 'the peer lease expired and the leader key is lost' } as const
+
+/** Fast failover in one agent (docs/development/peer-lease.md): both sides of the protocol, and where they meet the cycle. */
+export class FastFailover implements FastFailoverHooks {
+  /** The decision maker to run: its lock operations respect the peer lease. */
+  readonly ha: Ha
+  readonly #c: PeerLeaseContext
+  readonly #primary: PrimarySide
+  readonly #replica: ReplicaSide
+  readonly #closing = new AbortController()
+  /** When the leader key was lost with an expired peer lease; `null` once the DCS has confirmed it as ours again. */
+  #lost: 'in this cycle' | 'earlier' | null = null
+
+  constructor(ha: Ha, ports: PeerLeasePorts) {
+    this.#c = { ...ha, ...ports, signal: this.#closing.signal }
+    this.#primary = new PrimarySide(this.#c, () => {
+      this.#lost = 'in this cycle'
+    })
+    this.#replica = new ReplicaSide(this.#c)
+    this.ha = {
+      ...ha,
+      ...answeringForRevoked(ha, this.#replica.revokedLeader),
+      dcs: this.#gated(ha.dcs),
+      fastFailover: this,
+    }
+  }
+
+  /** Before the agent first connects to PostgreSQL, which may be suspended. */
+  start(): Promise<void> {
+    return this.#primary.inherit()
+  }
+
+  beforeCycle(): Promise<void> {
+    if (this.#lost !== null && !this.#primary.isBound) this.#lost = 'earlier'
+    return this.#replica.awaitOutcome()
+  }
+
+  afterCycle(): void {
+    if (this.#c.memory.settings.fastFailoverMs !== null) this.#primary.notice()
+  }
+
+  receive(request: PeerLeaseRequest): PeerLeaseAnswer {
+    return this.#replica.receive(request)
+  }
+
+  state(): FastFailoverState | null {
+    return this.#c.memory.settings.fastFailoverMs === null ? null : this.#primary.state
+  }
+
+  lostVoters(): readonly string[] {
+    return this.#primary.lostVoters
+  }
+
+  async allowsLaunch(): Promise<boolean> {
+    if (!(await this.#primary.disarm('PostgreSQL is starting', this.#deadline()))) return false
+    // In pause an operator may start a primary without the lock.
+    return this.#lost === null || this.#c.memory.settings.paused
+  }
+
+  /** Before the agent's shutdown. */
+  async end(): Promise<void> {
+    if (!(await this.#primary.end(this.#deadline()))) {
+      this.#c.log.error('Fast failover could not be disarmed: killing PostgreSQL, which would stay suspended')
+      await this.#c.guard.kill()
+    }
+    this.#closing.abort()
+  }
+
+  #deadline(): Instant {
+    return later(this.#c.clock.now(), this.#c.memory.settings.retryTimeoutMs)
+  }
+
+  get #isUninvolved(): boolean {
+    return !this.#primary.isBound && this.#lost === null
+  }
+
+  #gated(dcs: Dcs): Dcs {
+    return overriding(dcs, {
+      acquire: (budget, ...more) => this.#create(budget, () => dcs.acquire(budget, ...more)),
+      take: (budget, ...more) => this.#create(budget, () => dcs.take(budget, ...more)),
+      renew: (view, budget, mayCreate, ...more) =>
+        this.#renew(budget, (isAllowed) => dcs.renew(view, budget, isAllowed && mayCreate, ...more)),
+    })
+  }
+
+  /** A bound primary never creates the leader key: its disarm would then succeed although the key had been revoked. */
+  async #create(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
+    if (this.#isUninvolved) return write()
+    if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return STILL_BOUND
+    // This cycle still believes in the server that was killed.
+    if (this.#lost === 'in this cycle') return REVOKED
+    const outcome = await write()
+    if (outcome.kind === 'done') this.#lost = null
+    return outcome
+  }
+
+  async #renew(
+    budget: Budget,
+    renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>,
+  ): Promise<StoreOutcome<Lease>> {
+    const wasBound = this.#primary.isBound
+    const outcome = await renew(this.#isUninvolved)
+    if (outcome.kind === 'refused' && wasBound) return this.#create(budget, () => renew(isLeader(this.#c)))
+    if (outcome.kind !== 'done' || this.#isUninvolved) return outcome
+    const confirmed = await this.#confirmRenewal(budget)
+    return confirmed.kind === 'done' ? outcome : confirmed
+  }
+
+  /**
+   * A renewal may only prolong the session, which a revocation leaves alive. That is enough for the bound server, but not for
+   * starting or promoting another one.
+   */
+  async #confirmRenewal(budget: Budget): Promise<StoreOutcome> {
+    const { guard, lock } = this.#c
+    if (this.#primary.isBound && (!guard.isWatching() || guard.hasExpired())) {
+      const because = guard.hasExpired() ? 'the peer lease expired' : 'the lease guard or PostgreSQL has exited'
+      if (!(await this.#primary.disarm(because, budget.deadline))) return STILL_BOUND
+    }
+    if (this.#lost !== 'earlier') return this.#lost === null ? DONE : REVOKED
+    const rewritten = await lock.rewriteLock(null, budget)
+    if (rewritten.kind !== 'done') return rewritten
+    this.#lost = null
+    return DONE
+  }
+}

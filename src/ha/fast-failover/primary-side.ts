@@ -1,0 +1,212 @@
+import type { Member } from '../../cluster/member.ts'
+import type { FastFailoverState } from '../../cluster/peer-lease.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { forgetLease, isLeader } from '../lease.ts'
+import { inStore, saw } from '../world.ts'
+import { armingObstacle, canTakeOver } from './arming.ts'
+import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { enroll } from './enrollment.ts'
+import { Epoch } from './epoch.ts'
+import { hasSuccessor } from './successor.ts'
+
+/** Between two attempts to arm, or to add a voter. */
+const RETRY_MS = 1000
+const RETRY_MAX_MS = 8000
+
+/** The primary's part: it arms one epoch after another, and ends each before the next begins. */
+export class PrimarySide {
+  readonly #c: PeerLeaseContext
+  readonly #onLost: () => void
+  readonly #tick: Wakeup
+  readonly #unbound: Wakeup
+  /** From before the guard is bound until after it is unbound. */
+  #epoch: Epoch | null = null
+  /** Why the epoch, or the attempt to arm one, has to end. */
+  #endsBecause: string | null = null
+  #state: FastFailoverState = { armed: false, reason: 'the replicas have not been asked yet' }
+  #lostVoters: { readonly names: readonly string[]; readonly at: Instant } | null = null
+  #isRunning = false
+  #isEnding = false
+
+  /** @param onLost the leader key may have been revoked */
+  constructor(context: PeerLeaseContext, onLost: () => void) {
+    this.#c = context
+    this.#onLost = onLost
+    this.#tick = new Wakeup(context.clock)
+    this.#unbound = new Wakeup(context.clock)
+  }
+
+  get isBound(): boolean {
+    return this.#epoch !== null
+  }
+
+  get state(): FastFailoverState {
+    const reason = this.#obstacle()
+    return reason === null ? this.#state : { armed: false, reason }
+  }
+
+  /** News for the cycle that the loss has woken; it remembers what it concludes. */
+  get lostVoters(): readonly string[] {
+    const lost = this.#lostVoters
+    return lost && elapsedMs(lost.at, this.#c.clock.now()) < this.#c.memory.settings.retryTimeoutMs ? lost.names : []
+  }
+
+  /** An agent that was killed leaves its server bound, and by now probably suspended. */
+  async inherit(): Promise<void> {
+    if (!(await this.#c.guard.inherit())) return
+    this.#epoch = new Epoch(this.#c, [], RETRY_MS, null)
+    this.#endsBecause = 'the agent was restarted'
+    void this.#run()
+  }
+
+  /** After each cycle: settings, members or the version of the leader key may have changed. */
+  notice(): void {
+    if (this.#isRunning) this.#tick.wake()
+    else if (this.#obstacle() === null) void this.#run()
+  }
+
+  /** @returns whether the server is unbound by the deadline */
+  async disarm(because: string, deadline: Instant): Promise<boolean> {
+    this.#endsBecause ??= because
+    if (!this.#epoch) return true
+    this.#tick.wake()
+    await this.#unbound.sleep(elapsedMs(this.#c.clock.now(), deadline))
+    return !this.isBound
+  }
+
+  end(deadline: Instant): Promise<boolean> {
+    this.#isEnding = true
+    return this.disarm('the agent is stopping', deadline)
+  }
+
+  async #run(): Promise<void> {
+    const { clock, signal, log } = this.#c
+    this.#isRunning = true
+    let pauseMs = RETRY_MS
+    while (!signal.aborted && (this.#epoch !== null || this.#obstacle() === null)) {
+      const begunAt = clock.now()
+      try {
+        if (!this.#epoch) await this.#armAndRenew()
+        if (this.#epoch) await this.#unbind(this.#epoch)
+      } catch (error) {
+        log.error('Unexpected exception', error)
+      }
+      // An epoch that lasted is followed at once; attempts that fail and epochs that flap are spaced out.
+      const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
+      await clock.sleep(hasLasted ? 1 : pauseMs, signal)
+      pauseMs = hasLasted ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
+    }
+    this.#isRunning = false
+  }
+
+  async #armAndRenew(): Promise<void> {
+    this.#endsBecause = null
+    const epoch = await this.#arm()
+    if (typeof epoch === 'string') return this.#publish({ armed: false, reason: epoch })
+    this.#publish({ armed: true, voters: epoch.voters.map(({ name }) => name) })
+    const { clock, signal } = this.#c
+    let invitedAt = clock.now()
+    while (!signal.aborted) {
+      this.#endsBecause ??= this.#obstacle() ?? this.#outdated(epoch)
+      if (this.#endsBecause !== null) return
+      epoch.sendHeartbeat()
+      if (elapsedMs(invitedAt, clock.now()) >= 2 * RETRY_MS) {
+        invitedAt = clock.now()
+        void this.#inviteOthers(epoch)
+      }
+      await this.#tick.sleep(epoch.timing.heartbeatMs)
+    }
+  }
+
+  /** @returns why it failed, as text */
+  async #arm(): Promise<Epoch | string> {
+    const c = this.#c
+    const { fastFailoverMs: timeoutMs, ttlMs } = c.memory.settings
+    if (timeoutMs === null) return 'fast_failover is off'
+    const others = this.#others()
+    const { voters, refusals } = await enroll(c, others, timeoutMs)
+    if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
+      return `no replica that may be promoted is a voter (${refusals.join('; ')})`
+    // Only a version that comes of a rewrite can be revoked in every DCS. It also shows that a disarm will be possible.
+    const lock = await inStore(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
+    if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
+    const obstacle = this.#endsBecause ?? this.#obstacle()
+    if (obstacle !== null) return obstacle
+    const epoch = new Epoch(c, voters, timeoutMs, lock.value)
+    this.#epoch = epoch
+    // No acknowledgement is needed for this first lease: a voter revokes only a whole timeout after it got a heartbeat.
+    const failure = await c.guard.bind(later(c.clock.now(), epoch.timing.leaseMs), ttlMs)
+    if (failure === null) return epoch
+    this.#forgetEpoch()
+    return `the lease guard does not start: ${failure}`
+  }
+
+  #outdated(epoch: Epoch): string | null {
+    const { guard, memory } = this.#c
+    if (memory.settings.fastFailoverMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
+    if (!guard.isWatching()) return 'the lease guard or PostgreSQL has exited'
+    if (epoch.isUnheard || guard.hasExpired()) return 'no replica acknowledged the heartbeats'
+    const silent = epoch.silentFor(epoch.timeoutMs)
+    if (silent.length === 0) return null
+    this.#lostVoters = { names: silent, at: this.#c.clock.now() }
+    return `${silent.join(', ')} did not acknowledge the heartbeats`
+  }
+
+  async #inviteOthers(epoch: Epoch): Promise<void> {
+    const missing = this.#others().filter(({ name }) => !epoch.voters.some((voter) => voter.name === name))
+    const [joined] = (await enroll(this.#c, missing, epoch.timeoutMs)).voters
+    if (joined && this.#epoch === epoch) this.#endsBecause ??= `${joined.name} is being added to the voters`
+  }
+
+  async #unbind(epoch: Epoch): Promise<void> {
+    const c = this.#c
+    const because = this.#endsBecause ?? 'the agent is stopping'
+    this.#publish({ armed: false, reason: because })
+    const end = await epoch.disarm()
+    if (end === null) return
+    const hasExpired = c.guard.hasExpired()
+    const lost = end === 'lost' || (hasExpired && (await hasSuccessor(c, epoch.timing.silenceMs)))
+    if (lost) {
+      this.#onLost()
+      forgetLease(c.memory)
+      await c.guard.kill()
+      c.log.warning('Fast failover: the peer lease expired and the leader key is lost, PostgreSQL was killed')
+    } else {
+      await c.guard.unbind()
+      if (hasExpired) c.log.warning('Fast failover: the peer lease expired but was not revoked, the suspension is over')
+    }
+    if (hasExpired) saw(c, 'peer lease expired', { because, lost })
+    this.#forgetEpoch()
+    if (hasExpired) c.wake()
+  }
+
+  #forgetEpoch(): void {
+    this.#epoch = null
+    this.#unbound.wake()
+  }
+
+  #publish(state: FastFailoverState): void {
+    if (JSON.stringify(state) === JSON.stringify(this.#state)) return
+    this.#state = state
+    const words = state.armed ? `armed, voters: ${state.voters.join(', ')}` : `not armed: ${state.reason}`
+    this.#c.log.info(`Fast failover is ${words}`)
+    this.#c.wake()
+  }
+
+  #others(): readonly Member[] {
+    return (this.#c.memory.store.lockedView?.members ?? []).filter(({ name }) => name !== this.#c.name)
+  }
+
+  #obstacle(): string | null {
+    if (this.#isEnding) return 'the agent is stopping'
+    const { memory, postgres, actions, localObstacle } = this.#c
+    return armingObstacle({
+      settings: memory.settings,
+      isLeader: isLeader(this.#c),
+      isRunningPrimary: postgres.role === 'primary' && postgres.state === 'running',
+      action: actions.running?.text ?? null,
+      localObstacle: localObstacle(),
+      others: this.#others(),
+    })
+  }
+}

@@ -1,0 +1,139 @@
+import type { Heartbeat, PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { did } from '../world.ts'
+import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
+import { DCS_REPEAT_MS, peerTiming } from './timing.ts'
+import { judgeRequest, newVote, type Vote } from './vote.ts'
+
+/** Consents are used for so long. A DCS that is restored later may show the old version of the leader key again. */
+const REVOKE_WITHIN_MS = 5000
+/** How long the old primary's PostgreSQL gets to show that it was not suspended. */
+const PROBE_MS = 100
+/** The watch may report the deleted key before the voter that deleted it does. */
+const NOTICE_MS = 250
+
+/** A replica's part: it votes, and revokes the leader key when no voter hears the primary any more. */
+export class ReplicaSide {
+  readonly #c: PeerLeaseContext
+  readonly #notice: Wakeup
+  #vote: Vote | null = null
+  /** Tickets: of the epoch that is watched, and of the last one that was revoked. */
+  #watched: string | null = null
+  #revoked: string | null = null
+  #revocation: Revocation | null = null
+  #consentedAt: Instant = LONG_AGO
+
+  constructor(context: PeerLeaseContext) {
+    this.#c = context
+    this.#notice = new Wakeup(context.clock)
+  }
+
+  readonly revokedLeader = (): string | null =>
+    fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
+
+  receive(request: PeerLeaseRequest): PeerLeaseAnswer {
+    const { clock, log } = this.#c
+    const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
+    if (typeof vote === 'string') return { kind: 'refused', reason: vote }
+    const isArmedNow = vote.heartbeat !== null && !this.#vote?.heartbeat
+    this.#vote = vote
+    if (isArmedNow) this.#watch(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
+    if (request.kind === 'consent') this.#consentedAt = clock.now()
+    if (request.kind === 'revoked') this.#noteRevoked(vote)
+    return { kind: 'granted', ticket: vote.ticket }
+  }
+
+  /** A race that began without the outcome of a running revocation would wait for the silent primary. */
+  async awaitOutcome(): Promise<void> {
+    const vote = this.#vote
+    if (vote?.state !== 'consented' || vote.ticket === this.#revoked) return
+    if (elapsedMs(this.#consentedAt, this.#c.clock.now()) < REVOKE_WITHIN_MS) await this.#notice.sleep(NOTICE_MS)
+  }
+
+  #enroll({ leader, timeout_ms: timeoutMs }: Extract<PeerLeaseRequest, { kind: 'enroll' }>): Vote | string {
+    const { memory, clock, newTicket, name } = this.#c
+    if (memory.settings.fastFailoverMs === null) return 'fast_failover is off'
+    if (leader === name || leader !== memory.store.owner) return 'the sender is not the leader that this member follows'
+    return newVote(newTicket(), leader, timeoutMs, clock.now())
+  }
+
+  async #watch(ticket: string): Promise<void> {
+    const { clock, signal, memory } = this.#c
+    this.#watched = ticket
+    while (!signal.aborted && this.#watched === ticket && this.#revoked !== ticket) {
+      const vote = this.#vote
+      if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
+      const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
+      if (overdueMs < 0) await clock.sleep(Math.ceil(-overdueMs), signal)
+      else {
+        if (overdueMs < REVOKE_WITHIN_MS && !memory.settings.paused) await this.#tryToRevoke(vote, vote.heartbeat)
+        await clock.sleep(DCS_REPEAT_MS, signal)
+      }
+    }
+  }
+
+  async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
+    if (await this.#takesWrites(vote.leader)) return
+    const answers = await this.#askOthers(vote, heartbeat, 'consent')
+    if (!answers.every(({ kind }) => kind === 'granted')) return
+    // Last, because it is final: a voter that alone lost the primary for a moment can go on acknowledging.
+    if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted') void this.#revoke(vote, heartbeat)
+  }
+
+  /** The protocol does not rely on this. It catches a primary whose guard was killed together with its agent. */
+  async #takesWrites(leader: string): Promise<boolean> {
+    const { memory, clock, signal, recovery, log } = this.#c
+    const member = memory.store.lockedView && memberNamed(memory.store.lockedView, leader)
+    if (!member) return false
+    const role = await withBudget(clock, PROBE_MS, signal, (budget) =>
+      recovery.roleOf({ kind: 'member', member }, budget.signal),
+    )
+    if (role === 'primary') log.info(`Fast failover: no heartbeat from ${leader}, but its PostgreSQL answers`)
+    return role === 'primary'
+  }
+
+  async #revoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
+    const c = this.#c
+    const { leader, ticket, timeoutMs, promisedUntil } = vote
+    const leftMs = elapsedMs(c.clock.now(), later(promisedUntil, REVOKE_WITHIN_MS))
+    if (leftMs <= 0 || this.#revoked === ticket) return
+    const outcome = await withBudget(c.clock, leftMs, c.signal, (budget) =>
+      c.lock.revokeLock(leader, heartbeat.lock, budget),
+    )
+    if (outcome.kind === 'refused' && this.#watched === ticket) this.#watched = null
+    if (outcome.kind !== 'done') {
+      c.log.info(`Fast failover: this member did not revoke the leader key of ${leader}: ${outcome.reason}`)
+      return
+    }
+    const silentMs = Math.round(timeoutMs + elapsedMs(promisedUntil, c.clock.now()))
+    const voters = heartbeat.voters.map(({ name }) => name)
+    c.log.warning(
+      `Fast failover: revoked the leader key of ${leader} after ${silentMs} ms without a heartbeat, with the consent of ${voters.join(', ')}`,
+    )
+    did(c, 'revoke leader key', { leader, voters, silentMs })
+    this.#noteRevoked(vote)
+    await this.#askOthers(vote, heartbeat, 'revoked')
+  }
+
+  #noteRevoked(vote: Vote): void {
+    const { ticket, promisedUntil } = vote
+    const { memory, clock, wake } = this.#c
+    // News that reaches a stalled agent late says nothing about the present.
+    if (this.#revoked === ticket || elapsedMs(promisedUntil, clock.now()) > REVOKE_WITHIN_MS) return
+    this.#revoked = ticket
+    this.#revocation = revocationOf(vote, memory.store.lockedView?.leader ?? null, clock.now())
+    this.#notice.wake()
+    wake()
+  }
+
+  #askOthers(vote: Vote, { voters }: Heartbeat, kind: 'consent' | 'revoked'): Promise<readonly PeerLeaseAnswer[]> {
+    const { clock, signal, send } = this.#c
+    const others = voters.filter(({ ticket }) => ticket !== vote.ticket)
+    return withBudget(clock, peerTiming(vote.timeoutMs).silenceMs, signal, (budget) =>
+      Promise.all(others.map(({ url, ticket }) => send(url, { kind, ticket }, budget))),
+    )
+  }
+}

@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import { type Member, parseMember } from '../../cluster/member.ts'
+import { fastFailoverMs, type Heartbeat, parsePeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { version } from '../../cluster/stored.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { LeaderKey } from '../../cluster/view.ts'
+import { type ArmingFacts, armingObstacle } from './arming.ts'
+import { fencedLeader, revocationOf } from './revocation.ts'
+import { judgeRequest, newVote, type Vote } from './vote.ts'
+
+const at = (ms: number): Instant => ms as Instant
+const ticket = 't'
+const VOTER = { name: 'b', url: 'http://b', ticket }
+const beat = (sequence: number): Heartbeat => ({
+  kind: 'heartbeat',
+  ticket,
+  sequence,
+  lock: version('7'),
+  voters: [VOTER],
+})
+const granted = (result: Vote | string): Vote => (typeof result === 'string' ? assert.fail(result) : result)
+const refusal = (result: object | string): string => (typeof result === 'string' ? result : 'granted')
+const ARMED = granted(judgeRequest(newVote(ticket, 'a', 1500, at(0)), beat(2), at(1000)))
+
+test('a voter consents a whole timeout after the last heartbeat arrived, and then grants the primary nothing', () => {
+  assert.match(refusal(judgeRequest(ARMED, { kind: 'consent', ticket }, at(2499))), /still hears the primary/)
+  assert.match(refusal(judgeRequest(ARMED, { kind: 'revoked', ticket }, at(2500))), /has not consented/)
+  const consented = granted(judgeRequest(ARMED, { kind: 'consent', ticket }, at(2500)))
+  for (const request of [beat(3), { kind: 'release', ticket } as const])
+    assert.match(refusal(judgeRequest(consented, request, at(2501))), /has consented/)
+})
+
+test('a voter that has released the primary says so again, and never consents', () => {
+  const released = granted(judgeRequest(ARMED, { kind: 'release', ticket }, at(1100)))
+  assert.deepEqual(judgeRequest(released, { kind: 'release', ticket }, at(1200)), released)
+  assert.match(refusal(judgeRequest(released, { kind: 'consent', ticket }, at(9000))), /has disarmed/)
+})
+
+test('a repeated heartbeat, one of an earlier epoch and one from before a restart are refused', () => {
+  assert.match(refusal(judgeRequest(ARMED, beat(2), at(1100))), /newer heartbeat/)
+  assert.match(refusal(judgeRequest(ARMED, { ...beat(3), ticket: 'old' }, at(1100))), /earlier epoch/)
+  assert.match(refusal(judgeRequest(null, beat(3), at(1100))), /before this agent started/)
+})
+
+test('a revocation vouches only for the revoked term, and only for one leader race', () => {
+  const key = (name: string, seen: string): LeaderKey => ({ name, version: version(seen), session: null })
+  const revocation = revocationOf(ARMED, key('a', '6'), at(0))
+  const fenced = [key('a', '6'), key('a', '7'), key('a', '9'), key('c', '7')].map((one) =>
+    fencedLeader(revocation, one, at(1)),
+  )
+  assert.deepEqual(fenced, ['a', 'a', null, null])
+  assert.equal(fencedLeader(revocation, key('a', '7'), at(3000)), null)
+})
+
+test('each obstacle to arming is named', () => {
+  const member = (name: string, data: JsonObject): Member =>
+    parseMember(name, JSON.stringify({ state: 'running', ...data }), version('1'), null)
+  const set = (more: JsonObject): Pick<ArmingFacts, 'settings'> => ({
+    settings: clusterSettings({ fast_failover: true, ...more }, { ...DEFAULT_TIMING, ttl: 10 }),
+  })
+  const others = [member('b', { fast_failover: {} })]
+  const facts: ArmingFacts = {
+    ...set({}),
+    isLeader: true,
+    isRunningPrimary: true,
+    action: null,
+    localObstacle: null,
+    others,
+  }
+  assert.equal(armingObstacle(facts), null)
+  const cases: readonly (readonly [Partial<ArmingFacts>, RegExp])[] = [
+    [set({ fast_failover: false }), /is off/],
+    [set({ pause: true }), /paused/],
+    [set({ standby_cluster: { host: 'remote' } }), /standby clusters/],
+    [set({ fast_failover_timeout: 6 }), /is 6 s, more than half of ttl/],
+    [{ isLeader: false }, /not the leader/],
+    [{ isRunningPrimary: false }, /not running as a primary/],
+    [{ action: 'restart' }, /restart in progress/],
+    [{ localObstacle: 'no lease guard' }, /no lease guard/],
+    [{ others: [...others, member('c', { version: '4.1.0' })] }, /^c runs Patroni or an older Matriarch/],
+    [
+      { others: [member('b', { fast_failover: {}, tags: { nofailover: true } })] },
+      /no running replica may be promoted/,
+    ],
+  ]
+  for (const [changes, reason] of cases) assert.match(armingObstacle({ ...facts, ...changes }) ?? '', reason)
+})
+
+test('an unusable timeout leaves the default in force', () => {
+  const timeouts = [2, '2500ms', 0.2, 11, 'soon'].map((one) =>
+    fastFailoverMs({ fast_failover: true, fast_failover_timeout: one }),
+  )
+  assert.deepEqual(timeouts, [2000, 2500, 1500, 1500, 1500])
+})
+
+test('a malformed message is refused with the name of its field', () => {
+  assert.deepEqual(parsePeerLeaseRequest(beat(1)), beat(1))
+  const cases: readonly (readonly [JsonObject, string])[] = [
+    [{}, 'kind'],
+    [{ kind: 'enroll', leader: 'a', timeout_ms: 5 }, 'timeout_ms'],
+    [{ kind: 'consent', ticket: 'x'.repeat(501) }, 'ticket'],
+    [{ ...beat(1), sequence: 1.5 }, 'sequence'],
+    [{ ...beat(1), voters: [] }, 'voters'],
+    [{ ...beat(1), voters: [VOTER, { name: 'c' }] }, 'voters'],
+  ]
+  for (const [body, field] of cases)
+    assert.match(refusal(parsePeerLeaseRequest(body)), new RegExp(`^${field}: .*expected: `))
+})

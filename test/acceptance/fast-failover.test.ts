@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { after, before } from 'node:test'
+import { Cluster } from '../../lab/cluster.ts'
+import { ctl } from '../../lab/ctl.ts'
+import { armedPrimary } from '../../lab/fast-failover.ts'
+import { dualWriteMs } from '../../lab/ledger.ts'
+import type { Member } from '../../lab/member.ts'
+import { sleep, until } from '../../lab/wait.ts'
+import { assertNoBug, assertNothingLost } from '../support/looks.ts'
+import { testStore } from '../support/store.ts'
+import { story, withLogs } from '../support/story.ts'
+import { backElsewhere, whileWriting } from '../support/writing.ts'
+
+/** With this ttl, a failover that waits for the DCS lease cannot pass. */
+const TIMING = { ttl: 120, loopWait: 2, retryTimeout: 20 }
+const LIMIT_MS = 60_000
+/** Twice the default, for a machine that runs other tests too. */
+const TIMEOUT_MS = 3000
+
+let cluster: Cluster
+const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
+
+const armed = (): Promise<Member> => armedPrimary(cluster, LIMIT_MS)
+const replicasOf = (primary: Member): readonly Member[] => cluster.members.filter((member) => member !== primary)
+const isSuspended = (pid: number | null): boolean => readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') T ')
+const said = async (command: string): Promise<string> => (await ctl(cluster, [command])).stdout.replace(/\s+/g, ' ')
+
+async function assertReplaced(
+  lose: (primary: Member) => void,
+  bringBack: (old: Member) => Promise<void>,
+): Promise<void> {
+  const old = await armed()
+  await until('a standby is synchronous', LIMIT_MS, async () =>
+    (await cluster.rows()).some(({ role }) => role === 'sync_standby'),
+  )
+  const { writer, since } = await whileWriting(cluster, async () => lose(old), backElsewhere(old.name, LIMIT_MS))
+  const next = await cluster.writable(LIMIT_MS, { otherThan: old })
+  assert.equal(dualWriteMs(writer.acknowledged, old.name, next.name, since), 0)
+  await bringBack(old)
+  assertNothingLost(await writer.account())
+}
+
+before(async () => {
+  cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: testStore(),
+    storeOutages: true,
+    scope: 'fast',
+    members: ['n1', 'n2', 'n3'],
+    timing: TIMING,
+    purpose: 'fast',
+    dcs: { synchronous_mode: true, fast_failover: true, fast_failover_timeout: TIMEOUT_MS / 1000 },
+  })
+  for (const { config } of cluster.members) {
+    const access = { authentication: { username: 'admin', password: 'secret' }, allowlist_include_members: true }
+    Object.assign(config['restapi'] as object, access)
+  }
+  try {
+    await cluster.bootstrap(LIMIT_MS)
+  } catch (error) {
+    throw withLogs(error, cluster)
+  }
+})
+
+after(() => cluster?.destroy())
+
+told('status says that it is armed; a heartbeat without the password is refused', async () => {
+  const primary = await armed()
+  await until('status says so', LIMIT_MS, async () => (await said('status')).includes('fast failover is armed'))
+  for (const replica of replicasOf(primary))
+    assert.equal((await replica.rest('POST', '/peer-lease', { kind: 'heartbeat' }))?.status, 401)
+})
+
+told('a silent host is replaced long before ttl, no commit is lost, and why names the revocation', async () => {
+  await assertReplaced(
+    (primary) => primary.freezeHost(),
+    async (old) => {
+      await old.killHost()
+      assert.match(await said('why'), new RegExp(`Fast failover: n\\d revoked the leader key of ${old.name} after`))
+      await old.start()
+    },
+  )
+})
+
+told(
+  'a frozen agent: its server is suspended before a replica is promoted, and killed when the agent returns',
+  async () => {
+    await assertReplaced(
+      (primary) => primary.signalAgent('SIGSTOP'),
+      async (old) => {
+        const postmaster = old.postmasterPid()
+        assert.ok(isSuspended(postmaster))
+        old.signalAgent('SIGCONT')
+        assert.notEqual(await armed(), old)
+        assert.notEqual(old.postmasterPid(), postmaster)
+      },
+    )
+  },
+)
+
+told('a DCS stall does not stop writes', async () => {
+  const primary = await armed()
+  cluster.store.freeze()
+  try {
+    await sleep(TIMEOUT_MS + 500)
+    await primary.sql('CREATE TABLE during_the_stall ()')
+  } finally {
+    cluster.store.thaw()
+  }
+  assert.equal(await armed(), primary)
+})
+
+told('a killed agent whose key was not revoked: the next agent resumes the suspended server', async () => {
+  const primary = await armed()
+  const postmaster = primary.postmasterPid()
+  const [voter] = replicasOf(primary)
+  primary.signalAgent('SIGKILL')
+  voter?.signalAgent('SIGSTOP')
+  await until('the server is suspended', LIMIT_MS, () => isSuspended(postmaster))
+  await primary.start()
+  await until('it is resumed', LIMIT_MS, () => !isSuspended(postmaster))
+  voter?.signalAgent('SIGCONT')
+  assert.equal(await armed(), primary)
+  assert.equal(primary.postmasterPid(), postmaster)
+})
+
+told('in pause the agent can stop, and its server keeps taking writes', async () => {
+  const primary = await armed()
+  assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
+  assert.equal((await primary.stop(LIMIT_MS))?.code, 0)
+  await sleep(TIMEOUT_MS + 500)
+  await primary.sql('CREATE TABLE without_an_agent ()')
+  assertNoBug(cluster)
+})
