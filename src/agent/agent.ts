@@ -326,6 +326,7 @@ export class Agent {
     this.#formation.notice()
     this.#upgrade.notice()
     this.#parts.problems.report('upgrade_unfollowed', this.#upgrade.problem)
+    this.#parts.problems.report('router_fails', this.#routing.watchRouters())
     const { memory } = this.#ha
     this.#lost.note(memory.store.view, this.#parts.clock.now())
     await this.#withDisk(() => this.#followConfiguration())
