@@ -91,8 +91,14 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
   }
 }
 
+/** Load balancers close all sessions when the check fails. Commits that wait out a snapshot freeze or a change of standby succeed. */
+const COMMIT_PATIENCE_MS = 12_000
+
 function isWritable({ observation, status }: Picture): boolean {
-  return observation?.inRecovery === false && writeStall(status.progress ?? PROGRESSING) === null
+  if (observation?.inRecovery !== false) return false
+  const stall = writeStall(status.progress ?? PROGRESSING)
+  if (stall === null) return true
+  return stall.cause !== 'not_responding' && stall.cause !== 'unreachable' && stall.forMs < COMMIT_PATIENCE_MS
 }
 
 function isReplicaOk(picture: Picture, query: Target['query']): boolean {
