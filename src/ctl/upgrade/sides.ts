@@ -4,6 +4,7 @@ import { parseUpgradePointer, type Side, type UpgradeRecord } from '../../upgrad
 import type { MovingSide } from '../../upgrade/moving/move.ts'
 import { readRecord, type StoredRecord, type Tree } from '../../upgrade/moving/record-store.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
+import { ServerRefused } from '../../upgrade/server.ts'
 import { answerText, callMember } from '../calls.ts'
 import { CtlError } from '../errors.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
@@ -81,6 +82,8 @@ export async function withSides<T>(
     const other = await openSide(session, peer)
     try {
       return await work({ old, new: other })
+    } catch (error) {
+      throw error instanceof ServerRefused ? new CtlError(`The command did not finish: ${error.message}`) : error
     } finally {
       other.server.close()
     }

@@ -11,7 +11,6 @@ import {
 } from '../../upgrade/core/verification.ts'
 import { compareSides, sharedTemplates } from '../../upgrade/following/compare.ts'
 import { unsubscribed } from '../../upgrade/following/following.ts'
-import { ServerRefused } from '../../upgrade/server.ts'
 import { checkIndex, type Index, indexesOf, loadAmcheck } from '../../upgrade/verify/indexes.ts'
 import {
   clearDoubts,
@@ -65,10 +64,6 @@ export async function verify(session: Session, scope: string, limitMs: number): 
       `${isFine ? 'Success' : 'Failed'}: ${areAlike ? '' : 'see the definitions above; '}${verificationText(result)}\n`,
     )
     return isFine
-  }).catch((error: unknown) => {
-    throw error instanceof ServerRefused
-      ? new CtlError(`verify did not finish: ${error.message}. See matriarchctl upgrade status ${scope}`)
-      : error
   })
 }
 

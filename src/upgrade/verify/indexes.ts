@@ -1,6 +1,6 @@
 import type { Verdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { literal, type Server, ServerRefused } from '../server.ts'
+import { literal, SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 
 export interface Index {
   readonly name: string
@@ -16,7 +16,10 @@ export async function indexesOf(server: Server, database: string): Promise<reado
   const sql = `SELECT indexrelid::regclass::text, pg_relation_size(indexrelid) + pg_relation_size(indrelid)
     FROM pg_index JOIN pg_class AS class ON class.oid = indexrelid JOIN pg_namespace AS schema ON schema.oid = relnamespace
     WHERE relkind = 'i' AND relpersistence = 'p' AND indisvalid AND relam = (SELECT oid FROM pg_am WHERE amname = 'btree') AND ${USER_SCHEMA} ORDER BY 1`
-  return (await server.rows(database, sql)).map(([name, bytes]) => ({ name: String(name), bytes: Number(bytes) }))
+  return (await server.rows(database, `${SAME_TEXT}; ${sql}`)).map(([name, bytes]) => ({
+    name: String(name),
+    bytes: Number(bytes),
+  }))
 }
 
 /**

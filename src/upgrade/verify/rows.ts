@@ -1,7 +1,7 @@
 import { addTo, areEqual, BUCKETS, type Bucket, type Checksum, extraHashes, rowCount } from '../core/checksums.ts'
 import type { Verdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { literal, type Server, ServerRefused } from '../server.ts'
+import { literal, SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 import { beginConsistentSnapshots, beginSnapshots, type DatabasePair, endSnapshots } from './snapshots.ts'
 
 export interface Table {
@@ -37,7 +37,7 @@ export async function tablesOf(server: Server, database: string): Promise<readon
   const sql = `SELECT class.oid::regclass::text, pg_table_size(class.oid), ${quoted('nspname')} || '.' || ${quoted('relname')}, (${COLUMNS}),
       (${COLUMNS} AND attnum IN (SELECT unnest(indkey) FROM pg_index WHERE indrelid = class.oid AND (indisprimary OR indisreplident)))
     FROM pg_class AS class JOIN pg_namespace AS schema ON schema.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_SCHEMA} ORDER BY 1`
-  return (await server.rows(database, `SET LOCAL jit = off; ${sql}`)).map(([name, bytes, inSql, columns, key]) => ({
+  return (await server.rows(database, `${SAME_TEXT}; ${sql}`)).map(([name, bytes, inSql, columns, key]) => ({
     name: String(name),
     bytes: Number(bytes),
     quoted: String(inSql),

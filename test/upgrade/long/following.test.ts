@@ -157,6 +157,86 @@ told('sequences, and a table that was made meanwhile, go along in both direction
   assert.deepEqual(await old.sql("SELECT id, nextval('notes_id_seq')::int AS next FROM late"), [{ id: 2, next: 3 }])
 })
 
+told(
+  'a new password and a new partition go along as the manual says; a client that bypasses the pooler is cut off',
+  async (scene) => {
+    const [old, next] = await leaders(scene)
+    await old.sql("ALTER ROLE app PASSWORD 'changed'")
+    await ends(scene.newer.upgrade('switch'), 1, /roles: the definitions of both sides differ/)
+    const [role] = await old.sql("SELECT rolpassword FROM pg_authid WHERE rolname = 'app'")
+    await insist(next, `ALTER ROLE app PASSWORD '${String(role?.['rolpassword'])}'`)
+    for (const side of [next, old])
+      await insist(
+        side,
+        'CREATE TABLE sales.later PARTITION OF sales.bills FOR VALUES FROM (9) TO (99); ALTER TABLE sales.later OWNER TO app',
+      )
+    const login = { ...APP, password: 'changed' }
+    const direct = await Session.open({ ...old.server, ...login }, LIMIT_MS)
+    await direct.query("INSERT INTO sales.bills (mail) SELECT 'a' FROM generate_series(1, 10)")
+    await insist(next, 'ALTER SUBSCRIPTION matriarch_upgrade REFRESH PUBLICATION WITH (copy_data = true)')
+    await finds(next, "SELECT FROM pg_subscription_rel WHERE srrelid = 'sales.later'::regclass AND srsubstate = 'r'")
+    await direct.query('BEGIN; DELETE FROM sales.bills')
+    await moves(scene, 'switch')
+    await assert.rejects(direct.query('COMMIT'))
+    direct.destroy()
+    await assert.rejects(query({ ...old.server, ...login }, 'SELECT'), /permission denied for database/)
+    await query({ ...next.server, ...login }, "INSERT INTO sales.bills (mail) VALUES ('b')")
+    await moves(scene, 'back')
+    assert.deepEqual(await old.sql('SELECT array_agg(id ORDER BY id) AS ids FROM sales.later'), [{ ids: [9, 10, 11] }])
+  },
+)
+
+told(
+  'a function that needs search_path comes into use later: it is named, and verify finds the wrong value and index',
+  async (scene) => {
+    const { newer } = scene
+    const [old, next] = await leaders(scene)
+    for (const side of [next, old])
+      await insist(
+        side,
+        `CREATE FUNCTION is_admin(r citext) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN r = 'admin'; END $$;
+      ALTER TABLE late ADD role citext, ADD admin bool GENERATED ALWAYS AS (is_admin(role)) STORED; CREATE INDEX admins ON late (id) WHERE is_admin(role)`,
+      )
+    await old.sql("INSERT INTO late VALUES (7, 'Admin')")
+    await finds(next, 'SELECT FROM late WHERE NOT admin')
+    const { stderr } = await newer.upgrade('switch')
+    for (const side of [next, old])
+      await insist(side, /ALTER FUNCTION .* = public/.exec(stderr)?.[0] ?? assert.fail(stderr))
+    await ends(
+      newer.upgrade('verify', '--limit', '8'),
+      3,
+      /late differs: .*\(id\) = \(7\)\n.*admins on orders-\d+ differs.*\nFailed: 2 diff/,
+    )
+    await ends(newer.upgrade('switch'), 1, /the last verify found a difference/)
+    await moves(scene, 'switch', '--accept-differences')
+    await next.sql('UPDATE late SET role = role; REINDEX INDEX admins')
+    await ends(newer.upgrade('verify', '--limit', '8'), 0, /Success/)
+    await moves(scene, 'back')
+  },
+)
+
+told("a site's transaction_timeout ends neither verify nor the replication", async (scene) => {
+  const [old, next] = await leaders(scene)
+  const blocker = await Session.open(next.server, LIMIT_MS)
+  await next.sql("ALTER SYSTEM SET transaction_timeout = '2s'")
+  await blocker.query('SET transaction_timeout = 0; SELECT pg_reload_conf()')
+  await ends(scene.newer.upgrade('prepare', '--to', NEWER.major), 0, /Success/)
+  const waits = (who: string): Promise<void> =>
+    finds(
+      next,
+      `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE ${who} AND waitstart < now() - interval '3 s'`,
+    )
+  await blocker.query('BEGIN READ WRITE; LOCK late')
+  await old.sql('INSERT INTO late VALUES (8)')
+  const verified = scene.newer.upgrade('verify', '--limit', '8')
+  await Promise.all([waits("application_name = 'matriarchctl'"), waits("usename = 'matriarch_upgrade'")]).finally(() =>
+    blocker.destroy(),
+  )
+  await ends(verified, 0, /Success/)
+  await next.sql('ALTER SYSTEM RESET transaction_timeout')
+  await next.sql('SELECT pg_reload_conf()')
+})
+
 told('a switchover of either side loses nothing, and clients see no error', async (scene) => {
   await switchover(scene.cluster.members)
   await switchover(scene.newer.members)
@@ -200,6 +280,7 @@ for (const side of ['new', 'old'] as const)
       )
       assert.deepEqual(await replica.sql(row), [])
       await ends(newer.upgrade('switch'), 1, side === 'old' ? /orders has a new leader/ : /orders-\d+ has a new leader/)
+      if (side === 'new') await ends(newer.upgrade('verify', '--limit', '8'), 3, /public.notes differs/)
       await scene.clients.goOn(LIMIT_MS)
     },
   )

@@ -47,6 +47,45 @@ told('a router that cannot lead its clients to the other side is named, and the 
 })
 
 told(
+  'a replica that has received one move without replaying it, and has missed the next, is not promoted',
+  async (scene) => {
+    const { newer } = scene
+    const leader = await newer.leader()
+    const replica = newer.members.find((one) => one !== leader)
+    assert.ok(replica)
+    const [closed] = await leader.sql('SELECT pg_current_wal_lsn()::text AS lsn')
+    const pause = 'SELECT pid, pg_wal_replay_pause() FROM pg_stat_wal_receiver WHERE pg_last_wal_replay_lsn() >= $1'
+    const { pid } = await until('it pauses', LIMIT_MS, async () => (await replica.sql(pause, [closed?.['lsn']]))[0])
+    await ends(newer.upgrade('switch', '--limit', '8'), 0, /Success/)
+    process.kill(Number(pid), 'SIGSTOP')
+    try {
+      await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1', [
+        replica.name,
+      ])
+      await ends(newer.upgrade('back', '--limit', '8'), 0, /Success/)
+      await leader.killHost()
+    } finally {
+      process.kill(Number(pid), 'SIGCONT')
+    }
+    await until('it refuses', LIMIT_MS, () => replica.logSince().includes('it has missed that the clients moved'))
+    assert.deepEqual(await replica.sql('SELECT pg_is_in_recovery() AS standby'), [{ standby: true }])
+    await leader.start()
+    await until(
+      'a member of that side is primary',
+      LIMIT_MS,
+      async () => (await (await newer.leader()).report())?.role === 'primary',
+    )
+    await replica.sql('SELECT pg_wal_replay_resume() WHERE pg_is_in_recovery()')
+  },
+)
+
+told('after a failover that has lost no row, verify lets the clients move again', async ({ newer }) => {
+  await ends(newer.upgrade('switch'), 1, /has a new leader/)
+  await ends(newer.upgrade('verify', '--limit', '8'), 0, /Success/)
+  await ends(newer.upgrade('status'), 0, /Clients can move/)
+})
+
+told(
   'a replica that was away during the move is not promoted, and the other side tells of the WAL that it keeps',
   async (scene) => {
     const { cluster, newer } = scene
