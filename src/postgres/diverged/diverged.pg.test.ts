@@ -15,7 +15,13 @@ const MB = 1024 ** 2
 const CRASH = { mode: 'immediate', checkpoint: false, limitMs: null } as const
 /** Nothing but the agent keeps old WAL from being recycled. */
 const SETTINGS: MemberChanges = {
-  parameters: { autovacuum: 'off', max_prepared_transactions: 2, wal_keep_size: 0, wal_keep_segments: 0 },
+  parameters: {
+    autovacuum: 'off',
+    password_encryption: 'scram-sha-256',
+    max_prepared_transactions: 2,
+    wal_keep_size: 0,
+    wal_keep_segments: 0,
+  },
   bootstrap: { initdb: [{ locale: 'C' }, { 'wal-segsize': '1' }, 'no-sync', 'data-checksums'] },
 }
 /** One commit each. */

@@ -40,7 +40,7 @@ test('a data directory that cannot be written, and a FATAL line in the log file,
   await chmod(member.dataDir, 0o500)
   assert.equal(await member.lifecycle.follow(STANDBY, never), 'failed')
   await chmod(member.dataDir, 0o700)
-  assert.match(reason(), /EACCES/)
+  assert.match(reason(), /EACCES.*data\/standby.signal'$/)
   const needed = join(member.dataDir, 'pg_twophase')
   await rename(needed, `${needed}.away`)
   assert.equal(await member.lifecycle.follow(STANDBY, never), 'failed')

@@ -16,6 +16,7 @@ import { awaitLoweredMinima } from './lowered-minima.ts'
 import { promoteServer } from './promote.ts'
 import { wasToldToPromote } from './promotion-note.ts'
 import {
+  cannotStart,
   type Launch,
   type LifecycleParts,
   resolveStarting,
@@ -142,8 +143,7 @@ export class Lifecycle implements ServerLifecycle {
       await files.putRecoverySettings(request.upstream, signal)
     } catch (error) {
       log.error(`The recovery settings cannot be written: ${errorText(error)}`)
-      if (!server.isAlive())
-        this.#parts.problems.report('cannot_start', `PostgreSQL cannot be started: ${errorText(error)}`)
+      if (!server.isAlive()) cannotStart(this.#parts, errorText(error))
       return 'failed'
     }
     if (changesRole) this.#startup.pending = 'silent'

@@ -243,9 +243,11 @@ function becomeRunning(parts: LifecycleParts, startup: Startup): void {
   sql.opened()
 }
 
-function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
+export function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
   log.error(`PostgreSQL cannot be started: ${reason}`)
-  problems.report('cannot_start', `PostgreSQL cannot be started: ${reason}`)
+  // With the random name of a temporary file, each attempt would be a new problem in the DCS and in the journal.
+  const steady = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')
+  problems.report('cannot_start', `PostgreSQL cannot be started: ${steady}`)
 }
 
 async function failStart(parts: LifecycleParts, startup: Startup, signal: AbortSignal): Promise<void> {
