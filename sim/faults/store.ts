@@ -1,4 +1,3 @@
-import { bootHost, crashHost } from './processes.ts'
 import { KEYS } from '../../src/cluster/view.ts'
 import type { Exempted } from '../checks/exemptions.ts'
 import { illness } from '../checks/health.ts'
@@ -8,6 +7,7 @@ import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
 import { type Fault, primaryOf, type Scene, victim } from './fault.ts'
 import { FOREIGN_IDENTIFIER } from './operator.ts'
+import { bootHost, crashHost } from './processes.ts'
 
 function forSome(scene: Scene, trouble: StoreTrouble): () => void {
   const whom = scene.rng.chance(0.5) ? '*' : victim(scene).name

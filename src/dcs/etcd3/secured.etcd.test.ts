@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '../../../lab/wait.ts'
 import { type Certificates, makeCertificates } from '../../../test/support/certificates.ts'
 import {
   EtcdProcess,
@@ -13,7 +12,7 @@ import {
   whenHealthy,
 } from '../../../test/support/etcd-process.ts'
 import { type MadeStore, makeStore, type StoreWish, TIMING } from '../../../test/support/etcd-store.ts'
-import { budget } from '../../../test/support/real.ts'
+import { budget, until } from '../../../test/support/real.ts'
 
 const opened: MadeStore[] = []
 

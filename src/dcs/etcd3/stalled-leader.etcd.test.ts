@@ -3,12 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Disk } from '../../../lab/disk.ts'
-import { ask } from '../../../lab/http.ts'
-import { until } from '../../../lab/wait.ts'
 import { EtcdProcess, hasEtcd, post, whenHealthy } from '../../../test/support/etcd-process.ts'
 import { startedStore } from '../../../test/support/etcd-store.ts'
-import { budget, systemClock } from '../../../test/support/real.ts'
+import { ask, budget, Disk, systemClock, until } from '../../../test/support/real.ts'
 import { encode } from './wire.ts'
 
 const TIMING = { ttlMs: 4000, loopWaitMs: 1000, retryTimeoutMs: 1500 }

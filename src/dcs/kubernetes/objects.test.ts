@@ -91,3 +91,9 @@ test('3.7 the labels of a pod follow its role and the lock', () => {
     assert.deepEqual(podLabels(JSON.stringify({ state, role }), isLeader, options), { role: label, tmp, critical })
   }
 })
+
+test('the address of the last leader stays on the leader object when the lock is gone', () => {
+  const status = '{"optime":5,"last_leader":{"name":"demo-0","conn_url":"postgres://demo-0/"}}'
+  const annotations = changed({}, annotationsFor(KEYS.status, status))
+  assert.equal(keysIn('leader', object(annotations)).get(KEYS.status)?.text, status)
+})
