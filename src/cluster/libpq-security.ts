@@ -31,6 +31,12 @@ export function securityKeywords(env: Readonly<Record<string, string | undefined
   return found
 }
 
+/** The reverse, for a program of PostgreSQL. */
+export function securityVariables(keywords: Keywords = {}): Keywords {
+  const known = Object.entries(keywords).filter(([keyword]) => KEYWORDS.includes(keyword))
+  return Object.fromEntries(known.map(([keyword, value]) => [variableOf(keyword), value]))
+}
+
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
   sslmode: ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'],

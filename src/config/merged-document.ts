@@ -13,7 +13,7 @@ import {
 const DYNAMIC_ONLY = ['ttl', 'loop_wait', 'retry_timeout', 'standby_cluster']
 
 /** Keys that libpq is given for a user; others in `authentication` are dropped (spec configuration.md 14.1). */
-const USER_KEYS = [
+export const USER_KEYS = [
   'username',
   'password',
   'sslmode',

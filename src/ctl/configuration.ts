@@ -3,6 +3,7 @@ import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { type ConfigFiles, realFiles } from '../config/files.ts'
 import { type LocalConfiguration, loadLocal, locate, printProblem } from '../config/local.ts'
+import { USER_KEYS } from '../config/merged-document.ts'
 import { storeConfig } from '../config/section-store.ts'
 import type { Credentials, StoreConfig } from '../config/types.ts'
 import { defaultConfigFile, findAgentFile, isReadable } from './configuration-file.ts'
@@ -148,8 +149,20 @@ function memberOf(document: JsonObject): LocalMember | null {
     binDir: textOf(postgresql['bin_dir']),
     superuser: textOf(username) ?? 'postgres',
     password: textOf(password),
-    replication: replicates === null ? null : { user: replicates, password: textOf(replication['password']) },
+    ...securityOf(sectionOf(authentication, 'superuser')),
+    replication:
+      replicates === null
+        ? null
+        : { user: replicates, password: textOf(replication['password']), ...securityOf(replication) },
   }
+}
+
+function securityOf(user: JsonObject): Pick<LocalMember, 'security'> {
+  const set = USER_KEYS.filter((key) => key !== 'username' && key !== 'password').flatMap((key) => {
+    const value = textOf(user[key])
+    return value === null ? [] : [[key, value] as const]
+  })
+  return set.length === 0 ? {} : { security: Object.fromEntries(set) }
 }
 
 /** Both parts or nothing. A colon cannot stand in the name, so the raw form splits at the first. */

@@ -52,8 +52,14 @@ export interface LocalMember {
   readonly superuser: string
   /** Of the superuser; `null`: libpq finds it by itself. */
   readonly password: string | null
+  /** The superuser's libpq keywords for TLS and authentication. */
+  readonly security?: Readonly<Record<string, string>>
   /** Of standbys and base backups; `null`: it is not configured. */
-  readonly replication: { readonly user: string; readonly password: string | null } | null
+  readonly replication: {
+    readonly user: string
+    readonly password: string | null
+    readonly security?: Readonly<Record<string, string>>
+  } | null
 }
 
 /** What the tool does with the tree of a cluster; it never takes part in it. */

@@ -47,8 +47,9 @@ export class LeaderServer implements Server {
   }
 
   async #connect(database: string): Promise<SqlSession> {
-    const { host, port, user, password } = this.login
+    const { host, port, user, password, security } = this.login
     const connected = await this.#session.sql.connect({
+      ...security,
       host,
       port,
       user,
@@ -85,5 +86,6 @@ export function leaderServer(session: Session, cluster: string, { view }: Group)
     port: String(port),
     user: member?.superuser ?? session.tools.env('PGUSER') ?? 'postgres',
     password: member?.password ?? null,
+    security: member?.security ?? {},
   })
 }

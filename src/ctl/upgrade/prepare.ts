@@ -76,8 +76,8 @@ export async function prepare(session: Session, scope: string, options: PrepareO
       throw new CtlError(
         `${next.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${next.scope}`,
       )
-    if ((await unsubscribed(next.server, record.slots)).length > 0) await connect(record, old, next)
-    else if ((await unsubscribed(old.server, record.slots)).length > 0) await connect(record, old, next)
+    if ((await unsubscribed(next.server, record.slots)).length > 0) await connect(session, record, old, next)
+    else if ((await unsubscribed(old.server, record.slots)).length > 0) await connect(session, record, old, next)
     for (const side of [old, next]) {
       await exemptFromTimeout(side.server)
       const problem = await side.follow()
@@ -129,7 +129,7 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
 }
 
 /** Both directions at once: the way back is there before the first client writes on the new version. */
-async function connect(record: UpgradeRecord, old: ClusterSide, next: ClusterSide): Promise<void> {
+async function connect(session: Session, record: UpgradeRecord, old: ClusterSide, next: ClusterSide): Promise<void> {
   const position = await notedPosition(next.server)
   if (position === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
   const moved = await movedSlots(old.server, record.slots, position)
@@ -145,6 +145,7 @@ async function connect(record: UpgradeRecord, old: ClusterSide, next: ClusterSid
   if (isFresh) await acceptLeader(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)
-  await subscribe(next.server, record.slots, { hosts: serversOf(old.group.view), password })
-  await subscribe(old.server, record.slots, { hosts: serversOf(next.group.view), password })
+  const security = session.config.member?.replication?.security ?? {}
+  await subscribe(next.server, record.slots, { hosts: serversOf(old.group.view), password, security })
+  await subscribe(old.server, record.slots, { hosts: serversOf(next.group.view), password, security })
 }

@@ -50,8 +50,9 @@ export function copySource({ config }: Session, { view }: Group): Login {
   return { host, port: String(port), ...replicationUser(config.member) }
 }
 
-export function replicationUser(member: LocalMember | null): Pick<Login, 'user' | 'password'> {
-  return member?.replication ?? { user: member?.superuser ?? 'postgres', password: member?.password ?? null }
+export function replicationUser(member: LocalMember | null): Pick<Login, 'user' | 'password' | 'security'> {
+  if (member?.replication) return { security: {}, ...member.replication }
+  return { user: member?.superuser ?? 'postgres', password: member?.password ?? null, security: member?.security ?? {} }
 }
 
 /** Upgrades a full copy in a spare folder and throws it away. What fails here costs nothing. */

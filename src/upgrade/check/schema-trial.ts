@@ -2,6 +2,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withSocketFolder } from '../../backup/copy.ts'
 import { runTool, type ToolOutcome } from '../../backup/tool.ts'
+import { securityVariables } from '../../cluster/libpq-security.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import type { SchemaTrial, TrialError } from '../core/facts.ts'
 import { ICU_VERSION } from './inspect.ts'
@@ -14,6 +15,8 @@ export interface Login {
   readonly user: string
   /** `null`: libpq finds it by itself. */
   readonly password: string | null
+  /** libpq's keywords for TLS and authentication. */
+  readonly security?: Readonly<Record<string, string>>
 }
 
 const STEP_LIMIT_MS = 600_000
@@ -35,7 +38,7 @@ export async function trySchema(
   return withSocketFolder(async (folder) => {
     const data = join(folder, 'data')
     const run = (program: string, ...args: readonly string[]): Promise<ToolOutcome> =>
-      runTool([join(binDir, program), ...args], { limitMs: STEP_LIMIT_MS, signal, env: environment(source) })
+      runTool([join(binDir, program), ...args], { limitMs: STEP_LIMIT_MS, signal, env: { LC_ALL: 'C' } })
     const made = await run('initdb', '-D', data, '-U', 'trial', '-A', 'trust', '--no-sync', '-E', 'UTF8', '--locale=C')
     if (made.kind === 'failed') return impossible(made.reason)
     const settings = `listen_addresses = ''\nunix_socket_directories = '${folder}'\nfsync = off\nshared_buffers = '32MB'\n`
@@ -73,7 +76,8 @@ export async function trySchema(
     ): Promise<string | { readonly reason: string }> {
       const file = join(folder, 'definitions.sql')
       const { host, port, user } = source
-      const dumped = await run(program, '-h', host, '-p', port, '-U', user, '-w', ...args, '-f', file)
+      const dump = [join(binDir, program), '-h', host, '-p', port, '-U', user, '-w', ...args, '-f', file]
+      const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env: loginEnvironment(source) })
       if (dumped.kind === 'failed') return dumped
       const psql = [join(binDir, 'psql'), '-Xqw', '-h', folder, '-U', 'trial', '-d', into, '-f', file]
       // What does not fit is told as it goes on, and by the one stream that is kept.
@@ -89,8 +93,8 @@ function connection(database: string): string {
   return `dbname='${database.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`
 }
 
-function environment({ password }: Login): Readonly<Record<string, string>> {
-  return { LC_ALL: 'C', ...(password === null ? {} : { PGPASSWORD: password }) }
+export function loginEnvironment({ password, security }: Login): Readonly<Record<string, string>> {
+  return { LC_ALL: 'C', ...securityVariables(security), ...(password === null ? {} : { PGPASSWORD: password }) }
 }
 
 function impossible(reason: string): SchemaTrial {

@@ -9,7 +9,7 @@ import { takeBaseCopy } from './base-copy.ts'
 /** With a pg_basebackup that fails so many times. */
 async function copyAfter(failures: number): Promise<string | null> {
   const folder = await mkdtemp(join(tmpdir(), 'matriarch-base-copy-'))
-  const script = `#!/bin/sh\necho >> "$0.tries"\n[ $(wc -l < "$0.tries") -gt ${failures} ] && exit\necho starting up >&2\nexit 1\n`
+  const script = `#!/bin/sh\necho >> "$0.tries"\n[ $(wc -l < "$0.tries") -gt ${failures} ] && exit\necho starting up, sslmode $PGSSLMODE >&2\nexit 1\n`
   let now = 0 as Instant
   const clock = {
     now: () => now,
@@ -19,7 +19,13 @@ async function copyAfter(failures: number): Promise<string | null> {
   }
   try {
     await writeFile(join(folder, 'pg_basebackup'), script, { mode: 0o755 })
-    const from = { host: '127.0.0.1', port: '5432', user: 'replicator', password: null }
+    const from = {
+      host: '127.0.0.1',
+      port: '5432',
+      user: 'replicator',
+      password: null,
+      security: { sslmode: 'verify-full' },
+    }
     return await takeBaseCopy(from, { binDir: folder, dataDir: folder }, clock, new AbortController().signal)
   } finally {
     await rm(folder, { recursive: true })
@@ -29,4 +35,8 @@ async function copyAfter(failures: number): Promise<string | null> {
 test('a copy waits for a replica that is restarting, but not for ever', async () => {
   assert.equal(await copyAfter(2), null)
   assert.match((await copyAfter(100)) ?? '', /starting up/)
+})
+
+test("pg_basebackup gets the replication user's sslmode", async () => {
+  assert.match((await copyAfter(100)) ?? '', /sslmode verify-full/)
 })

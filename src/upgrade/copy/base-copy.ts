@@ -6,7 +6,7 @@ import { startIsolated } from '../../backup/isolation.ts'
 import { runTool } from '../../backup/tool.ts'
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
-import type { Login } from '../check/schema-trial.ts'
+import { type Login, loginEnvironment } from '../check/schema-trial.ts'
 
 const DAY_MS = 86_400_000
 /** Soon after `upgrade prepare` each replica restarts to take the new slots. A copy that fails so early is begun again. */
@@ -28,7 +28,7 @@ export async function takeBaseCopy(
   const argv = [join(binDir, 'pg_basebackup'), ...address, '-D', dataDir, '-X', 'stream', '-c', 'fast']
   const lastTry = later(clock.now(), RETRY_WITHIN_MS)
   for (;;) {
-    const taken = await runTool(argv, { limitMs: DAY_MS, signal, env: passwordOf(from), inBackground: true })
+    const taken = await runTool(argv, { limitMs: DAY_MS, signal, env: loginEnvironment(from), inBackground: true })
     if (taken.kind === 'done') break
     if (signal.aborted || clock.now() >= lastTry) return taken.reason
     await clock.sleep(RETRY_PAUSE_MS, signal)
@@ -52,7 +52,7 @@ export async function recoverTo(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const words = { host: from.host, port: from.port, user: from.user, password: from.password ?? '' }
+  const words = { ...from.security, host: from.host, port: from.port, user: from.user, password: from.password ?? '' }
   const conninfo = Object.entries(words)
     .filter(([, value]) => value !== '')
     .map(([name, value]) => `${name}='${value.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`)
@@ -66,10 +66,6 @@ export async function recoverTo(
   await appendFile(join(place.dataDir, 'postgresql.auto.conf'), `${lines.join('\n')}\n`)
   await writeFile(join(place.dataDir, 'standby.signal'), '')
   return startIsolated(place, clock, signal)
-}
-
-export function passwordOf({ password }: Login): Readonly<Record<string, string>> {
-  return { LC_ALL: 'C', ...(password === null ? {} : { PGPASSWORD: password }) }
 }
 
 /** @returns whether nothing is there, so that nothing can be lost */

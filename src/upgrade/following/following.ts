@@ -23,6 +23,8 @@ type Slots = Readonly<Record<string, string>>
 export interface Hosts {
   readonly hosts: readonly { readonly host: string; readonly port: string }[]
   readonly password: string
+  /** The replication user's libpq keywords for TLS and authentication. */
+  readonly security?: Readonly<Record<string, string>>
 }
 
 export function serversOf({ members }: ClusterView): Hosts['hosts'] {
@@ -232,7 +234,9 @@ export async function removeTraces(server: Server): Promise<void> {
 }
 
 /** All members are named: the subscription finds the primary by itself after a failover. */
-function connectionString(database: string, { hosts, password }: Hosts): string {
+function connectionString(database: string, { hosts, password, security = {} }: Hosts): string {
+  // The client certificate names another user.
+  const { sslcert: _cert, sslkey: _key, sslpassword: _passphrase, ...demands } = security
   return keywords({
     ...addressWords(hosts),
     dbname: database,
@@ -240,6 +244,7 @@ function connectionString(database: string, { hosts, password }: Hosts): string 
     password,
     target_session_attrs: 'read-write',
     connect_timeout: '5',
+    ...demands,
   })
 }
 
