@@ -33,6 +33,7 @@ const CASES: readonly (readonly [title: string, samples: string, condition: stri
   ['stalls together with the other standby', '0 20 10 15, 2 30 10 15, 10 40 10 15', 'healthy'],
   ['has no replacement and stalls for less than ttl', '0 20 10, 2 30 10, 19 40 10', 'healthy'],
   ['has no replacement and stalls for ttl', '0 20 10, 2 30 10, 20 40 10', 'removed'],
+  ['was removed and moves again, far behind', '0 20 10, 2 30 10, 20 40 10, 22 90 11', 'replaced'],
   ['reconnects after a stall and is still behind', `${STALL}, 5 40 - 40, 70 50 20 50`, 'replaced'],
   ['caught up less than a minute ago', `${STALL}, 10 40 30 40, 69 50 50 50`, 'probation'],
   ['caught up a minute ago', `${STALL}, 10 40 30 40, 70 50 50 50`, 'healthy'],

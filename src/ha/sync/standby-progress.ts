@@ -104,7 +104,11 @@ function recovery(
   { now }: ProgressFacts,
 ): StandbyCondition {
   // Under load no standby is ever level with the primary: the previous sample's position is enough.
-  if (sample.lsn < before.primaryLsn) return condition
+  if (sample.lsn < before.primaryLsn) {
+    // A slow standby may never catch up with a primary that does not wait for it, and is better than none.
+    const hasMoved = sample.lsn > (before.standbys.get(sample.name)?.lsn ?? sample.lsn)
+    return condition.kind === 'removed' && hasMoved ? { kind: 'replaced' } : condition
+  }
   if (isStalled(condition)) return { kind: 'probation', until: later(now, PROBATION_MS) }
   return condition.kind === 'probation' && now >= condition.until ? { kind: 'healthy' } : condition
 }
