@@ -4,11 +4,12 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { demote } from './demotion.ts'
 import { noteGivenBack } from './leadership/free-lock.ts'
-import { successorHas } from './leadership/successors.ts'
+import { type SuccessorSearch, successorHas } from './leadership/successors.ts'
 import { observation, walPosition } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
 import { noteHandover, noteReplay } from './promotion.ts'
 import { nameCaughtUpStandbys } from './sync/handover.ts'
+import type { SyncScope } from './sync/observe.ts'
 import { type Cycle, did, saw } from './world.ts'
 
 /** Replay on a server that was told to promote and is still in recovery. */
@@ -53,23 +54,24 @@ export async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> 
   }
   const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= HANDOVER_EVERY_MS
   const limitMs = settings.primaryStallTimeoutMs
-  return mayHandOver && limitMs > 0 && stalledMs >= limitMs ? handOver(c, seen) : null
+  if (!mayHandOver || limitMs === 0 || stalledMs < limitMs || !(await prepareHandover(c, seen))) return null
+  c.log.warning('Promotion is stuck and another member has the same WAL. Demoting self.')
+  noteHandover(memory, clock.now())
+  noteGivenBack(memory, 'promotion', clock.now())
+  await demote(c, 'immediate', c.signal)
+  return result('stuck-promotion-handed-over')
 }
 
-async function handOver(c: Cycle, seen: Observation): Promise<CycleResult | null> {
+/** @returns whether another member can take over without losing any WAL */
+async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation): Promise<boolean> {
   // Until it has streamed, a restarted standby does not show how much WAL is on its disk.
-  if (seen.receivedLsn === 0) return null
+  if (seen.receivedLsn === 0) return false
   if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c)
-  if (!(await successorHas(c, walPosition(seen)))) return null
+  if (!(await successorHas(c, walPosition(seen)))) return false
   // The promotion may have finished while the other members were asked.
   c.sql.forgetObservation()
   const again = await observation(c)
-  if (!again?.inRecovery || again.replayedLsn !== seen.replayedLsn) return null
-  c.log.warning('Promotion is stuck and another member has the same WAL. Demoting self.')
-  noteHandover(c.memory, c.clock.now())
-  noteGivenBack(c.memory, 'promotion', c.clock.now())
-  await demote(c, 'immediate', c.signal)
-  return result('stuck-promotion-handed-over')
+  return again?.inRecovery === true && again.replayedLsn === seen.replayedLsn
 }
 
 /** The server has left recovery. The journal's `promote` step only says when the agent stopped waiting for that. */
