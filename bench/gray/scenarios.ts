@@ -47,7 +47,7 @@ const NO_GAP = 1
 const DISK_HANGS = /disk stalled|reached its disk/
 const SUSPENDED = /postmaster is suspended|process is stopped/
 const HOST_LOST = /has not answered/
-const NO_DCS = /heard nothing from the (store|DCS)/
+const NO_DCS = /(heard nothing|got no answer) from the (store|DCS)/
 const SLOTS_FULL = /too many clients|connection slots/
 const REPLAY_STUCK = /WAL replay (is )?stuck|blocked WAL replay/
 

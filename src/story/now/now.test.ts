@@ -388,6 +388,20 @@ describe('the diagnosis of a sick cluster', () => {
     assert.match(stateOf(factsOf({ members: { n1 } })).verdict.sentence, /For 12 s no synchronous/)
   })
 
+  test('no new copy is advised while it is the leader that cannot be reached', () => {
+    const n2 = replica({ problems: [{ code: 'cannot_reach_leader', text: 'reinit' }] })
+    const advises = (n1: JsonObject | null): boolean => told({ members: { n1, n2 } }).includes('error n2: reinit')
+    assert.deepEqual([leader(), null, leader(stalled('unreachable'))].map(advises), [true, false, false])
+  })
+
+  test('a member with a hung disk blames neither the DCS nor the network', () => {
+    const { problems } = stateOf(factsOf({ members: { n2: replica(stalled('disk_stalled'), { store_silent: true }) } }))
+    assert.deepEqual(
+      problems.map(({ todo }) => todo.split(' ', 3).join(' ')),
+      ['Check its storage', 'Repair its disk'],
+    )
+  })
+
   test('silent standbys alone do not make the port unreachable', () => {
     const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
     assert.deepEqual(

@@ -1,7 +1,7 @@
 import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
 import { type SyncMode, syncMode } from '../../cluster/settings.ts'
 import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { commandLine } from './command-line.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import {
@@ -88,7 +88,7 @@ type MemberCheck = (member: HeardMember, facts: ClusterFacts) => Found | readonl
 const CLUSTER_CHECKS: readonly ClusterCheck[] = [
   fastFailoverNotArmed,
   (facts) =>
-    hearsStore(facts)
+    hearsStore(facts) || isTellerStalled(facts)
       ? null
       : {
           severity: 'error',
@@ -123,7 +123,10 @@ const SLOT_HELD_MOST = 10 ** 10
 
 const MEMBER_CHECKS: readonly MemberCheck[] = [
   stallProblems,
-  ({ report }) => report.problems.map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
+  ({ report }, facts) =>
+    report.problems
+      .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
+      .map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
   ({ report }) =>
     ['stopped', 'crashed', 'start failed', 'restart failed', 'stop failed', 'initdb failed'].includes(report.state) &&
     report.problems.length === 0
@@ -192,15 +195,27 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
 /** An answer may have been on its way for up to two seconds. */
 const CLOCKS_APART_MS = 4_000
 
+/** Then its silent DCS may be its own Raft log, and says nothing about the cluster. */
+function isTellerStalled({ members, teller }: ClusterFacts): boolean {
+  return members.some(({ name, report }) => name === teller && report !== null && hasStall(report, 'disk_stalled'))
+}
+
 /** Where the teller does not hear the store either, that is said once for the cluster. */
 function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const { storeHeardMsAgo } = report
-  if (storeHeardMsAgo === null || !hearsStore(facts) || hearsStore(facts, name)) return null
+  if (storeHeardMsAgo === null || !(hearsStore(facts) || isTellerStalled(facts)) || hearsStore(facts, name)) return null
   return {
     severity: 'error',
     text: `it has heard nothing from the store for ${spanText(storeHeardMsAgo)}`,
     todo: `${hasStall(report, 'disk_stalled') ? 'Repair its disk first: the embedded Raft cannot work without it' : 'Look at the network between its host and the store'}. Until then it can neither renew the lock nor take it.`,
   }
+}
+
+/** That explains why replicas do not stream. Their own advice, a new copy, would destroy good data. */
+function isLeaderOutOfReach({ members, view }: ClusterFacts): boolean {
+  const owner = members.find(({ name }) => name === lockOwner(view))
+  if (!owner) return false
+  return owner.report === null || hasStall(owner.report, 'unreachable', 'not_responding', 'disk_stalled')
 }
 
 function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found | null {

@@ -77,10 +77,12 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? null
       : say('not-writable', `${name} has the lock, and its PostgreSQL is not up: ${report.action ?? report.state}.`),
   ),
-  ofLeader('the leader makes no progress', ({ name, report: { progress } }) => {
+  ofLeader('the leader makes no progress', ({ name, report: { progress } }, facts) => {
     const stall = writeStall(progress)
     if (!stall || stall.cause === 'commits_wait') return null
-    return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${failoverWords(progress.failover)}`)
+    // Without the DCS its lease decides, not the stall timeout.
+    const next = hearsStore(facts, name) ? failoverWords(progress.failover) : ''
+    return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${next}`)
   }),
   ofLeader('the leader has no connection slot for its agent', ({ name, report }) =>
     report.inRecovery === null && hasStall(report, 'connections_full')

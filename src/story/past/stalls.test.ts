@@ -77,3 +77,13 @@ test('what held up a shutdown is told afterwards', () => {
     'restart from 10: A restart of n1 was asked for. The shutdown of n1 had to wait for the archiver.',
   ])
 })
+
+test('a stall is not the cause where the host was lost before its agent acted', () => {
+  assert.match(told(HANGS, ...TAKEOVER.slice(2)).at(-1) ?? '', /^failover from 122: n1 did not renew its lease/)
+})
+
+test('a DCS stall that the primary outlasted is told afterwards', () => {
+  assert.deepEqual(told([10, 'n2', 'saw', 'store unreachable', {}], [11, 'n1', 'saw', 'store unreachable', {}]), [
+    'stall from 10: n1 and n2 got no answer from the DCS.',
+  ])
+})

@@ -1,7 +1,9 @@
+import { namesText } from '../../cluster/quantities.ts'
 import { causeWords } from '../stall-words.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
+import { isStoreSilent } from './leader-changes.ts'
 import { duration, stepWords } from './step-words.ts'
-import type { Story } from './story.ts'
+import type { Story, StoryKind } from './story.ts'
 
 /** Stalls that begin so close to each other are one incident: a standby's disk hangs, and commits wait for it. */
 const TOGETHER_MS = 30_000
@@ -9,6 +11,7 @@ const TOGETHER_MS = 30_000
 const ENDED_BY_MS = 2_000
 /** A primary can lose its role by these. */
 const DISABLING = ['disk_stalled', 'not_responding', 'unreachable', 'wal_stalled']
+const LOST_ROLE: readonly StoryKind[] = ['failover', 'demotion', 'leaderless']
 
 /** One stall of one member. */
 interface Episode {
@@ -51,12 +54,41 @@ export function withStalls(stories: readonly Story[], events: readonly JournalEv
     if (story) all[all.indexOf(story)] = joined(story, episode, events)
     else all.push(joined(emptyStory(episode), episode, events))
   }
-  return all
+  return [...all, ...dcsStalls(all, events)]
 }
 
-function isCauseOf({ began, ended, isDisabling }: Episode, { kind, subject, anchor, from }: Story): boolean {
-  if (!isDisabling || began.member !== subject || !['failover', 'demotion', 'leaderless'].includes(kind)) return false
-  return began.at <= anchor.at && (ended === null || ended.at >= from - ENDED_BY_MS)
+/** Times without the DCS that no other story tells, because the primary outlasted them. */
+function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+  const runs: [JournalEvent, ...JournalEvent[]][] = []
+  for (const event of events.filter(isStoreSilent)) {
+    const run = runs.at(-1)
+    if (run && event.at - (run.at(-1)?.at ?? 0) <= TOGETHER_MS) run.push(event)
+    else runs.push([event])
+  }
+  const told = stories.filter(({ kind }) => LOST_ROLE.includes(kind))
+  return runs.flatMap((run): Story[] => {
+    const [began] = run
+    const until = run.at(-1)?.at ?? began.at
+    if (told.some((story) => story.from <= until + TOGETHER_MS && story.until >= began.at)) return []
+    return [{ ...emptyStory({ began, from: began.at }), until, events: run }]
+  })
+}
+
+function isCauseOf({ began, ended, isDisabling }: Episode, story: Story): boolean {
+  const { kind, subject, anchor, from } = story
+  if (!isDisabling || began.member !== subject || !LOST_ROLE.includes(kind)) return false
+  // A primary that was stalled and then lost its host was not replaced for the stall.
+  const steppedDown = story.events.some(
+    (one) =>
+      one.member === subject &&
+      one.at <= anchor.at &&
+      (isStep(one, 'did', 'demote') || isStep(one, 'saw', 'lease guard struck')),
+  )
+  return (
+    (steppedDown || story.request !== null) &&
+    began.at <= anchor.at &&
+    (ended === null || ended.at >= from - ENDED_BY_MS)
+  )
 }
 
 function accompanies({ from, began }: Episode, story: Story): boolean {
@@ -66,7 +98,7 @@ function accompanies({ from, began }: Episode, story: Story): boolean {
   return from <= (began.member === story.leaders.before ? story.until : story.anchor.at)
 }
 
-function emptyStory({ began, from }: Episode): Story {
+function emptyStory({ began, from }: Pick<Episode, 'began' | 'from'>): Story {
   const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
   return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
 }
@@ -97,6 +129,8 @@ function isReaction(event: JournalEvent): boolean {
 
 /** The stalls that a story is about, or that cost the primary its role; `null`: there were none. */
 export function stallReason(story: Story): string | null {
+  if (isStoreSilent(story.anchor))
+    return `${namesText([...new Set(story.events.map(({ member }) => member))].sort())} got no answer from the DCS.`
   const episodes = episodesIn(story.events).filter((one) => story.kind === 'stall' || isCauseOf(one, story))
   if (episodes.length === 0) return null
   const decision = story.events.findLast((event) => event.kind === 'decided' && isReaction(event))

@@ -2,7 +2,7 @@ import type { Decided, Done, Seen } from '../../cluster/journal-event.ts'
 import { askerIn } from './asker.ts'
 import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'
-import { isLoss, leaderChanges, loserOf } from './leader-changes.ts'
+import { isLoss, isStoreSilent, leaderChanges, loserOf } from './leader-changes.ts'
 import { isNotable } from './notable.ts'
 import { withPlannedWork } from './planned.ts'
 import { isPromotion } from './reasons.ts'
@@ -28,7 +28,11 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
 
 /** What the operator wants to know: the last story, but not that an agent ended or was started, as after an outage. */
 export function lastThatMatters(stories: readonly Story[]): Story | null {
-  return stories.findLast(({ kind }) => kind !== 'start' && kind !== 'shutdown') ?? stories.at(-1) ?? null
+  const telling = stories.filter(({ kind }) => kind !== 'start' && kind !== 'shutdown')
+  // A DCS timeout without consequences must not hide the failover before it.
+  const grave = telling.findLast(({ kind, anchor }) => kind !== 'bootstrap' && !isStoreSilent(anchor))
+  const last = telling.at(-1)
+  return (last && isStoreSilent(last.anchor) ? grave : null) ?? last ?? stories.at(-1) ?? null
 }
 
 type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
