@@ -157,6 +157,22 @@ test('with ?writable=true a leader is healthy only once its server takes writes'
     assert.equal(healthCode(target, takePicture(status, look)), code)
 })
 
+test('?writable=true waits out a short commit stall, and /primary ignores stalls', () => {
+  for (const [cause, forMs, confirmed, code] of [
+    ['disk_stalled', 10_000, true, 200],
+    ['disk_stalled', 12_000, true, 503],
+    ['commits_wait', 12_000, true, 503],
+    ['not_responding', 3000, true, 503],
+    ['unreachable', 60_000, false, 200],
+    ['connections_full', 60_000, true, 200],
+  ] as const) {
+    const progress = { stalls: [{ cause, forMs, confirmed, detail: '' }], failover: null }
+    const picture = takePicture(statusOf({ progress }), seen(primarySeen()))
+    assert.equal(healthCode(parseTarget('/primary?writable=true'), picture), code, cause)
+    assert.equal(healthCode(parseTarget('/primary'), picture), 200)
+  }
+})
+
 describe('6.3 truth table', () => {
   for (const [node, status, look, row] of TRUTH)
     test(node, () => {

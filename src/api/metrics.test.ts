@@ -96,6 +96,7 @@ function tellingAll(): string {
     ],
     archiving: { state: 'failing', sinceMs: 0, file: null, lastArchivedMs: null, waitingBytes: null, waitingFiles: 7 },
     cycles: { cycles: 4, tookMs: 500 },
+    progress: { stalls: [{ cause: 'disk_stalled', forMs: 4500, confirmed: true, detail: '' }], failover: null },
     backups: { ageSeconds: 1, fullAgeSeconds: 2, testAgeSeconds: 3, failures: 4 },
   })
   const positions = { confirmedFlushLsn: null, xmin: null, catalogXmin: null }
@@ -141,6 +142,11 @@ test('what fills a disk, who has every commit, and what a person has to mend', (
       'matriarch_slot_held_bytes{,slot="n2"} 656',
     ],
   )
+})
+
+test('a stall has its cause and its duration', () => {
+  assert.match(tellingAll(), /^matriarch_stall_seconds\{.*cause="disk_stalled"\} 4.5$/m)
+  assert.match(tellingAll(), /^matriarch_writes_stalled\{.*\} 1$/m)
 })
 
 test('every metric that the example alerts, the example board and the documents name is served', () => {

@@ -62,7 +62,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   sql.forgetObservation()
   beginProgressWatch(ha)
   const view = await loadView(ha, signal)
-  if (!view) return withoutStore(newCycle(ha, EMPTY_VIEW, signal))
+  if (!view) return storeOutage(newCycle(ha, EMPTY_VIEW, signal)).finally(() => watchProgress({ ...ha, signal }))
   if (isLocked(view)) {
     forgetFreeLock(memory)
     reportOutdatedDcs(ha, null)
@@ -76,12 +76,6 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))
   if (!c.storeFailed) await endOfCycle(c)
   if (!c.storeFailed) await watchProgress(c)
-  return outcome
-}
-
-async function withoutStore(c: Cycle): Promise<CycleResult> {
-  const outcome = await storeOutage(c)
-  await watchProgress(c)
   return outcome
 }
 

@@ -3,6 +3,7 @@ import { demote, endLongAction } from './demotion.ts'
 import { allMembersConsent, forgetFailsafe, isFailsafeActive } from './failsafe.ts'
 import { isPrimaryOrPromoting, learnTimeline, observation } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
+import { testDiskDuringOutage } from './progress/watch.ts'
 import { comesUpAsPrimary } from './recovery/start.ts'
 import { renewWithinLease } from './remaining-lease.ts'
 import { syncSlotsWithoutStore } from './slots.ts'
@@ -17,6 +18,7 @@ export async function storeOutage(c: Cycle): Promise<CycleResult> {
   // The agent is told to end: that says nothing about the store, and its server is stopped in good order soon.
   if (c.signal.aborted) return result('store-inaccessible')
   c.log.error('Error communicating with DCS')
+  void testDiskDuringOutage(c)
   const { settings, postgres, log } = c
   if (settings.paused || !postgres.isAlive()) return result('store-inaccessible')
   // One that is still coming up counts as well: it takes writes as soon as it is there.

@@ -52,6 +52,8 @@ const WATCHED: readonly InstanceState[] = ['running', 'stopping', 'restarting', 
 const CONNECTION_PAUSE_MS = 10_000
 /** A cycle that comes later than this after its time means that the agent did not run. */
 const LATE_CYCLE_MS = 8000
+const OUTAGE_TEST_MS = 3000
+const OUTAGE_TEST_PAUSE_MS = 10_000
 /** Between cycles while a failover may be near. */
 export const STALL_CYCLE_MS = 2000
 
@@ -122,8 +124,28 @@ export async function watchProgress(
   const seen = seenIn(sample)
   change(memory, { signals, ...(seen ? { crashes: seenRunning(memory.progress.crashes, seen) } : {}) })
   report(c, findStalls(signals, sample, peersFail === true), sample.at)
+  // The disk explains the silence so far: it must not count as a second stall when the disk is back.
+  if (isDiskStalled(memory)) change(memory, { signals: { ...signals, silence: null } })
   const isInDoubt = signals.flush !== null && signals.flush.since < sample.at
   if (isPrimary && (isInDoubt || sample.process === 'stopped')) c.alarm.set(later(sample.at, STALL_CYCLE_MS))
+}
+
+/**
+ * The log of the embedded Raft may lie on the data disk, and then a hung disk looks like a lost DCS. This runs beside the cycle, which
+ * spends the rest of the lease on retries and takes no sample meanwhile.
+ */
+export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'probes' | 'signal'>): Promise<void> {
+  const { memory, probes, clock, signal } = c
+  const before = probes.read()
+  if (before === null || isDiskStalled(memory)) return
+  if (!probes.isDiskTestPending() && elapsedMs(before.disk.settledAt, before.at) < OUTAGE_TEST_PAUSE_MS) return
+  probes.testDisk()
+  await clock.sleep(OUTAGE_TEST_MS, signal)
+  const after = probes.read()
+  if (signal.aborted || after?.disk.settledAt !== before.disk.settledAt || !probes.isDiskTestPending()) return
+  const since = before.disk.openSince ?? before.at
+  const detail = 'a test write to the disk hangs'
+  report(c, [...memory.progress.stalls, { cause: 'disk_stalled', since, confirmed: true, detail }], after.at)
 }
 
 /** `null`: there is no server to watch now; what was known about its progress is dropped. */

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
+import { Cluster } from '../../lab/cluster.ts'
+import { ctl } from '../../lab/ctl.ts'
+import type { Member } from '../../lab/member.ts'
+import { signalAll, worksIn } from '../../lab/processes.ts'
+import { Session } from '../../lab/sql.ts'
+import { until } from '../../lab/wait.ts'
+import { testStore } from '../support/store.ts'
+import { story } from '../support/story.ts'
+
+const LIMIT_MS = 90_000
+
+let cluster: Cluster
+const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
+
+before(async () => {
+  cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: testStore(),
+    witnesses: 1,
+    scope: 'stalls',
+    members: ['n1', 'n2'],
+    timing: { ttl: 20, loopWait: 1, retryTimeout: 5 },
+    purpose: 'stalls',
+    dcs: { postgresql: { use_pg_rewind: true, parameters: { max_connections: 25 } } },
+  })
+  await cluster.bootstrap(LIMIT_MS)
+})
+
+after(() => cluster?.destroy())
+
+function reports(member: Member, cause: string): Promise<unknown> {
+  const metric = new RegExp(`^matriarch_stall_seconds\\{.*cause="${cause}"`, 'm')
+  return until(`${member.name} reports ${cause}`, LIMIT_MS, async () =>
+    metric.test((await member.rest('GET', '/metrics'))?.text ?? ''),
+  )
+}
+
+told('a stall timeout that is too short is refused with the minimum', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  for (const value of [19, -1, 'soon', false]) {
+    const answer = await leader.rest('PATCH', '/config', { primary_stall_timeout: value })
+    assert.equal(answer?.status, 400, String(value))
+    assert.match(answer.text, /primary_stall_timeout.*at least 20/)
+  }
+})
+
+told('full connection slots are reported, and no failover is planned', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const sessions = await Promise.all(Array.from({ length: 22 }, () => Session.open(leader.server, LIMIT_MS)))
+  try {
+    await reports(leader, 'connections_full')
+    assert.doesNotMatch((await leader.rest('GET', '/patroni'))?.text ?? '"failover"', /"failover"/)
+  } finally {
+    for (const session of sessions) session.destroy()
+  }
+})
+
+told('a stopped postmaster is fenced with its open sessions, and the standby takes over', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const standby = cluster.members.find((member) => member !== leader)
+  const postmaster = leader.postmasterPid()
+  assert.ok(standby && postmaster)
+  const session = await Session.open(leader.server, LIMIT_MS)
+  const probe = (of: string, result: string): Promise<unknown> =>
+    until(`the probe of the ${of} has ${result}`, LIMIT_MS, async () =>
+      (await standby.rest('GET', `/probe?of=${of}`))?.text.includes(`"${result}"`),
+    )
+  await Promise.all([probe('leader', 'passed'), probe('candidate', 'passed')])
+  signalAll([postmaster], 'SIGSTOP')
+  try {
+    await session.query('CREATE TABLE during_stall AS SELECT 1')
+    await reports(leader, 'not_responding')
+    await probe('leader', 'failed')
+    assert.equal((await leader.rest('GET', '/primary?writable=true'))?.status, 503)
+    assert.equal((await leader.rest('GET', '/primary'))?.status, 200)
+    await until(
+      'the standby is writable',
+      LIMIT_MS,
+      async () => (await standby.rest('GET', '/primary?writable=true'))?.status === 200,
+    )
+    await assert.rejects(session.query('INSERT INTO during_stall VALUES (2)'))
+  } finally {
+    session.destroy()
+    if (worksIn(postmaster, leader.dataDir)) signalAll([postmaster], 'SIGCONT')
+  }
+  assert.equal((await standby.sql('SELECT FROM during_stall')).length, 1)
+  assert.match((await ctl(cluster, ['why'])).stdout, /state T/)
+})
