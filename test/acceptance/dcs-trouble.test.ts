@@ -82,14 +82,15 @@ told('the primary takes writes and stays in the load balancer while the DCS stal
   const from = leader.logSize()
   etcd.freeze()
   const thawed = sleep(8000).then(() => etcd.thaw())
-  await until('the primary has renewed its lock', LIMIT_MS, async () => {
-    await leader.sql('INSERT INTO orders VALUES (0)')
-    assert.equal((await leader.rest('GET', '/primary'))?.status, 200)
-    return /the leader with the lock|renewed the leader lock/.test(
-      leader.logSince(from).split('Error communicating')[1] ?? '',
-    )
-  })
-  await thawed
+  try {
+    while (!/Error communicating.*the leader with the lock/s.test(leader.logSince(from))) {
+      await leader.sql('INSERT INTO orders VALUES (0)')
+      assert.equal((await leader.rest('GET', '/primary'))?.status, 200)
+      await sleep(200)
+    }
+  } finally {
+    await thawed
+  }
   assert.equal(leader.postmasterPid(), pid)
 })
 
