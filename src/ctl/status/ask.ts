@@ -62,6 +62,9 @@ function heard({ members }: ClusterState): number {
 /** One hears everybody and knows; or all that are heard by anybody have spoken. */
 function isEnough(told: readonly ClusterState[]): boolean {
   if (told.some((state) => heard(state) === state.members.length && state.verdict.code !== 'not-known')) return true
+  // A leader that is cut off does not know that it has been replaced.
+  if (told.every((one) => heard(one) === 1 && one.lockOwner === one.teller && one.verdict.code === 'not-writable'))
+    return false
   const answering = told.flatMap(({ members }) => members.filter(({ answers }) => answers).map(({ name }) => name))
   return answering.every((name) => told.some(({ teller }) => teller === name))
 }

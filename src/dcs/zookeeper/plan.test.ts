@@ -20,6 +20,21 @@ function steps(key: string, to: NewValue | null, found: Record<string, Node>, wh
     .join(', ')
 }
 
+test('a strict rewrite counts up a lasting node that a strict deletion checks, so a late one misses the next leader', () => {
+  const found = new Map([
+    ['leader', node('a', 7n)],
+    ['initialize', node('1')],
+  ])
+  const strict = (to: NewValue | null): readonly string[] =>
+    stepsFor({ key: 'leader', to, strictVersion: true }, [{ kind: 'text', key: 'leader', text: 'a' }], found, {
+      path: (name) => name,
+      session: 7n,
+      acl: [],
+    }).map((step) => `${step.kind} ${step.path} ${'version' in step ? step.version : ''}`)
+  assert.deepEqual(strict(own('a')), ['set initialize 3', 'set leader 3'])
+  assert.deepEqual(strict(null), ['check initialize 3', 'delete leader 3'])
+})
+
 test('a key is written in the way that its node allows', () => {
   const asRead: Condition = { kind: 'version', key: 'config', version: version('9') }
   const table = [

@@ -1,7 +1,7 @@
 import type { Voter } from '../../cluster/peer-lease.ts'
 import type { Version } from '../../cluster/stored.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { inStore } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { DCS_REPEAT_MS, type PeerTiming, peerTiming } from './timing.ts'
@@ -56,16 +56,14 @@ export class Epoch {
     const { voters } = this
     const sequence = ++this.#sequence
     const sentAt = clock.now()
-    void withBudget(clock, this.timing.leaseMs, signal, (budget) =>
-      Promise.all(
-        voters.map(async ({ name, url, ticket }) => {
-          const answer = await send(url, { kind: 'heartbeat', ticket, sequence, lock, voters }, budget)
-          if (answer.kind !== 'granted' || this.#end !== null) return
-          if (sentAt > (this.#heard.get(name) ?? sentAt)) this.#heard.set(name, sentAt)
-          guard.extend(later(sentAt, this.timing.leaseMs))
-        }),
-      ),
-    )
+    const budget = budgetOf(clock, this.timing.leaseMs, signal)
+    for (const { name, url, ticket } of voters) {
+      void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters }, budget).then((answer) => {
+        if (answer.kind !== 'granted' || this.#end !== null) return
+        if (sentAt > (this.#heard.get(name) ?? sentAt)) this.#heard.set(name, sentAt)
+        guard.extend(later(sentAt, this.timing.leaseMs))
+      })
+    }
   }
 
   /**
@@ -78,7 +76,7 @@ export class Epoch {
     for (let round = 0; this.#end === null && !signal.aborted; round++) {
       for (const voter of this.voters) void this.#askForRelease(voter)
       if (round > 0 || this.isUnheard) void this.#rewriteLock()
-      const pauseMs = guard.hasExpired() ? DCS_REPEAT_MS * Math.min(round + 1, 4) : this.timing.heartbeatMs
+      const pauseMs = guard.hasExpired() ? DCS_REPEAT_MS * Math.min(round + 1, 2) : this.timing.heartbeatMs
       await this.#ended.sleep(pauseMs)
     }
     return this.#end

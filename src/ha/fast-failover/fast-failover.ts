@@ -24,6 +24,8 @@ export class FastFailover implements FastFailoverHooks {
   readonly #closing = new AbortController()
   /** When the leader key was lost with an expired peer lease; `null` once the DCS has confirmed it as ours again. */
   #lost: 'in this cycle' | 'earlier' | null = null
+  /** The state as the last cycle published it, and whether that was news. */
+  #published = { text: 'null', isNew: false }
 
   constructor(ha: Ha, ports: PeerLeasePorts) {
     this.#c = { ...ha, ...ports, signal: this.#closing.signal }
@@ -50,7 +52,11 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   afterCycle(): void {
-    if (this.#c.memory.settings.fastFailoverMs !== null) this.#primary.notice()
+    if (this.#c.memory.settings.fastFailoverMs === null) return
+    this.#primary.notice()
+    // `status` shows the view that a cycle read at its start, and a member's own writes do not wake it.
+    if (this.#published.isNew && isLeader(this.#c)) this.#c.wake()
+    this.#published.isNew = false
   }
 
   receive(request: PeerLeaseRequest): PeerLeaseAnswer {
@@ -58,7 +64,11 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   state(): FastFailoverState | null {
-    return this.#c.memory.settings.fastFailoverMs === null ? null : this.#primary.state
+    if (this.#c.memory.settings.fastFailoverMs === null) return null
+    const { state } = this.#primary
+    const text = JSON.stringify(state)
+    if (text !== this.#published.text) this.#published = { text, isNew: true }
+    return state
   }
 
   lostVoters(): readonly string[] {

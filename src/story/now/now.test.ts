@@ -85,6 +85,18 @@ function factsOf({ members, keys = {}, config = {}, facts = {}, fit = ['n2', 'n3
   }
 }
 
+test('fast failover: status gives the reason why it is not armed, and never advises resuming a suspended primary', () => {
+  const { problems } = stateOf(
+    factsOf({
+      config: { fast_failover: true },
+      keys: { 'members/n1': { fast_failover: { armed: false, reason: 'n3 runs Patroni' } } },
+      members: { n1: leader({}, { suspended: true }) },
+    }),
+  )
+  assert.ok(problems.some(({ text }) => text === 'Fast failover is not armed: n3 runs Patroni.'))
+  assert.match(problems.find(({ text }) => text.includes('suspended'))?.todo ?? '', /Do not resume it by hand/)
+})
+
 test('no takeover is promised without the store, and no winner among equals', () => {
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(

@@ -13,7 +13,7 @@ import {
   type SeenMember,
   successors,
 } from './facts.ts'
-import { failoverDelayText, fastFailoverNotArmed } from './fast-failover.ts'
+import { failoverDelayText, fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { isAsIntended, type Verdict } from './verdict.ts'
@@ -144,12 +144,12 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           todo: 'Look at the processes, the disks and the log of PostgreSQL on its host.',
         }
       : null,
-  ({ report }) =>
+  ({ report }, facts) =>
     report.isSuspended
       ? {
           severity: 'error',
           text: 'its PostgreSQL takes no new connections: the postmaster is suspended',
-          todo: 'Send SIGCONT to the process in the first line of postmaster.pid.',
+          todo: suspensionAdvice(facts) ?? 'Send SIGCONT to the process in the first line of postmaster.pid.',
         }
       : null,
   (member, facts) => withoutStore(member, facts),

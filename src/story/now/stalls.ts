@@ -3,6 +3,7 @@ import { spanText } from '../../cluster/quantities.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, type HeardMember, successors } from './facts.ts'
+import { suspensionAdvice } from './fast-failover.ts'
 import type { Found } from './problems.ts'
 import type { MemberReport } from './report.ts'
 
@@ -48,7 +49,8 @@ export function stallProblems({ report: { progress } }: HeardMember, facts: Clus
   return progress.stalls.map((stall): Found => {
     const { cause, detail } = stall
     const text = detail === '' ? stallWords(stall) : `${stallWords(stall)}: ${detail}`
-    const found = { severity: cause === 'probe_unavailable' ? 'warning' : 'error', text, todo: ADVICE[cause] } as const
+    const todo = (cause === 'not_responding' ? suspensionAdvice(facts) : null) ?? ADVICE[cause]
+    const found = { severity: cause === 'probe_unavailable' ? 'warning' : 'error', text, todo } as const
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
     const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
     return { ...found, todo: `${found.todo} To fail over now:`, command }
