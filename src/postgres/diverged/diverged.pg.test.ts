@@ -122,6 +122,16 @@ test('the size cap keeps the segments next to the fork point, and does not chang
   assert.deepEqual(numbers, [fork, fork + 1])
 })
 
+test('a save under way is not shown as one that has failed', async () => {
+  const member = await agent()
+  const shown: DivergedWal[] = []
+  const look = (): void => void shown.push(...member.recovery.divergedWal.saved.reports)
+  const timer = setInterval(look, 1)
+  await saved(member).finally(() => clearInterval(timer))
+  look()
+  assert.deepEqual(new Set(shown.map((one) => one.save_error)), new Set([null]))
+})
+
 test('where nothing can be written the commits are reported all the same, once', async () => {
   const member = await agent({ dir: join(old.dataDir, 'PG_VERSION', 'saved') })
   const report = await saved(member)

@@ -44,6 +44,10 @@ export class SavedWal {
   /** The directory that was read last. */
   #readFrom: string | null = null
   #isRefreshing = false
+  /** Counts the reads: a slow one must not overwrite the result of a later one. */
+  #reads = 0
+  /** The directory of the save under way. Its report says that it was interrupted, in case it will be. */
+  #saving: string | null = null
   /** Of the last refresh, so that it is logged once. */
   #failure: string | null = null
 
@@ -53,7 +57,9 @@ export class SavedWal {
 
   /** From memory; the newest first. */
   get reports(): readonly DivergedWal[] {
-    const written = this.#onDisk.filter(({ directory }) => !this.#unwritten.has(directory))
+    const written = this.#onDisk.filter(
+      ({ directory }) => directory !== this.#saving && !this.#unwritten.has(directory),
+    )
     return [...written, ...this.#unwritten.values()]
       .filter((report) => !this.#isExpired(report))
       .sort((a, b) => b.found_at - a.found_at)
@@ -62,7 +68,8 @@ export class SavedWal {
   /** Deletes what has expired, and notices what a DBA has removed. It touches no disk while nothing is saved. Never fails. */
   async refresh(): Promise<void> {
     const { config, log } = this.#context
-    if (this.#isRefreshing || (this.#readFrom === config().divergedWal.dir && this.#onDisk.length === 0)) return
+    const isKnownEmpty = this.#readFrom === config().divergedWal.dir && this.#onDisk.length === 0
+    if (this.#isRefreshing || this.#saving !== null || isKnownEmpty) return
     this.#isRefreshing = true
     try {
       for (const report of await this.#read()) {
@@ -83,6 +90,7 @@ export class SavedWal {
   async save(found: DivergedWal, files: WalFiles, signal: AbortSignal): Promise<DivergedWal> {
     const { clock } = this.#context
     let latest = found
+    this.#saving = found.directory
     try {
       await withBudget(clock, COPY_LIMIT_MS, signal, (budget) => {
         const work = this.#write(found, files, (report) => (latest = report), budget.signal)
@@ -97,6 +105,7 @@ export class SavedWal {
       latest = { ...latest, save_error: errorText(error) }
       this.#unwritten.set(found.directory, abridged(latest))
     }
+    this.#saving = null
     return latest
   }
 
@@ -151,6 +160,8 @@ export class SavedWal {
 
   async #read(): Promise<readonly DivergedWal[]> {
     const { dir } = this.#context.config().divergedWal
+    this.#reads += 1
+    const number = this.#reads
     const names = await readdir(dir).catch((error: unknown) => {
       if (errorCode(error) === 'ENOENT') return []
       throw error
@@ -160,6 +171,7 @@ export class SavedWal {
       const report = await readReport(join(dir, name)).catch(() => null)
       if (report) reports.push(report)
     }
+    if (number !== this.#reads) return reports
     this.#readFrom = dir
     this.#onDisk = reports.map((report) => abridged(report))
     return reports
