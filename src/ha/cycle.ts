@@ -62,7 +62,11 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   sql.forgetObservation()
   beginProgressWatch(ha)
   const view = await loadView(ha, signal)
-  if (!view) return storeOutage(newCycle(ha, EMPTY_VIEW, signal)).finally(() => watchProgress({ ...ha, signal }))
+  if (!view) {
+    const outcome = await storeOutage(newCycle(ha, EMPTY_VIEW, signal))
+    await watchProgress({ ...ha, signal })
+    return outcome
+  }
   if (isLocked(view)) {
     forgetFreeLock(memory)
     reportOutdatedDcs(ha, null)
