@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Archiving } from '../cluster/archiving.ts'
+import { parseDivergedWalList } from '../cluster/diverged-wal.ts'
 import { lsn } from '../cluster/lsn.ts'
 import { timeline } from '../cluster/timeline.ts'
 import type { MemberStatus } from '../ports/control.ts'
@@ -96,6 +97,7 @@ function tellingAll(): string {
     ],
     archiving: { state: 'failing', sinceMs: 0, file: null, lastArchivedMs: null, waitingBytes: null, waitingFiles: 7 },
     cycles: { cycles: 4, tookMs: 500 },
+    divergedWal: parseDivergedWalList([{ found_at: 9500, commits: 3, directory: '/d', save_error: 'ENOSPC' }]),
     progress: { stalls: [{ cause: 'disk_stalled', forMs: 4500, confirmed: true, detail: '' }], failover: null },
     backups: { ageSeconds: 1, fullAgeSeconds: 2, testAgeSeconds: 3, failures: 4 },
   })
@@ -141,6 +143,14 @@ test('what fills a disk, who has every commit, and what a person has to mend', (
       'matriarch_cycle_seconds_total{} 0.5',
       'matriarch_slot_held_bytes{,slot="n2"} 656',
     ],
+  )
+})
+
+test('diverged commits have their number, their time, and whether their WAL is saved', () => {
+  const lines = tellingAll().matchAll(/^matriarch_diverged_(\w+)\{.*directory="\/d"\} (.*)$/gm)
+  assert.deepEqual(
+    Array.from(lines, ([, name, value]) => `${name} ${value}`),
+    ['commits 3', 'wal_bytes 0', 'wal_incomplete 1', 'wal_timestamp_seconds 9'],
   )
 })
 
