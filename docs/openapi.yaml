@@ -3476,6 +3476,7 @@ components:
               id: {type: string}
               because: {type: string, enum: [switchover, shutdown, restart]}
               limit_ms: {type: integer, description: For how long the primary waits for the routers at most}
+              age_ms: {type: integer, description: Since it was announced}
     HoldAnswer:
       type: object
       required: [router, handover, outcome, open]

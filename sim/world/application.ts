@@ -123,7 +123,8 @@ export class Application {
     }
     this.#waitingSince ??= scheduler.now
     if (this.#deadMan) this.#deadMan.cancelled = true
-    this.#deadMan = scheduler.after(HOLD_LIMIT_MS + DEAD_MAN_MS, () => this.#letGo())
+    const since = this.#route.hold?.since ?? scheduler.now
+    this.#deadMan = scheduler.at(since + HOLD_LIMIT_MS + DEAD_MAN_MS, () => this.#letGo())
     const { handover } = action
     if (handover && !this.#rng.chance(BUSY)) this.#router.after(this.#rng.between(1, 50), () => this.#answer(handover))
   }

@@ -7,7 +7,8 @@ import type { World } from './world.ts'
 
 /** The router of the application, as the agent of one host sees it. */
 export class SimRouters implements Routers {
-  handover: Handover | null = null
+  #handover: Handover | null = null
+  #announcedAt = 0
   readonly #world: World
   readonly #host: Host
   readonly #clock: Clock
@@ -20,6 +21,10 @@ export class SimRouters implements Routers {
     this.#clock = clock
   }
 
+  get handover(): Handover | null {
+    return this.#handover && { ...this.#handover, ageMs: Math.ceil(this.#world.scheduler.now - this.#announcedAt) }
+  }
+
   get present(): readonly string[] {
     return this.#world.application.isListening(this.#host) ? ['app1'] : []
   }
@@ -30,7 +35,8 @@ export class SimRouters implements Routers {
     const begun = this.#clock.now()
     const { name, incarnations } = this.#host
     this.#handovers += 1
-    this.handover = { id: `${name}-${incarnations}-${this.#handovers}`, because, limitMs }
+    this.#announcedAt = this.#world.scheduler.now
+    this.#handover = { id: `${name}-${incarnations}-${this.#handovers}`, because, limitMs }
     const answered = new AbortController()
     this.#answered = answered
     this.#world.application.hear(this.#host)
@@ -44,15 +50,15 @@ export class SimRouters implements Routers {
   }
 
   answer({ handover }: HoldAnswer): void {
-    if (this.handover?.id !== handover) return
+    if (this.#handover?.id !== handover) return
     const answered = this.#answered
     this.#answered = null
     answered?.abort()
   }
 
   release(): void {
-    if (!this.handover) return
-    this.handover = null
+    if (!this.#handover) return
+    this.#handover = null
     this.#world.application.hear(this.#host)
   }
 }

@@ -360,6 +360,8 @@ export interface Routing {
     readonly because: 'switchover' | 'shutdown' | 'restart'
     /** For how long the primary waits for the routers at most */
     readonly limit_ms: number
+    /** Since it was announced */
+    readonly age_ms?: number
   }
 }
 

@@ -16,6 +16,8 @@ export interface Handover {
   readonly because: HandoverReason
   /** How long the primary waits for the poolers at most. */
   readonly limitMs: number
+  /** Since it was announced; older agents do not say. It does not change `seq`. */
+  readonly ageMs?: number
 }
 
 /** What one member tells those who lead clients to the primary: `GET /routing`. */
@@ -85,7 +87,12 @@ export function printRoutingPicture(picture: RoutingPicture): JsonObject {
     host: picture.host,
     port: picture.port,
     members: picture.members,
-    handover: handover && { id: handover.id, because: handover.because, limit_ms: handover.limitMs },
+    handover: handover && {
+      id: handover.id,
+      because: handover.because,
+      limit_ms: handover.limitMs,
+      age_ms: handover.ageMs ?? 0,
+    },
   }
 }
 
@@ -121,9 +128,10 @@ export function parseRoutingPicture(value: Json | undefined): RoutingPicture | n
 function parseHandover(value: Json | undefined): Handover | null | undefined {
   if (value === null) return null
   if (!isObject(value)) return undefined
-  const { id, because, limit_ms: limitMs } = value
+  const { id, because, limit_ms: limitMs, age_ms: ageMs } = value
   if (typeof id !== 'string' || typeof because !== 'string' || !REASONS.includes(because)) return undefined
-  return isCount(limitMs) ? { id, because: because as HandoverReason, limitMs } : undefined
+  const age = isCount(ageMs) ? { ageMs } : {}
+  return isCount(limitMs) ? { id, because: because as HandoverReason, limitMs, ...age } : undefined
 }
 
 export function printHoldAnswer(answer: HoldAnswer): JsonObject {

@@ -1,5 +1,5 @@
 import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
 import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
 import { News } from './news.ts'
@@ -44,6 +44,7 @@ export class Routing implements Routers, RoutingDesk {
   #told = ''
   #handover: Handover | null = null
   #handovers = 0
+  #announcedAt = LONG_AGO
   #asked: readonly string[] = []
   readonly #answers = new Map<string, HoldAnswer>()
   /** The epoch in which each router last led its clients here. */
@@ -141,6 +142,7 @@ export class Routing implements Routers, RoutingDesk {
     const asked = this.#roster.present()
     if (asked.length === 0 || limitMs <= 0) return { routers: 0, held: 0, open: 0, tookMs: 0, unheld: [] }
     this.#handovers += 1
+    this.#announcedAt = begun
     this.#answers.clear()
     this.#asked = asked
     this.#handover = { id: this.#handoverId(), because, limitMs: Math.ceil(limitMs) }
@@ -213,6 +215,7 @@ export class Routing implements Routers, RoutingDesk {
       this.#told = text
       this.#seq += 1
     }
-    return { seq: `${this.#run}-${this.#seq}`, ...content }
+    const ageMs = Math.ceil(elapsedMs(this.#announcedAt, this.#parts.clock.now()))
+    return { seq: `${this.#run}-${this.#seq}`, ...content, handover: this.#handover && { ...this.#handover, ageMs } }
   }
 }

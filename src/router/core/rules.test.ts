@@ -173,3 +173,10 @@ test('a router that found the primary before that knew its system identifier fol
   const moved = after(after(early, seen('a', 1)), seen('a', null), seen('b', 1, { systemIdentifier: '9', epoch: 3 }))
   assert.equal(moved.target?.member, 'b')
 })
+
+test('a router that restarts during a handover does not start the hold limit again', () => {
+  const members = [seen('a', 5, { handover: { ...HANDOVER, ageMs: 15_000 } })]
+  const next = (route: Route, ms: number) => step({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
+  const { route } = next(NEW, 100_000)
+  assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
+})

@@ -1,3 +1,4 @@
+import { later } from '../../cluster/time.ts'
 import type { Action, Facts, Route } from './route.ts'
 import { RULES, targetPicture } from './rules.ts'
 
@@ -29,7 +30,11 @@ function after(action: Action, { route, now }: Facts): Route {
       return {
         ...route,
         target: action.of,
-        hold: { since: route.hold?.since ?? now, handover: action.handover?.id ?? null },
+        // After a restart of the router, clients have been waiting since the announcement.
+        hold: {
+          since: route.hold?.since ?? later(now, -(action.handover?.ageMs ?? 0)),
+          handover: action.handover?.id ?? null,
+        },
       }
     case 'point':
       return { ...route, target: action.to, hold: null, isSpent: false }
