@@ -21,6 +21,16 @@ export const MUTE_SERVERS: Partial<Filters> = {
 /** Nobody ever learns how the others are, from their agents or their servers: what rests on asking them is gone. */
 export const DEAF_MEMBERS: Partial<Filters> = { peers: deaf, ...MUTE_SERVERS }
 
+export const SHUTDOWN_POSITION: Scenario['guard'] = {
+  name: 'the status key says where the primary was shut down',
+  out: {
+    filters: misreading((view) => {
+      const { shutdownLsn: _, ...status } = view.status
+      return { ...view, status }
+    }),
+  },
+}
+
 /** An old copy of the store may decide an election. */
 export const ELECTION_AS_READ: Scenario['guard'] = {
   name: 'the lock is taken only while the store has what decided the election',

@@ -2,18 +2,9 @@ import { lsn } from '../../src/cluster/lsn.ts'
 import { cutReplication, requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost, release } from '../faults/processes.ts'
 import type { Scenario } from '../scenario.ts'
-import { mishearing, misreading } from '../world/filters.ts'
+import { mishearing } from '../world/filters.ts'
 import type { Host } from '../world/host.ts'
-
-const SHUTDOWN_POSITION: Scenario['guard'] = {
-  name: 'the status key says where the primary was shut down',
-  out: {
-    filters: misreading((view) => {
-      const { shutdownLsn: _, ...status } = view.status
-      return { ...view, status }
-    }),
-  },
-}
+import { SHUTDOWN_POSITION } from './blind.ts'
 
 export const replicationBreaksInSwitchover: Scenario = {
   name: 'replication breaks during a switchover',

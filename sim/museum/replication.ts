@@ -6,7 +6,7 @@ import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { mishearing, misreading, overriding } from '../world/filters.ts'
-import { ELECTION_AS_READ } from './blind.ts'
+import { ELECTION_AS_READ, SHUTDOWN_POSITION } from './blind.ts'
 
 /** Who may be promoted is not looked at: every member believes itself a voter. */
 const EVERYBODY_VOTES = misreading((view, host) => electable(view, host.name))
@@ -338,6 +338,8 @@ export const quorumChanges: Scenario = {
 export const betterCopyStarts: Scenario = {
   name: 'the last primary, stopped in order, and a standby that lacks the end of its WAL come back at the same time',
   members: ['a', 'b'],
+  // As after a Patroni leader, which does not mark its shutdown position.
+  filters: { ...SHUTDOWN_POSITION.out.filters },
   guard: {
     name: 'a member whose server is about to start says how far its data go',
     out: {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { before, type TestContext, test } from 'node:test'
-import { until } from '../../../lab/wait.ts'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
+import { until } from '../../../test/support/real.ts'
 import { serverOf, type TestServer } from '../../../test/support/server.ts'
 
 const never = new AbortController().signal
