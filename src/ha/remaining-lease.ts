@@ -2,7 +2,7 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { OwnLease } from './lease.ts'
 import { renewLock } from './lock.ts'
-import { freshCycle } from './view-loading.ts'
+import { freshCycle, type StoreReader } from './view-loading.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
 /** The share of the lease that is kept for a clean shutdown, in which the replicas get the last WAL. */
@@ -26,7 +26,7 @@ export function timeToRetryMs({ until, termMs }: OwnLease, firesAt: Instant | nu
  * `retry_timeout` several times.
  * @returns whether the lock was renewed
  */
-export async function renewWithinLease(c: Cycle): Promise<boolean> {
+export async function renewWithinLease(c: StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>): Promise<boolean> {
   const { clock, log } = c
   const limitMs = timeToRetryMs(c.memory.lease, c.fence.firesAt ?? null, clock.now())
   if (limitMs === 0) return false
