@@ -4,14 +4,16 @@ import { elapsedMs } from '../cluster/time.ts'
 import type { StopMode, StopRequest } from '../ports/postgres.ts'
 import type { ShutdownPositions } from '../ports/postgres-data.ts'
 import { endOfShutdown, objectionAfterStop, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
+import type { SuccessorSearch } from './leadership/successors.ts'
 import { forgetLease, isLeader } from './lease.ts'
 import { releaseLock, renewLock } from './lock.ts'
+import type { OwnMember } from './member-key.ts'
 import { requestDivergenceCheck } from './recovery/divergence.ts'
 import { type RepairScope, repairDivergence } from './recovery/repair.ts'
 import { writeLastLsn } from './status.ts'
 import { setNames } from './sync/names.ts'
 import { chooseUpstream } from './upstream.ts'
-import { freshCycle } from './view-loading.ts'
+import { freshCycle, type StoreReader } from './view-loading.ts'
 import { deadlineEvent } from './waiting.ts'
 import { whileClientsWait } from './waiting-clients.ts'
 import { type Cycle, did, type Ha, holdsLock } from './world.ts'
@@ -125,16 +127,18 @@ async function keepLock(
   if ((await renewLock(c)) === 'done' && positions) await writeLastLsn(c, positions.checkpoint)
 }
 
+type Releaser = SuccessorSearch & OwnMember & Pick<Cycle, 'dcs' | 'mutex'>
+
 /** Gives the leader key away while the stopped server is still archiving, once a successor has everything. */
 class EarlyRelease {
   done = false
-  readonly #c: Cycle
+  readonly #c: Releaser
   readonly #manner: Manner
   /** Which of the two positions counts as the last one. */
   readonly #last: keyof ShutdownPositions
   readonly #isLossless: boolean
 
-  constructor(c: Cycle, manner: Manner, last: keyof ShutdownPositions, isLossless: boolean) {
+  constructor(c: Releaser, manner: Manner, last: keyof ShutdownPositions, isLossless: boolean) {
     this.#isLossless = isLossless
     this.#c = c
     this.#manner = manner
@@ -171,7 +175,11 @@ class EarlyRelease {
   }
 }
 
-async function comeBack(c: Cycle, mode: DemotionMode, signal: AbortSignal): Promise<void> {
+async function comeBack(
+  c: RepairScope & StoreReader & Pick<Cycle, 'lifecycle' | 'actions' | 'identity'>,
+  mode: DemotionMode,
+  signal: AbortSignal,
+): Promise<void> {
   const { lifecycle } = c
   if (mode === 'immediate' || mode === 'immediate-nolock' || mode === 'offline') {
     const started = c.actions.begin(longAction('start-after-demotion'), async (begun) => {

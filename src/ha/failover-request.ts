@@ -4,13 +4,13 @@ import { type LongAction, longAction } from '../cluster/long-action.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
-import { demote, endLongAction } from './demotion.ts'
+import { type DemotionTerms, demote, endLongAction } from './demotion.ts'
 import { objectionToStop } from './gentle-stop.ts'
 import { objectionBeforeStop } from './handover.ts'
 import { cleanRequest } from './leadership/operator-request.ts'
 import { isSwitchoverPossible } from './leadership/successors.ts'
 import { isLeader } from './lease.ts'
-import { isPrimary, observation } from './local-server.ts'
+import { isPrimary, type Look, observation } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
 import { type CycleResult, result } from './messages.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
@@ -48,7 +48,7 @@ function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverR
 }
 
 /** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. @returns whether one is */
-export async function hurryForFailover(c: Cycle): Promise<boolean> {
+export async function hurryForFailover(c: Look & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<boolean> {
   if (!manualFailover(c)) return false
   await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
   return true
@@ -76,7 +76,9 @@ function accept(c: Cycle, request: FailoverRequest, seen: Observation | null): C
   const work = async (signal: AbortSignal): Promise<boolean> => {
     const scope = { ...c, signal }
     try {
-      return await (action === 'switchover' ? switchOver(scope, request, seen) : failOver(scope, seen))
+      return await (action === 'switchover'
+        ? switchOver(scope, request, seen)
+        : demote(scope, 'graceful', signal, failoverTerms(c, seen)))
     } finally {
       c.routers.release()
     }
@@ -85,11 +87,11 @@ function accept(c: Cycle, request: FailoverRequest, seen: Observation | null): C
 }
 
 /** An order: a clean shutdown while it makes progress, else the server is killed. The lock is released either way. */
-function failOver(c: Cycle, seen: Observation | null): Promise<boolean> {
+function failoverTerms(c: Pick<Cycle, 'settings' | 'postgres'>, seen: Observation | null): DemotionTerms {
   const { retryTimeoutMs } = c.settings
   const seemsHung = seen === null && !isStarting(c.postgres.state)
   const limits = { stallLimitMs: retryTimeoutMs, checkpointLimitMs: retryTimeoutMs, seemsHung }
-  return demote(c, 'graceful', c.signal, { limits })
+  return { limits }
 }
 
 /** Loses no commit: either a successor has all WAL, or this member stays the primary. */
@@ -113,14 +115,19 @@ async function switchOver(c: Cycle, { gentle }: FailoverRequest, seen: Observati
   return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
 }
 
-async function stayLeader(c: Cycle, because: string): Promise<void> {
+type Refuser = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
+
+async function stayLeader(c: Refuser, because: string): Promise<void> {
   await c.mutex.runUnlessAborted(async () => {
     await dismiss(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
   }, c.signal)
 }
 
 /** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
-async function resume(c: Cycle, because: string): Promise<void> {
+async function resume(
+  c: Refuser & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
+  because: string,
+): Promise<void> {
   await stayLeader(c, because)
   if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
   const permission = await permissionToLaunch(c)
