@@ -84,3 +84,29 @@ export const lostWhileCutOff: Scenario = {
     await stage.settled()
   },
 }
+
+export const lostWhileIdle: Scenario = {
+  ...lostWhileCutOff,
+  name: 'the store ends the session of an idle leader that is cut off from the store and all members',
+  options: { ...lostWhileCutOff.options, writeEveryMs: 3_600_000 },
+  async play(stage) {
+    await stage.run(60_000)
+    await lostWhileCutOff.play(stage)
+  },
+}
+
+export const lostWhileCutOffBeforeAStart: Scenario = {
+  ...lostWhileCutOff,
+  name: 'the store ends the session of a leader that is cut off, and the other members have just started',
+  async play(stage) {
+    const { world, leader, standbys } = stage
+    await stage.run(15_000)
+    for (const host of standbys) crashHost(world, host)
+    const reconnect = isolate(world, leader.name)
+    world.store.tree.revoke(world.store.tree.keys.get(KEYS.leader)?.session ?? '')
+    for (const host of standbys) bootHost(world, host)
+    await stage.until('another member has taken over', () => stage.primary !== null && stage.primary !== leader)
+    reconnect()
+    await stage.settled()
+  },
+}

@@ -62,6 +62,10 @@ class SimTree implements Tree {
     this.#unsubscribe = client.store.tree.onChange((key, kind, author) => this.#noticed(key, kind, author))
   }
 
+  get losesSessions(): boolean {
+    return this.#client.store.style.losesSessions === true
+  }
+
   get atomic(): Atomic {
     return this.#client.store.style.atomic ?? 'tree'
   }

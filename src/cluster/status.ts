@@ -33,6 +33,8 @@ export interface LastLeader {
   readonly paused: boolean
   /** How long it counts on the lock after a renewal. */
   readonly leaseMs: number
+  /** Changes with each renewal. Only on a DCS that loses sessions, because it costs an idle leader a write per cycle. */
+  readonly renewal?: number
 }
 
 export interface StoredStatus extends Status {
@@ -91,13 +93,30 @@ function parseLastLeader(value: Json | undefined): LastLeader | null {
   const { name, conn_url: connUrl, api_url: apiUrl, version: agentVersion, lease_ms: leaseMs } = value
   if (typeof name !== 'string' || name === '' || typeof connUrl !== 'string' || typeof apiUrl !== 'string') return null
   if (typeof agentVersion !== 'string' || typeof leaseMs !== 'number') return null
-  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs }
+  const renewal = typeof value['renewal'] === 'number' ? { renewal: value['renewal'] } : {}
+  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs, ...renewal }
 }
 
 /** With the field names of a member key. */
-export function printLastLeader({ name, connUrl, apiUrl, agentVersion, paused, leaseMs }: LastLeader): JsonObject {
+export function printLastLeader({
+  name,
+  connUrl,
+  apiUrl,
+  agentVersion,
+  paused,
+  leaseMs,
+  renewal,
+}: LastLeader): JsonObject {
   const pause = paused ? { pause: true } : {}
-  return { name, conn_url: connUrl, api_url: apiUrl, version: agentVersion, lease_ms: leaseMs, ...pause }
+  return {
+    name,
+    conn_url: connUrl,
+    api_url: apiUrl,
+    version: agentVersion,
+    lease_ms: leaseMs,
+    ...pause,
+    ...(renewal === undefined ? {} : { renewal }),
+  }
 }
 
 export function printStatus(status: Status): JsonObject {

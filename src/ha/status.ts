@@ -48,10 +48,16 @@ function lastLeader(c: StatusScope, isPrimary: boolean): Pick<Status, 'leader'> 
   return leader && !c.settings.standbyCluster ? { leader } : {}
 }
 
-export function asLastLeader({ name, identity, memory }: Pick<Ha, 'name' | 'identity' | 'memory'>): LastLeader {
+export function asLastLeader({
+  name,
+  identity,
+  memory,
+  dcs,
+}: Pick<Ha, 'name' | 'identity' | 'memory' | 'dcs'>): LastLeader {
   const { connUrl, apiUrl, version: agentVersion } = identity()
   const leaseMs = Math.round(memory.lease.termMs || memory.settings.ttlMs)
-  return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs }
+  const renewal = dcs.losesSessions ? { renewal: Math.max(0, Math.round(memory.lease.until)) } : {}
+  return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs, ...renewal }
 }
 
 /** Publishes `status`, and `failsafe` where it is on (spec ha.md 8.2). Failures are left to the next cycle. */

@@ -79,6 +79,8 @@ export interface Dcs {
   renew(view: ClusterView, budget: Budget, mayCreate?: boolean, status?: Status): Promise<StoreOutcome<Lease>>
   /** `status` lies beside the lock in this store: a renewal without it makes a second request necessary. */
   readonly renewalTakesStatus: boolean
+  /** The DCS may end a session before its time, without the leader noticing. */
+  readonly losesSessions?: boolean
   /** Writes the leader key whoever has it; only at the end of a bootstrap. */
   take(budget: Budget): Promise<StoreOutcome<Lease>>
   /** Deletes the leader key if it is ours. */

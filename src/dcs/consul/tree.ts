@@ -20,6 +20,7 @@ const ROUNDS = 4
 
 /** The tree of keys on Consul (spec dcs.md 3.4). */
 export class ConsulTree implements Tree {
+  readonly losesSessions = true
   readonly atomic = 'tree'
   readonly #parts: Parts
 

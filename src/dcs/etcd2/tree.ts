@@ -24,6 +24,7 @@ type Attempt =
 
 /** The tree of keys on version 2 of etcd's API (spec dcs.md 3.3): each key is alone, and has a lifetime of its own. */
 export class Etcd2Tree implements Tree {
+  readonly losesSessions = true
   readonly atomic = []
   readonly session = null
   readonly #parts: Parts

@@ -94,6 +94,10 @@ export class TreeDcs implements Store {
     return this.#lock?.acquire(budget, basis) ?? NO_LOCK
   }
 
+  get losesSessions(): boolean {
+    return this.#tree.losesSessions === true
+  }
+
   get renewalTakesStatus(): boolean {
     const { atomic } = this.#tree
     return atomic !== 'tree' && atomic.some((group) => group.includes(KEYS.leader) && group.includes(KEYS.status))

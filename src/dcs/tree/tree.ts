@@ -14,6 +14,8 @@ import type { StartOutcome } from './store.ts'
 export interface Tree {
   /** Which keys one write can look at. */
   readonly atomic: Atomic
+  /** The DCS may end a session before its time, without the leader noticing. */
+  readonly losesSessions?: boolean
   /**
    * The keys as far as they are known without asking, our own writes included; `null`: nothing certain is known. The same
    * object as long as nothing changes. Without a copy more is asked of the store, and nothing else is different.

@@ -31,6 +31,7 @@ export interface Parts {
 
 /** The tree of keys on ZooKeeper (spec dcs.md 3.5). */
 export class ZooKeeperTree implements Tree {
+  readonly losesSessions = true
   readonly atomic = 'tree'
   readonly #parts: Parts
 

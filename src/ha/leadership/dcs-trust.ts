@@ -18,8 +18,10 @@ export interface DcsTrust {
   readonly timeline: number
   /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
   readonly foundRequest: Version | null
-  /** The leader has published a higher position after this moment, and it renews its lease just before it does. */
+  /** The leader has published a higher position or a renewal after this moment, and it renews its lease just before it does. */
   readonly renewedAfter: Instant | null
+  /** The leader's last published renewal, and when this agent first read it. */
+  readonly renewal: { readonly mark: number; readonly seenAt: Instant } | null
 }
 
 interface Read {
@@ -38,6 +40,7 @@ export const NO_TRUST: DcsTrust = {
   timeline: 0,
   foundRequest: null,
   renewedAfter: null,
+  renewal: null,
 }
 
 /** An idle primary publishes nothing new. A restored lock that is not renewed lasts one `ttl`, so one that lasts two is live. */
@@ -62,8 +65,11 @@ export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant,
     timeline: Math.max(current.timeline, trust.timeline),
   }
   const { previous } = trust
+  const mark = status.leader?.renewal
+  const hasRenewed = mark !== undefined && mark !== trust.renewal?.mark
+  const renewal = hasRenewed ? { mark, seenAt: now } : trust.renewal
   if (previous === null || !continues(read, previous, ttlMs))
-    return { ...NO_TRUST, ...highest, previous: read, foundRequest: view.failover?.version ?? null }
+    return { ...NO_TRUST, ...highest, renewal, previous: read, foundRequest: view.failover?.version ?? null }
   const leader = leaderMember(view)?.data
   const isLed = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
   const ledSince = isLed ? (trust.ledSince ?? now) : null
@@ -74,7 +80,8 @@ export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant,
     ...(isVouchedFor ? { ...current, isConfirmed: true } : highest),
     previous: read,
     ledSince,
-    renewedAfter: hasAdvanced ? previous.at : trust.renewedAfter,
+    renewal,
+    renewedAfter: hasAdvanced || hasRenewed ? previous.at : trust.renewedAfter,
   }
 }
 

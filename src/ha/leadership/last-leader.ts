@@ -35,8 +35,15 @@ const ON_TIME_SHARE = 0.75
  * keeps its member key.
  * @returns `null`: nothing shows an early end
  */
-export function leaseOfLostSession(view: ClusterView, { renewedAfter }: DcsTrust, now: Instant): Instant | null {
+export function leaseOfLostSession(
+  view: ClusterView,
+  { renewedAfter, renewal }: DcsTrust,
+  now: Instant,
+): Instant | null {
   const { leader } = view.status
-  if (!leader || renewedAfter === null || memberNamed(view, leader.name)) return null
-  return now < later(renewedAfter, leader.leaseMs * ON_TIME_SHARE) ? later(now, leader.leaseMs) : null
+  if (!leader || memberNamed(view, leader.name)) return null
+  const isEarly = renewedAfter !== null && now < later(renewedAfter, leader.leaseMs * ON_TIME_SHARE)
+  // After an early end there may have been one more renewal than was published.
+  if (isEarly) return later(now, leader.leaseMs)
+  return renewal ? later(renewal.seenAt, leader.leaseMs) : null
 }
