@@ -31,7 +31,7 @@ export async function replayCycle(recording: CycleRecording): Promise<Replay> {
   const world = replayedWorld(recording, answers)
   const ha: Ha = {
     ...world,
-    memory: { ...newMemory({}, DEFAULT_TIMING), ...(decode(recording['memory'] ?? {}) as Memory) },
+    memory: completed(decode(recording['memory'] ?? {}) as Partial<Memory>),
     actions: new ReplayedActions(world, answers),
     mutex: new Mutex(),
     alarm: new Alarm(),
@@ -41,6 +41,16 @@ export async function replayCycle(recording: CycleRecording): Promise<Replay> {
   const then = isObject(recording['result']) ? recording['result'] : {}
   const same = result.rule === then['rule'] && result.text === then['text']
   return { result, same, unanswered: [...answers.unanswered] }
+}
+
+/** Parts and fields that an earlier version did not have get their initial values. */
+function completed(recorded: Partial<Memory>): Memory {
+  const isPlain = (value: unknown): value is object => value instanceof Object && value.constructor === Object
+  const parts = Object.entries(newMemory({}, DEFAULT_TIMING)).map(([name, initial]: [string, unknown]) => {
+    const part = recorded[name as keyof Memory] ?? initial
+    return [name, isPlain(initial) && isPlain(part) ? { ...initial, ...part } : part]
+  })
+  return Object.fromEntries(parts) as Memory
 }
 
 /** The answers by question, in the order in which they were given; the last one is given again when they run out. */
@@ -87,6 +97,13 @@ const WAITS = {
   'postgres.onEnded': () => () => {},
 }
 
+/** Values that recordings of earlier versions lack. Any other unknown name is taken for a function. */
+const ADDED_VALUES: ReadonlyMap<string, unknown> = new Map([
+  ['postgres.hasKilledProcesses', false],
+  ['configuration.syncOverride', null],
+  ['fence.firesAt', null],
+])
+
 function replayedWorld(recording: CycleRecording, answers: Answers): World {
   const waits: Readonly<Record<string, unknown>> = { ...WAITS, 'clock.sleep': async (ms: number) => answers.slept(ms) }
   const port = (name: string): unknown =>
@@ -97,6 +114,7 @@ function replayedWorld(recording: CycleRecording, answers: Answers): World {
           const question = `${name}.${String(key)}`
           if (NOT_RECORDED.includes(question)) return waits[question]
           const kind = answers.kindOf(question)
+          if (kind === null && ADDED_VALUES.has(question)) return ADDED_VALUES.get(question)
           if (kind === 'value') return answers.next(question)
           if (kind === 'sync') return () => answers.next(question)
           return async () => answers.next(question)
