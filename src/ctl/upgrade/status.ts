@@ -8,6 +8,7 @@ import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { hasDifference, lastVerificationText, type Verification } from '../../upgrade/core/verification.ts'
 import { compareSides } from '../../upgrade/following/compare.ts'
 import { type Follower, followers } from '../../upgrade/following/following.ts'
+import { DDL_SETTING } from '../../upgrade/following/guard.ts'
 import { localWrites } from '../../upgrade/following/local-writes.ts'
 import { hasNewLeader } from '../../upgrade/following/side.ts'
 import { lastVerification } from '../../upgrade/verify/result.ts'
@@ -80,12 +81,12 @@ export async function localWriteTexts(
   const tables = await localWrites(server, record.isMoving ? {} : record.slots, record.step)
   if (tables.length === 0) return []
   return [
-    `a superuser wrote to ${scope} while it was closed, and that is not replicated (${tables.join(', ')}). upgrade verify shows the rows`,
+    `a superuser wrote to ${scope} while it was closed, and that is not replicated (${tables.join(', ')}). upgrade verify shows the rows; --accept-differences goes on without a repair`,
   ]
 }
 
 export function pathFunctionText(database: string, { name, schemas }: PathFunction): string {
-  return `${database}: ${name} needs search_path, and replication runs without it. On both sides: ALTER FUNCTION ${name} SET search_path = ${schemas}. Then run upgrade verify`
+  return `${database}: ${name} needs search_path, and replication runs without it. On both sides: BEGIN READ WRITE; SET LOCAL ${DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`
 }
 
 export const KNOWN_DIFFERENCE =
