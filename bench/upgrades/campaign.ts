@@ -1,11 +1,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Member } from '../../lab/member.ts'
+import { query } from '../../lab/sql.ts'
 import type { NewerPostgres } from '../../lab/upgrade/installation.ts'
 import { UpgradeScene } from '../../lab/upgrade/scene.ts'
 import { until } from '../../lab/wait.ts'
 import { destroyOnInterrupt } from '../interrupt.ts'
 import { quantile } from '../switchovers/account.ts'
 import { fill, startPgbench, sumsOf } from './pgbench.ts'
+import { findChangedValue } from './verify.ts'
 
 interface Waits {
   readonly what: string
@@ -28,12 +30,17 @@ const CATCH_UP_MS = 60_000
 const MEGABYTES_PER_SCALE = 14.9
 const CALLED_OFF_MAX = 20
 
-export function toAndFro(newer: NewerPostgres, moves: number): Promise<Account> {
-  return underLoad(newer, 4, async (scene) => {
+/** @param tables beside those of pgbench; each has a sequence, and gets a row before each move */
+export function toAndFro(newer: NewerPostgres, moves: number, tables: number): Promise<Account> {
+  const forEachTable = (statement: string): string =>
+    `DO $$ BEGIN FOR i IN 1..${tables} LOOP EXECUTE format('${statement}', i); IF i % 100 = 0 THEN COMMIT; END IF; END LOOP; END $$`
+  return underLoad(newer, 4, async (scene, leader) => {
+    await query(leader.server, forEachTable('CREATE TABLE more_%s (id serial PRIMARY KEY, value int)'), [], LIMIT_MS)
     await scene.newer.follow()
     const [held, longest]: [number[], number[]] = [[], []]
     let calledOff = 0
     while (held.length < moves) {
+      await query(scene.pooler.address, forEachTable('INSERT INTO more_%s DEFAULT VALUES'), [], LIMIT_MS)
       scene.clients.newRound()
       const { stdout, stderr } = await scene.newer.upgrade(held.length % 2 === 0 ? 'switch' : 'back')
       process.stderr.write(`${held.length + 1}: ${stdout}${stderr}`)
@@ -44,7 +51,19 @@ export function toAndFro(newer: NewerPostgres, moves: number): Promise<Account> 
       else calledOff += 1
       if (calledOff > CALLED_OFF_MAX) throw new Error('clients do not move')
     }
-    return { what: `${moves} moves, ${calledOff} called off`, held: spread(held), longest: spread(longest) }
+    return {
+      what: `${tables > 0 ? `${tables} tables, ` : ''}${moves} moves, ${calledOff} called off`,
+      held: spread(held),
+      longest: spread(longest),
+    }
+  })
+}
+
+export function verifyRows(newer: NewerPostgres, rows: number): Promise<Account> {
+  return underLoad(newer, 1, async (scene, leader) => {
+    const seconds = await findChangedValue(scene, leader, rows)
+    const longest = String(Math.ceil(scene.clients.longestMs()))
+    return { what: `verify finds 1 of ${rows} rows in ${seconds.toFixed(1)} s`, held: '', longest }
   })
 }
 

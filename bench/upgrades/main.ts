@@ -4,13 +4,15 @@ import { availableParallelism, loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { postgresOf } from '../../lab/upgrade/installation.ts'
 import { exitAfterOutput } from '../../src/system/exit.ts'
-import { inPlace, toAndFro } from './campaign.ts'
+import { inPlace, toAndFro, verifyRows } from './campaign.ts'
 
 const RESULTS = 'bench/results/upgrades.md'
 const USAGE = `usage: npm run upgrades -- [options]     clients count their errors while a cluster of two members is upgraded
   --from 15 --to 17   the major versions
   --old-bin-dir PATH  another release of the old version: one that is younger than the new version may be refused
   --moves 100         moves to and fro between two clusters; 0: none
+  --tables 0          more tables during these moves, each with a sequence
+  --verify-rows 0     rows among which upgrade verify has to find one changed value; 0: none
   --megabytes 1024    size of the cluster that is upgraded in place; 0: none
   --save              add the results to ${RESULTS}
 `
@@ -22,13 +24,15 @@ async function main(): Promise<number> {
       to: { type: 'string', default: '17' },
       'old-bin-dir': { type: 'string' },
       moves: { type: 'string', default: '100' },
+      tables: { type: 'string', default: '0' },
+      'verify-rows': { type: 'string', default: '0' },
       megabytes: { type: 'string', default: '1024' },
       save: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
   })
-  const { from, to, moves, megabytes } = values
-  if (values.help || ![from, to, moves, megabytes].every((text) => /^\d+$/.test(text))) {
+  const { from, to, moves, megabytes, tables, 'verify-rows': rows } = values
+  if (values.help || ![from, to, moves, megabytes, tables, rows].every((text) => /^\d+$/.test(text))) {
     process.stdout.write(USAGE)
     return values.help ? 0 : 2
   }
@@ -37,10 +41,15 @@ async function main(): Promise<number> {
   let isFine = true
   for (const [run, amount] of [
     [toAndFro, Number(moves)],
+    [verifyRows, Number(rows)],
     [inPlace, Number(megabytes)],
   ] as const) {
     if (amount === 0) continue
-    const { what, held, longest, transactions, errors, missing, areSumsEqual } = await run(newer, amount)
+    const { what, held, longest, transactions, errors, missing, areSumsEqual } = await run(
+      newer,
+      amount,
+      Number(tables),
+    )
     const load = `${loadavg()[1]?.toFixed(1)} on ${availableParallelism()} cores`
     const cells = {
       versions: `${from} to ${to}`,

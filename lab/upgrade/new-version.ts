@@ -9,7 +9,7 @@ import { freePorts } from '../ports.ts'
 import { asUser, serverUser } from '../server-user.ts'
 import { until } from '../wait.ts'
 
-const STEP_LIMIT_MS = 300_000
+const STEP_LIMIT_MS = 900_000
 
 /** The cluster of a new major version that `matriarchctl upgrade` makes beside another one, on the same store. */
 export class NewVersion {
