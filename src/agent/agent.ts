@@ -151,6 +151,9 @@ export class Agent {
   /** Something happened that the next cycle should see at once. */
   readonly wake = (): void => this.#loop.wake()
 
+  /** SIGURG: a package upgrade is about to kill this agent. */
+  readonly expectReplacement = (): void => this.#fastFailover.expectReplacement()
+
   /** SIGTERM, SIGINT. */
   readonly terminate = (): void => this.#end.abort()
 

@@ -138,6 +138,7 @@ async function start(
   if (assembled.kind === 'problems') return complain(assembled.problems, 1)
   const { agent, log } = assembled
   tellProblems(log.log('config'), warnings)
+  process.on('SIGURG', agent.expectReplacement)
   process.on('SIGHUP', agent.requestReload)
   process.on('SIGTERM', agent.terminate)
   process.on('SIGINT', agent.terminate)

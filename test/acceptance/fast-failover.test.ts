@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { after, before } from 'node:test'
 import { Cluster } from '../../lab/cluster.ts'
@@ -123,6 +124,20 @@ told('a killed agent whose key was not revoked: the next agent resumes the suspe
   voter?.signalAgent('SIGCONT')
   assert.equal(await armed(), primary)
   assert.equal(primary.postmasterPid(), postmaster)
+})
+
+told('after SIGURG, as in a package upgrade, the agent can be killed without a failover', async () => {
+  const primary = await armed()
+  const isBound = (): boolean =>
+    spawnSync('find', [`/proc/${primary.agentPid}/fd`, '-lname', '*.lease.peer*']).stdout.length > 0
+  assert.ok(isBound())
+  primary.signalAgent('SIGURG')
+  await until('it is disarmed', LIMIT_MS, () => !isBound())
+  primary.signalAgent('SIGKILL')
+  await sleep(TIMEOUT_MS + 500)
+  await primary.sql('CREATE TABLE between_two_agents ()')
+  await primary.start()
+  assert.equal(await armed(), primary)
 })
 
 told('in pause the agent can stop, and its server keeps taking writes', async () => {

@@ -81,6 +81,10 @@ export class FastFailover implements FastFailoverHooks {
     return this.#lost === null || this.#c.memory.settings.paused
   }
 
+  expectReplacement(): void {
+    this.#primary.expectReplacement()
+  }
+
   /** Before the agent's shutdown. */
   async end(): Promise<void> {
     if (!(await this.#primary.end(this.#deadline()))) {

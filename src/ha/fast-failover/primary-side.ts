@@ -1,6 +1,6 @@
 import type { Member } from '../../cluster/member.ts'
 import type { FastFailoverState } from '../../cluster/peer-lease.ts'
-import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { forgetLease, isLeader } from '../lease.ts'
 import { inStore, saw } from '../world.ts'
 import { armingObstacle, canTakeOver } from './arming.ts'
@@ -12,6 +12,7 @@ import { hasSuccessor } from './successor.ts'
 /** Between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
 const RETRY_MAX_MS = 8000
+const REPLACEMENT_MS = 30_000
 
 /** The primary's part: it arms one epoch after another, and ends each before the next begins. */
 export class PrimarySide {
@@ -27,6 +28,7 @@ export class PrimarySide {
   #lostVoters: { readonly names: readonly string[]; readonly at: Instant } | null = null
   #isRunning = false
   #isEnding = false
+  #unarmedUntil: Instant = LONG_AGO
 
   /** @param onLost the leader key may have been revoked */
   constructor(context: PeerLeaseContext, onLost: () => void) {
@@ -72,6 +74,12 @@ export class PrimarySide {
     this.#tick.wake()
     await this.#unbound.sleep(elapsedMs(this.#c.clock.now(), deadline))
     return !this.isBound
+  }
+
+  /** Disarms for a while, so that the agent can be killed and started again without a failover. */
+  expectReplacement(): void {
+    this.#unarmedUntil = later(this.#c.clock.now(), REPLACEMENT_MS)
+    this.#tick.wake()
   }
 
   end(deadline: Instant): Promise<boolean> {
@@ -199,6 +207,7 @@ export class PrimarySide {
 
   #obstacle(): string | null {
     if (this.#isEnding) return 'the agent is stopping'
+    if (this.#c.clock.now() < this.#unarmedUntil) return 'the agent is about to be replaced'
     const { memory, postgres, actions, localObstacle } = this.#c
     return armingObstacle({
       settings: memory.settings,
