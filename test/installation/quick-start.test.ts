@@ -103,6 +103,9 @@ story('an upgrade replaces the agents, and every PostgreSQL runs on in its role'
   const [servers, agents] = [await ofEach(SERVER), await ofEach(AGENT)]
   for (const host of hosts.all) {
     await host.do('cat > new.deb', readFileSync(deb))
+    await until('fast failover is armed', HEAL_MS, async () =>
+      /fast failover(?: is|:) armed/i.test((await host.tryTo('matriarchctl status')).output),
+    )
     await host.do('dpkg -i new.deb')
   }
   await streaming()

@@ -36,6 +36,8 @@ export function memberFile(cluster: NewCluster, { name, address }: InitHost): Js
       certfile: cert,
       keyfile: key,
     },
+    // Makes the agents verify each other.
+    ctl: { cacert },
     raft: {
       self_addr: joinHostPort(address, '2380'),
       partner_addrs: hosts.map((host) => joinHostPort(host.address, '2380')),
@@ -48,6 +50,7 @@ export function memberFile(cluster: NewCluster, { name, address }: InitHost): Js
     bootstrap: {
       dcs: {
         synchronous_mode: SYNCHRONOUS_MODE[cluster.replication],
+        fast_failover: cluster.fastFailover,
         maximum_lag_on_failover: 1048576,
         postgresql: {
           use_pg_rewind: true,

@@ -18,6 +18,7 @@ export interface InitHost {
 export interface InitOptions {
   readonly cluster: string
   readonly replication: ReplicationMode
+  readonly fastFailover: boolean
   readonly hosts: readonly InitHost[]
   /** Networks of the applications, as pg_hba.conf writes them. */
   readonly clients: readonly string[]
@@ -40,6 +41,7 @@ ${Object.entries(REPLICATION_MODES)
 options:
   --cluster NAME      name of the cluster
   --replication MODE  see above; there is no default
+  --fast-failover     replace a lost primary within seconds instead of after ttl; see docs/fast-failover.md for its limits
   --clients CIDR      network of the applications, repeatable; default: the networks that each host is on
   --out DIR           directory to create; default: the name of the cluster
   --config-dir DIR    where the files will be on each host; default: /etc/matriarch
@@ -76,6 +78,7 @@ function parse(argv: readonly string[]): InitOptions | null {
       cluster: text,
       replication: text,
       clients: { ...text, multiple: true },
+      'fast-failover': { type: 'boolean' },
       out: text,
       'config-dir': text,
       'bin-dir': text,
@@ -94,6 +97,7 @@ function parse(argv: readonly string[]): InitOptions | null {
   return {
     cluster,
     replication,
+    fastFailover: values['fast-failover'] ?? false,
     hosts: parseHosts(positionals),
     clients: values.clients?.map(parseNetwork) ?? ['samenet'],
     out: values.out ?? cluster,
