@@ -6,7 +6,7 @@ const LEVELS = 'DEBUG, INFO, WARNING, ERROR, CRITICAL'
 export const MEMBER_KEYS = [
   ...section('', 'agent', {
     scope: 'Name of the cluster, the same for all its members.',
-    namespace: ['Where clusters are in the store: `/<namespace>/<scope>/`.', { default: 'service', type: 'string' }],
+    namespace: ['Key prefix in the DCS: `/<namespace>/<scope>/`.', { default: 'service', type: 'string' }],
     name: 'Name of this member; no other member of the cluster, or of a standby cluster of it, has the same.',
     thread_pool_size: ['Accepted and without effect: there are no threads.', { default: 5 }],
     thread_stack_size: ['Accepted and without effect.', { default: 524288, type: 'integer' }],
@@ -24,14 +24,11 @@ export const MEMBER_KEYS = [
     ],
     dateformat: ['How the time is printed, as for strftime.', { otherwise: 'ISO, with milliseconds' }],
     static_fields: ['Fields that each JSON line gets.', { default: {} }],
-    max_queue_size: [
-      'How many lines may wait to be written; what comes on top is lost and counted.',
-      { default: 1000 },
-    ],
+    max_queue_size: ['Log queue length; excess lines are dropped and counted.', { default: 1000 }],
     dir: ['An existing directory: the log goes into `patroni.log` there and no longer to standard error.', {}],
     mode: ['Permissions of the log files; write octal as `0644`.', { otherwise: '0666 without the umask' }],
     file_num: ['How many older log files are kept.', { default: 4 }],
-    file_size: ['Bytes after which a new log file begins.', { default: 25_000_000 }],
+    file_size: ['Log rotation size, in bytes.', { default: 25_000_000 }],
     loggers: [`Levels of parts of the program, name to level (${LEVELS}).`, { default: {} }],
     deduplicate_heartbeat_logs: [
       'Of lines "no action" that are the same as before, only the first is logged.',
@@ -49,25 +46,22 @@ export const MEMBER_KEYS = [
       { default: 5 },
     ],
     driver: [
-      '`testing` writes to a pipe what would be told to a device.',
+      '`testing` writes the device commands to a pipe.',
       { default: 'default', schema: { enum: ['default', 'testing'] } },
     ],
   }),
   ...section('fence', 'agent', {
     mode: [
-      'The lease guard: it ends a primary whose agent no longer renews its lease. Unknown to Patroni.',
+      'The lease guard, which fences a primary whose agent stops renewing its lease. Unknown to Patroni.',
       { default: 'on', schema: { enum: ['on', 'off', true, false] } },
     ],
     safety_margin: [
-      'Seconds between the end of PostgreSQL and the end of the lease.',
+      'Seconds between fencing and lease expiry.',
       { default: 1, schema: { type: 'integer', minimum: 0 } },
     ],
   }),
   ...section('virtual_ip', 'agent', {
-    address: [
-      'An IPv4 address with its subnet that is at the host of the primary, such as `192.0.2.100/24`. Unknown to Patroni.',
-      { type: 'string' },
-    ],
+    address: ['Virtual IPv4 address of the primary, such as `192.0.2.100/24`. Unknown to Patroni.', { type: 'string' }],
     interface: ['The network interface for it.', { type: 'string' }],
   }),
   ...section('journal', 'agent', {
@@ -76,7 +70,7 @@ export const MEMBER_KEYS = [
       { otherwise: '`<data_dir>.journal`', type: 'string' },
     ],
     size: [
-      'Bytes that its files may take together, at least 1048576; 0: none is written.',
+      'Total size in bytes, at least 1048576; 0 disables the files.',
       { default: 16_777_216, schema: { type: 'integer', minimum: 0 } },
     ],
   }),
@@ -96,15 +90,15 @@ export const MEMBER_KEYS = [
   }),
   ...section('tags', 'reload', {
     nofailover: ['This member never becomes primary.', { default: false }],
-    failover_priority: ['Of members that are equally far, the highest becomes primary; 0: never.', { default: 1 }],
+    failover_priority: ['Among members with equal WAL, the highest becomes primary; 0: never.', { default: 1 }],
     noloadbalance: ['`GET /replica` answers 503, so that no balancer sends queries here.', { default: false }],
-    clonefrom: ['New members may copy from this one rather than from the primary.', { default: false }],
+    clonefrom: ['New members may clone this one instead of the primary.', { default: false }],
     nosync: ['This member never is a synchronous standby.', { default: false }],
     sync_priority: [
       'Of members that could be synchronous standbys the highest is preferred; 0: never.',
       { default: 1 },
     ],
-    replicatefrom: 'Name of the member to copy from instead of the leader: a cascade.',
+    replicatefrom: 'Upstream member for cascading replication.',
     nostream: ['This member replays from the archive alone, and never becomes primary.', { default: false }],
     '<name>': ['Any other tag: published, shown by `list`, and a filter of health checks.', { type: 'any' }],
   }),

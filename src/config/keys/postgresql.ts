@@ -22,7 +22,7 @@ const LIBPQ: readonly (readonly [string, string])[] = [
   ['sslcert', 'As in libpq: file with the client certificate.'],
   ['sslkey', 'As in libpq: file with its key.'],
   ['sslpassword', 'As in libpq: password of the key.'],
-  ['sslrootcert', "As in libpq: file with the authorities of the server's certificate."],
+  ['sslrootcert', 'As in libpq: CA file.'],
   ['sslcrl', 'As in libpq: file with revoked certificates.'],
   ['sslcrldir', 'As in libpq: directory with revoked certificates.'],
   ['gssencmode', 'As in libpq: `disable`, `prefer`. The agent has no GSSAPI, and does not connect with `require`.'],
@@ -36,11 +36,11 @@ const LIBPQ: readonly (readonly [string, string])[] = [
 export const POSTGRESQL_KEYS: readonly Key[] = [
   ...section('postgresql', 'reload', {
     listen: ['Addresses and port of PostgreSQL: `address[,address…]:port`.', { change: 'PostgreSQL' }],
-    connect_address: ['Address and port under which others reach it.', { otherwise: 'the address of this host' }],
+    connect_address: ['Advertised address and port.', { otherwise: 'the address of this host' }],
     proxy_address: 'Address and port of a pooler before it, published as `proxy_url`.',
     data_dir: ['The data directory.', { change: 'agent', type: 'string' }],
     config_dir: [
-      'Where the configuration files of PostgreSQL are.',
+      'Directory of the PostgreSQL configuration.',
       { otherwise: '`data_dir`', change: 'agent', type: 'string' },
     ],
     config_base_name: [
@@ -48,7 +48,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
       { default: 'postgresql', change: 'agent', type: 'string' },
     ],
     bin_dir: [
-      'Where the programs of PostgreSQL are.',
+      'Directory of the PostgreSQL binaries.',
       { otherwise: 'looked up in `PATH`', change: 'agent', schema: { type: 'string' } },
     ],
     database: ['Database that the agent connects to.', { default: 'postgres', change: 'agent', type: 'string' }],
@@ -81,17 +81,17 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
       { default: {}, type: 'mapping' },
     ],
     krbsrvname: ['Name of the Kerberos service.', { type: 'string' }],
-    create_replica_methods: [
-      'How a new member is made: names of methods in the order of trying.',
-      { default: ['basebackup'], type: 'strings' },
-    ],
+    create_replica_methods: ['Replica creation methods, tried in order.', { default: ['basebackup'], type: 'strings' }],
     create_replica_method: ['Older spelling of it.', { type: 'strings' }],
     basebackup: 'Options of pg_basebackup: a list or a mapping.',
     rewind: 'Options of pg_rewind: a list or a mapping.',
-    use_pg_rewind: ['A former primary may be rewound rather than copied anew.', { default: false }],
-    remove_data_directory_on_rewind_failure: ['If that fails it is copied anew.', { default: false, type: 'boolean' }],
+    use_pg_rewind: ['A diverged member is repaired with pg_rewind.', { default: false }],
+    remove_data_directory_on_rewind_failure: [
+      'Reinitializes the member if pg_rewind fails.',
+      { default: false, type: 'boolean' },
+    ],
     remove_data_directory_on_diverged_timelines: [
-      'A server that has diverged and can not be rewound is copied anew.',
+      'Reinitializes a diverged member that cannot be rewound.',
       { default: false, type: 'boolean' },
     ],
     pg_ctl_timeout: ['Seconds that a start may take before the agent goes on with its cycle.', { default: 60 }],
@@ -142,9 +142,9 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
 
 export const BOOTSTRAP_KEYS: readonly Key[] = section('bootstrap', 'new cluster', {
   dcs: 'The first dynamic configuration of a new cluster.',
-  method: ['How a new cluster is made: `initdb`, or the name of a section with a `command`.', { default: 'initdb' }],
+  method: ['Bootstrap method: `initdb`, or the name of a section with a `command`.', { default: 'initdb' }],
   initdb: ['Options of initdb: a list or a mapping.', { schema: OPTIONS }],
-  post_bootstrap: ['Command that runs after a cluster was made; it gets a connection string.', { type: 'string' }],
+  post_bootstrap: ['Command that runs after bootstrap; it gets a connection string.', { type: 'string' }],
   post_init: ['Another spelling of it.', { type: 'string' }],
   pg_hba: ['Lines for pg_hba.conf, where `postgresql.pg_hba` is not set.', { default: [], type: 'strings' }],
   '<method>.command': ['Command that makes the data directory.', { type: 'string' }],

@@ -8,7 +8,7 @@ import { configurationSchema } from '../../../src/config/validation/schema.ts'
 const CHAPTERS: readonly (readonly [title: string, section: string, about: string])[] = [
   ['Top of the file', '', ''],
   ['etcd3', 'etcd3', ''],
-  ['raft', 'raft', 'The built-in store: [raft.md](raft.md).'],
+  ['raft', 'raft', 'The built-in DCS: [raft.md](raft.md).'],
   ['restapi', 'restapi', ''],
   ['ctl', 'ctl', 'How this member calls the others, and the command-line tool all of them.'],
   [
@@ -17,7 +17,7 @@ const CHAPTERS: readonly (readonly [title: string, section: string, about: strin
     'All but the addresses, directories, `pgpass` and `authentication` may also stand under `postgresql` of the dynamic ' +
       'configuration, and then hold for all members where their files say nothing.',
   ],
-  ['bootstrap', 'bootstrap', 'Without this section a member never makes a cluster: it waits for one.'],
+  ['bootstrap', 'bootstrap', 'Without this section a member never bootstraps a cluster: it waits for one.'],
   ['log', 'log', ''],
   ['tags', 'tags', ''],
   ['watchdog', 'watchdog', ''],
@@ -27,7 +27,7 @@ const CHAPTERS: readonly (readonly [title: string, section: string, about: strin
   [
     'Dynamic configuration',
     DYNAMIC,
-    'In the store, the same for all members: `matriarchctl edit-config`. In the file it stands under `bootstrap.dcs`, for a new ' +
+    'In the DCS, the same for all members: `matriarchctl edit-config`. In the file it stands under `bootstrap.dcs`, for a new ' +
       'cluster. Parameters of PostgreSQL named here must be alike on all members and count only here.',
   ],
   ['consul', 'consul', 'See [Consul](consul.md).'],
