@@ -31,7 +31,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -44,7 +45,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -56,7 +58,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -70,7 +73,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -83,7 +87,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -95,7 +100,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -109,7 +115,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -122,7 +129,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -134,7 +142,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -148,7 +157,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -161,7 +171,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -173,7 +184,8 @@ paths:
       summary: 'Health check: primary with the leader lock'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -186,7 +198,8 @@ paths:
       operationId: get_leader
       summary: 'Health check: any holder of the leader lock'
       x-200-when: 'leader_ok: lock held; with the DCS view unavailable while paused: role is primary or standby_leader'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -198,7 +211,8 @@ paths:
       operationId: head_leader
       summary: 'Health check: any holder of the leader lock'
       x-200-when: 'leader_ok: lock held; with the DCS view unavailable while paused: role is primary or standby_leader'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -209,7 +223,8 @@ paths:
       operationId: options_leader
       summary: 'Health check: any holder of the leader lock'
       x-200-when: 'leader_ok: lock held; with the DCS view unavailable while paused: role is primary or standby_leader'
-      parameters: []
+      parameters:
+      - {$ref: '#/components/parameters/writable'}
       security:
       - {}
       responses:
@@ -2839,6 +2854,12 @@ components:
     Date:
       schema: {type: string}
   parameters:
+    writable:
+      name: writable
+      in: query
+      required: false
+      description: 'If present, a primary must also accept writes: 503 during a promotion or a stall'
+      schema: {type: string}
     lag:
       name: lag
       in: query

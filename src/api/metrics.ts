@@ -37,7 +37,7 @@ interface Metric {
   readonly value: (facts: Facts) => Value | null | readonly Sample[]
 }
 
-const STATE_VALUES =
+export const STATE_VALUES =
   '# Values: 0=initdb, 1=initdb_failed, 2=custom_bootstrap, 3=custom_bootstrap_failed, 4=creating_replica, 5=running, 6=starting, 7=bootstrap_starting, 8=start_failed, 9=restarting, 10=restart_failed, 11=stopping, 12=stopped, 13=stop_failed, 14=crashed'
 
 function gauge(name: string, help: string, value: Metric['value']): Metric {
@@ -56,7 +56,7 @@ function counter(name: string, help: string, value: Metric['value']): Metric {
 }
 
 /** Names, order, types and help texts that dashboards know (spec rest-api.md 8); after them our own, where there is something to tell. */
-const METRICS: readonly Metric[] = [
+export const METRICS: readonly Metric[] = [
   gauge('patroni_version', 'Patroni semver without periods.', ({ status }) => paddedVersion(status.version)),
   gauge('patroni_postgres_running', 'Value is 1 if Postgres is running, 0 otherwise.', (p) => p.state === 'running'),
   gauge('patroni_postmaster_start_time', 'Epoch seconds since Postgres started.', (p) =>

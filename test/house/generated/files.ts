@@ -1,7 +1,11 @@
 import { readFileSync } from 'node:fs'
+import { cliReference } from './cli-reference.ts'
 import { clientTypes } from './client-types.ts'
 import { configurationReference } from './configuration-reference.ts'
+import { crdReference } from './crd-reference.ts'
 import { definitionsFile, installFile, rulesFile } from './installation.ts'
+import { metricsReference } from './metrics-reference.ts'
+import { restReference } from './rest-reference.ts'
 import { rulesReference } from './rules-reference.ts'
 
 /** A committed file that is made, wholly or in part, from the sources. */
@@ -14,7 +18,13 @@ interface GeneratedFile {
 /** Everything after this line is made. */
 const MARK = '<!-- Made from the sources: `npm run generate`. Change src/config/keys/ instead. -->\n'
 
-const RULES_MARK = '<!-- Made from the sources: `npm run generate`. -->\n'
+const PAGE_MARK = '<!-- Made from the sources: `npm run generate`. -->\n'
+
+/** A hand-written introduction, followed by generated text. */
+const page = (path: string, body: () => string): GeneratedFile => ({
+  path,
+  make: (current) => `${current.split(PAGE_MARK)[0]}${PAGE_MARK}\n${body()}`,
+})
 
 export const GENERATED_FILES: readonly GeneratedFile[] = [
   { path: 'src/client/rest-types.ts', make: clientTypes },
@@ -26,7 +36,11 @@ export const GENERATED_FILES: readonly GeneratedFile[] = [
     path: 'docs/configuration.md',
     make: (current) => `${current.split(MARK)[0]}${MARK}\n${configurationReference()}`,
   },
-  { path: 'docs/rules.md', make: (current) => `${current.split(RULES_MARK)[0]}${RULES_MARK}\n${rulesReference()}` },
+  page('docs/rules.md', rulesReference),
+  page('docs/cli.md', cliReference),
+  page('docs/rest-api.md', restReference),
+  page('docs/metrics.md', metricsReference),
+  page('docs/crds.md', crdReference),
 ]
 
 export function freshText({ path, make }: GeneratedFile): { readonly current: string; readonly fresh: string } {

@@ -19,7 +19,9 @@ export function rulesReference(): string {
     '',
     '| Rule | What goes wrong without it | File | Test |',
     '|---|---|---|---|',
-    ...leadership.map(({ name, prevents, path }) => row([name, prevents, link(path), places(elections, `'${name}'`)])),
+    ...leadership.map(({ name, prevents, path }) =>
+      row([name, prevents, sourcePath(path), places(elections, `'${name}'`)]),
+    ),
     '',
     '## How a cycle ends',
     '',
@@ -55,7 +57,7 @@ function cycleResults() {
   let situation = 'any'
   const entry = /\/\/ [\d., ]+([^\n]*)|^ {2}'?([\w-]+)'?: \([^)]*\) =>\s+(['`])(.*?)\3,$/gms
   for (const [, heading, id, , line = ''] of texts.matchAll(entry)) {
-    if (id === undefined) situation = heading || 'an order, or no store'
+    if (id === undefined) situation = heading || 'a request, or no DCS'
     else found.push({ situation, id, line: line.replace(/\$\{(?:\w+\()?(\w+)\)?\}/g, '<$1>') })
   }
   return found
@@ -70,12 +72,13 @@ function longestPiece(line: string): string {
 function places(sources: readonly Source[], ...texts: readonly string[]): string {
   const found = sources
     .filter((source) => texts.some((text) => source.text.includes(text)))
-    .map(({ path }) => link(path))
+    .map(({ path }) => sourcePath(path))
   return found.slice(0, 2).join(', ')
 }
 
-function link(path: string): string {
-  return `[${path.replace(/^src\/ha\//, '')}](../${path})`
+/** Not a link: the packages have this page, but no sources. */
+function sourcePath(path: string): string {
+  return `\`${path}\``
 }
 
 function row(cells: readonly string[]): string {
