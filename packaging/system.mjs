@@ -10,7 +10,6 @@ const PLACES = [
   ['/usr/local/bin/', '/usr/bin/'],
   ['/opt/matriarch/', '/usr/share/matriarch/'],
 ]
-const LEFT_OUT = /^docs\/(development|spec)(\/|$)/
 
 /** Makes `root` hold all files of the package. */
 export function laySystem(root, architectures, withNode) {
@@ -24,12 +23,7 @@ export function laySystem(root, architectures, withNode) {
   for (const name of ['matriarch', 'matriarchctl', 'kubectl-matriarch']) {
     symlinkSync(`../lib/matriarch/bin/${name}`, join(root, 'usr/bin', name))
   }
-  for (const folder of ['docs', 'examples']) {
-    cpSync(folder, join(root, 'usr/share/matriarch', folder), {
-      recursive: true,
-      filter: (path) => !LEFT_OUT.test(path),
-    })
-  }
+  layDocuments(join(root, 'usr/share/matriarch'))
   for (const name of UNITS) {
     const text = PLACES.reduce(
       (unit, [from, to]) => unit.replaceAll(from, to),
@@ -48,6 +42,15 @@ export function laySystem(root, architectures, withNode) {
     'usr/share/doc/matriarch/README',
     'The documentation is in /usr/share/matriarch/docs; begin with quick-start.md.\n',
   )
+}
+
+/**
+ * The documentation with everything that it links to.
+ * @param {string} directory
+ */
+export function layDocuments(directory) {
+  for (const path of JSON.parse(readFileSync('packaging/documents.json', 'utf8')))
+    cpSync(path, join(directory, path), { recursive: true })
 }
 
 export function layManual(folder) {

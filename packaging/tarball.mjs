@@ -1,21 +1,16 @@
 // One folder with everything, for systems that know neither .deb nor .rpm.
-import { cpSync, mkdirSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { layProgram } from './program.mjs'
 import { run } from './run.mjs'
-import { layManual } from './system.mjs'
+import { layDocuments, layManual } from './system.mjs'
 
 /** @returns the file */
 export function buildTarball(root, { version, architecture, out, fast }) {
   const name = `matriarch-${version}`
   const folder = join(root, name)
   layProgram(folder, [architecture], true)
-  for (const part of ['docs', 'examples']) {
-    cpSync(part, join(folder, part), {
-      recursive: true,
-      filter: (path) => !/^docs\/(development|spec)(\/|$)/.test(path),
-    })
-  }
+  layDocuments(folder)
   layManual(join(folder, 'man/man1'))
   mkdirSync(out, { recursive: true })
   const file = join(out, `${name}-linux-${architecture}.tar.xz`)

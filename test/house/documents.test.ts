@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, normalize } from 'node:path'
 import { test } from 'node:test'
@@ -41,22 +41,51 @@ const anchor = (heading: string): string =>
     .trim()
     .replaceAll(' ', '-')
 
-test('every relative link in the documents leads to a file, and to a heading that it has', () => {
-  const broken = [...TEXTS, ...below('examples').filter((file) => file.endsWith('.md'))].flatMap((file) => {
-    const links = [...read(file).matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link)
-    return links
-      .filter((link) => !/^[a-z]+:/.test(link))
-      .filter((link) => {
-        const [path = '', heading] = link.split('#')
-        const target = path === '' ? file : normalize(join(dirname(file), path))
-        if (!existsSync(target)) return true
-        if (heading === undefined) return false
-        const headings = [...read(target).matchAll(/^#+ (.*)$/gm)].map(([, title = '']) => anchor(title))
-        return !headings.includes(heading)
-      })
-      .map((link) => `${file}: ${link}`)
+const pagesIn = (paths: readonly string[]): readonly string[] =>
+  paths
+    .flatMap((path) => (statSync(path, { throwIfNoEntry: false })?.isDirectory() ? below(path) : [path]))
+    .filter((file) => file.endsWith('.md'))
+
+function relativeLinks(file: string): readonly { file: string; target: string; heading: string | undefined }[] {
+  const prose = read(file).replace(/`[^`\n]*`/g, '')
+  return [...prose.matchAll(/\]\((?![a-z]+:)([^)\s]+)\)/g)].map(([, link = '']) => {
+    const [path = '', heading] = link.split('#')
+    return { file, target: path === '' ? file : normalize(join(dirname(file), path)), heading }
   })
+}
+
+/** In the .deb, the .rpm and the tarball. */
+const PACKAGED = JSON.parse(read('packaging/documents.json')) as readonly string[]
+const { files: PACKED_BY_NPM } = JSON.parse(read('package.json')) as { readonly files: readonly string[] }
+
+test('every relative link in the documents leads to a file, and to a heading that it has', () => {
+  const broken = pagesIn(PACKAGED)
+    .flatMap(relativeLinks)
+    .filter(({ target, heading }) => {
+      if (!existsSync(target)) return true
+      if (heading === undefined) return false
+      return ![...read(target).matchAll(/^#+ (.*)$/gm)].some(([, title = '']) => anchor(title) === heading)
+    })
   assert.deepEqual(broken, [])
+})
+
+for (const [name, paths] of Object.entries({ 'the npm package': PACKED_BY_NPM, 'the system packages': PACKAGED }))
+  test(`no relative link leads out of ${name}`, () => {
+    const isListed = (path: string): boolean => paths.some((entry) => `${path}/`.startsWith(`${entry}/`))
+    const links = pagesIn(paths).flatMap(relativeLinks)
+    assert.ok(links.length > 100, `only ${links.length} links were found`)
+    assert.deepEqual(
+      links.filter(({ target }) => !isListed(target) || isListed(`!${target}`)),
+      [],
+    )
+  })
+
+test('the README links to every user page', () => {
+  const linked = relativeLinks('README.md').map(({ target }) => target)
+  assert.deepEqual(
+    TEXTS.filter((file) => dirname(file) === 'docs' && !linked.includes(file)),
+    [],
+  )
 })
 
 /** Blocks of code between ``` and ```, by what stands behind the first of them. */
