@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { Cluster } from '../../lab/cluster.ts'
 import { CountingClients } from '../../lab/counting-clients.ts'
@@ -165,6 +167,22 @@ test('a replica whose host freezes loses its readers, also those that hang on it
   await until('the router has ended it', 5000, () => own.routerLog().includes(`1 clients that hung on ${replica.name}`))
   assert.equal(await isOnReplica(), false)
   await writer.query('COMMIT')
+})
+
+test('status reports a router that has gone, and one that does not reach its PgBouncer', {
+  skip,
+  timeout: 4 * LIMIT_MS,
+}, async () => {
+  const says = (command: string, text: RegExp): Promise<unknown> =>
+    until(`${command}: ${text}`, LIMIT_MS, async () => text.test((await ctl(cluster, [command])).stdout))
+  const socket = join(pooler.folder, `.s.PGSQL.${pooler.address.port}`)
+  pooler.router?.signal('SIGTERM')
+  await says('status', /no router is connected any more/)
+  renameSync(socket, `${socket}.away`)
+  await pooler.startRouter()
+  await says('list', / Routers: .*\n.*cannot control its PgBouncer/)
+  renameSync(`${socket}.away`, socket)
+  await says('list', /Clients wait when the primary moves: .*\n$/)
 })
 
 // The last test: it leaves two primaries behind.
