@@ -37,6 +37,7 @@ test('3.7 a key that is written and read again says the same', () => {
     ['leader', KEYS.failsafe, '{"a":"http://a"}'],
     ['sync', KEYS.sync, '{"leader":"a","sync_standby":"b","quorum":0}'],
     ['failover', KEYS.failover, '{"leader":"a","member":"b","scheduled_at":"2026-11-21T02:00:00+01:00"}'],
+    ['failover', KEYS.failover, '{"leader":"a","gentle":true}'],
     ['config', KEYS.history, '[[1,25165984,"no recovery target specified"]]'],
   ]
   for (const [part, key, text] of table) {

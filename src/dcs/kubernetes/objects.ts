@@ -85,7 +85,7 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
       }
       break
     case 'failover':
-      put(KEYS.failover, document(annotations, ['leader', 'member', 'scheduled_at', 'refusal']))
+      put(KEYS.failover, document(annotations, ['leader', 'member', 'scheduled_at', 'gentle', 'refusal']))
       break
     case 'sync':
       // A blank one is as good as none: deleted means without annotations.
@@ -105,7 +105,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
     case KEYS.status:
       return chosen(['optime', 'shutdown_lsn', 'slots', 'retain_slots', 'timeline', 'stall_failover_at', 'last_leader'])
     case KEYS.failover:
-      return chosen(['leader', 'member', 'scheduled_at', 'refusal'])
+      return chosen(['leader', 'member', 'scheduled_at', 'gentle', 'refusal'])
     case KEYS.sync:
       return chosen(['leader', 'sync_standby', 'quorum'])
     default:
@@ -156,8 +156,9 @@ function statusText(annotations: Annotations): string | undefined {
 function document(annotations: Annotations, names: readonly string[]): string {
   return printJson(
     Object.fromEntries(
-      names.flatMap((name) => {
+      names.flatMap((name): (readonly [string, Json])[] => {
         const text = annotations[name]
+        if (name === 'gentle') return text === 'true' ? [[name, true]] : []
         return text === undefined ? [] : [[name, name === 'quorum' ? (parseInteger(text) ?? text) : text] as const]
       }),
     ),
