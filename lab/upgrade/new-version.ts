@@ -86,7 +86,7 @@ export class NewVersion {
     const config = parse(readFileSync(file, 'utf8')) as ConfigDocument
     const { data_dir: dataDir } = config['postgresql'] as { readonly data_dir: string }
     // The command that makes the copy is found as on a host where the package is installed.
-    const path = [dirname(programs.ctl), dirname(programs.node), process.env['PATH']].join(':')
+    const path = [dirname(programs.ctl), process.env['PATH'], dirname(programs.node)].join(':')
     const place = {
       name: String(config['name']),
       scope: String(config['scope']),
