@@ -844,6 +844,7 @@ paths:
       responses:
         '200': {description: As GET}
         '400': {description: As GET}
+    x-501-methods: [DELETE, PATCH, POST, PUT]
   /liveness:
     get:
       tags: [probe]

@@ -17,7 +17,7 @@ export function parseFastFailoverTimeout(value: Json | undefined): number | null
 }
 
 /** The length of the peer lease by the dynamic configuration; `null`: fast failover is off. */
-export function fastFailoverMs(document: JsonObject): number | null {
+export function peerLeaseMs(document: JsonObject): number | null {
   if (!parseBool(document['fast_failover'])) return null
   return parseFastFailoverTimeout(document['fast_failover_timeout']) ?? TIMEOUT_MS.usual
 }

@@ -1,6 +1,6 @@
 import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
-import { fastFailoverMs } from './peer-lease.ts'
+import { peerLeaseMs } from './peer-lease.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, textForm, textItems } from './values.ts'
 
 export type SyncMode = 'off' | 'on' | 'quorum'
@@ -40,7 +40,7 @@ export interface ClusterSettings {
   readonly synchronousNodeCount: number
   readonly failsafeMode: boolean
   /** The length of the peer lease; `null`: fast failover is off. */
-  readonly fastFailoverMs: number | null
+  readonly peerLeaseMs: number | null
   readonly maxTimelinesHistory: number
   readonly memberSlotsTtlMs: number
   readonly standbyCluster: StandbyCluster | null
@@ -160,7 +160,7 @@ export function clusterSettings(
     synchronousModeStrict: flag('synchronous_mode_strict'),
     synchronousNodeCount: integer('synchronous_node_count', 1),
     failsafeMode: flag('failsafe_mode'),
-    fastFailoverMs: fastFailoverMs(document),
+    peerLeaseMs: peerLeaseMs(document),
     maxTimelinesHistory: integer('max_timelines_history', 0),
     memberSlotsTtlMs: (parseInteger(document['member_slots_ttl'], 's') ?? 1800) * 1000,
     standbyCluster:

@@ -120,7 +120,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
     keep_days: ['WAL-G retention: PITR window in days.', { type: 'integer' }],
     stanza: ['Name of the cluster in the repository of pgBackRest.', { otherwise: '`scope`', type: 'string' }],
     repository: [
-      'pgBackRest only: number of the repository that gets the backups.',
+      'Number of the pgBackRest repository that gets the backups.',
       { otherwise: 'the lowest', type: 'integer' },
     ],
     external: [

@@ -28,10 +28,10 @@ export async function checkUpgrade(
   server: LeaderServer,
   { to, binDir, inPlace }: { readonly to: number; readonly binDir: string | null; readonly inPlace?: boolean },
 ): Promise<Checked> {
-  session.terminal.writeError('Reading the catalogs, and trying the definitions on the new version ...\n')
   const source = await inspectSource(server).catch((error: unknown) => {
     throw error instanceof ServerRefused ? new CtlError(`The primary cannot be asked: ${error.message}`) : error
   })
+  session.terminal.writeError('Trying the schema on the new version ...\n')
   const target = await targetFacts(session, server, source, { to, binDir })
   return { source, target, findings: (inPlace ? findingsInPlace : findingsOf)(source, target) }
 }

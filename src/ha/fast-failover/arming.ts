@@ -3,7 +3,7 @@ import { VOTERS_MAX } from '../../cluster/peer-lease.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 
 export interface ArmingFacts {
-  readonly settings: Pick<ClusterSettings, 'fastFailoverMs' | 'paused' | 'standbyCluster' | 'ttlMs'>
+  readonly settings: Pick<ClusterSettings, 'peerLeaseMs' | 'paused' | 'standbyCluster' | 'ttlMs'>
   readonly isLeader: boolean
   readonly isRunningPrimary: boolean
   /** The long action that runs, in words. */
@@ -16,13 +16,13 @@ export interface ArmingFacts {
 /** Why this member must not arm, or stay armed; `null`: it may. */
 export function armingObstacle(facts: ArmingFacts): string | null {
   const { settings, others } = facts
-  if (settings.fastFailoverMs === null) return 'fast_failover is off'
+  if (settings.peerLeaseMs === null) return 'fast_failover is off'
   if (!facts.isLeader) return 'this member is not the leader'
   if (settings.paused) return 'the cluster is paused'
   if (settings.standbyCluster) return 'standby clusters are not supported'
   if (facts.localObstacle !== null) return facts.localObstacle
-  if (settings.fastFailoverMs > settings.ttlMs / 2)
-    return `fast_failover_timeout is ${settings.fastFailoverMs / 1000} s, more than half of ttl`
+  if (settings.peerLeaseMs > settings.ttlMs / 2)
+    return `fast_failover_timeout is ${settings.peerLeaseMs / 1000} s, more than half of ttl`
   if (facts.action !== null) return `${facts.action} in progress`
   if (!facts.isRunningPrimary) return 'PostgreSQL is not running as a primary'
   const unaware = others.find(({ data }) => data.raw['fast_failover'] === undefined)

@@ -52,7 +52,7 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   afterCycle(): void {
-    if (this.#c.memory.settings.fastFailoverMs === null) return
+    if (this.#c.memory.settings.peerLeaseMs === null) return
     this.#primary.notice()
     // `status` shows the view that a cycle read at its start, and a member's own writes do not wake it.
     if (this.#published.isNew && isLeader(this.#c)) this.#c.wake()
@@ -64,7 +64,7 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   state(): FastFailoverState | null {
-    if (this.#c.memory.settings.fastFailoverMs === null) return null
+    if (this.#c.memory.settings.peerLeaseMs === null) return null
     const { state } = this.#primary
     const text = JSON.stringify(state)
     if (text !== this.#published.text) this.#published = { text, isNew: true }

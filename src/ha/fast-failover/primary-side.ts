@@ -129,7 +129,7 @@ export class PrimarySide {
   /** @returns why it failed, as text */
   async #arm(): Promise<Epoch | string> {
     const c = this.#c
-    const { fastFailoverMs: timeoutMs, ttlMs } = c.memory.settings
+    const { peerLeaseMs: timeoutMs, ttlMs } = c.memory.settings
     if (timeoutMs === null) return 'fast_failover is off'
     const others = this.#others()
     const { voters, refusals } = await enroll(c, others, timeoutMs)
@@ -151,7 +151,7 @@ export class PrimarySide {
 
   #outdated(epoch: Epoch): string | null {
     const { guard, memory } = this.#c
-    if (memory.settings.fastFailoverMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
+    if (memory.settings.peerLeaseMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
     if (!guard.isWatching()) return 'the lease guard or PostgreSQL has exited'
     if (epoch.isUnheard || guard.hasExpired()) return 'no replica acknowledged the heartbeats'
     const silent = epoch.silentFor(epoch.timeoutMs)

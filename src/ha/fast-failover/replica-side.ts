@@ -55,7 +55,7 @@ export class ReplicaSide {
 
   #enroll({ leader, timeout_ms: timeoutMs }: Extract<PeerLeaseRequest, { kind: 'enroll' }>): Vote | string {
     const { memory, clock, newTicket, name } = this.#c
-    if (memory.settings.fastFailoverMs === null) return 'fast_failover is off'
+    if (memory.settings.peerLeaseMs === null) return 'fast_failover is off'
     if (leader === name || leader !== memory.store.owner) return 'the sender is not the leader that this member follows'
     return newVote(newTicket(), leader, timeoutMs, clock.now())
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
 import { type Member, parseMember } from '../../cluster/member.ts'
-import { fastFailoverMs, type Heartbeat, parsePeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import { type Heartbeat, parsePeerLeaseRequest, peerLeaseMs } from '../../cluster/peer-lease.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
@@ -91,7 +91,7 @@ test('each obstacle to arming is named', () => {
 
 test('an unusable timeout leaves the default in force', () => {
   const timeouts = [2, '2500ms', 0.2, 11, 'soon'].map((one) =>
-    fastFailoverMs({ fast_failover: true, fast_failover_timeout: one }),
+    peerLeaseMs({ fast_failover: true, fast_failover_timeout: one }),
   )
   assert.deepEqual(timeouts, [2000, 2500, 1500, 1500, 1500])
 })

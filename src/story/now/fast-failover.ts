@@ -7,7 +7,7 @@ import type { Found } from './problems.ts'
 /** As the leader has published it; `null`: the setting is off, or there is no leader. */
 function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
   const leader = memberNamed(facts.view, leaderOf(facts)?.name ?? null)
-  if (facts.settings.fastFailoverMs === null || !leader) return null
+  if (facts.settings.peerLeaseMs === null || !leader) return null
   const reason = `${leader.name} runs Patroni or an older Matriarch, or has not read the setting yet`
   return parseFastFailoverState(leader.data.raw['fast_failover']) ?? { armed: false, reason }
 }
@@ -24,14 +24,14 @@ export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
 
 /** Replaces the usual advice for a stopped postmaster; `null`: fast failover is off. */
 export function suspensionAdvice({ settings }: ClusterFacts): string | null {
-  if (settings.fastFailoverMs === null) return null
+  if (settings.peerLeaseMs === null) return null
   return 'Fast failover suspends a primary that reaches neither a replica nor the DCS: check its network, its storage and the log of its agent. Do not resume it by hand: another member may be the primary by now.'
 }
 
 /** How long the replicas would wait for a lost leader. */
 export function failoverDelayText(facts: ClusterFacts): string {
-  const { fastFailoverMs, ttlMs } = facts.settings
+  const { peerLeaseMs, ttlMs } = facts.settings
   const state = stateOfLeader(facts)
-  if (!state?.armed || fastFailoverMs === null) return `within about ${spanText(ttlMs)}`
-  return `after about ${fastFailoverMs / 1000} s (fast failover is armed, voters: ${state.voters.join(', ')})`
+  if (!state?.armed || peerLeaseMs === null) return `within about ${spanText(ttlMs)}`
+  return `after about ${peerLeaseMs / 1000} s (fast failover is armed, voters: ${state.voters.join(', ')})`
 }
