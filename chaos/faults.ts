@@ -163,7 +163,8 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
   'read-only-disk': (world, { member }) => readOnlyDisk(world, member),
   'block-port': (world, { member }) => blockPort(world, member),
   'crash-loop': (_, { member }) => crashLoop(member),
-  'full-connections': (_, { member }) => fillConnections(member.server),
+  // By the Unix socket, which asks no password: 500 SCRAM logins take longer than the fault.
+  'full-connections': (_, { member }) => fillConnections({ ...member.server, host: member.folder }),
   'block-replay': async (world, { member }) => blockReplay(await world.cluster.writable(0), member),
   'stuck-consumer': async (world, target) =>
     endAll(await stallLogicalConsumer(world, await world.cluster.writable(0)), await switchOver(world, target)),
