@@ -88,14 +88,17 @@ function cells(result: Measurement): readonly string[] {
   ]
 }
 
-function missedTargets({ target, settings, isPlanned, atMost }: Scenario, result: Measurement): readonly string[] {
+function missedTargets(
+  { target, settings, isPlanned, atMost, mayEndUnseen }: Scenario,
+  result: Measurement,
+): readonly string[] {
   const gapMs = Math.max(result.newConnections.longestMs, result.openSessions.longestMs)
   const missed = {
     [`at most ${target} s`]: target !== undefined && gapMs > target * 1000,
     'no row lost': result.lost > 0 && Boolean(isPlanned ?? settings?.['synchronous_mode']),
     'one writer': result.hadTwoWriters,
     'no failover': atMost !== undefined && result.hasNewPrimary,
-    'cause named': result.namedAfterMs === null,
+    'cause named': result.namedAfterMs === null && !mayEndUnseen,
   }
   return Object.keys(missed).filter((name) => missed[name])
 }

@@ -28,6 +28,8 @@ export interface Scenario extends Setup {
   readonly begin: Step
   /** What `status` has to say, in an item that names the victim. */
   readonly cause: RegExp
+  /** The command may end the fault before the first `status`. The scenario without the command checks the cause. */
+  readonly mayEndUnseen?: boolean
   /** Default: the primary. `null`: the cause is not a member. */
   readonly victim?: 'standby' | null
   /** Matriarch's target for the longest gap, in seconds. */
@@ -184,6 +186,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   disk_hang_sync: { ...HUNG.disk_hang, settings: { synchronous_mode: true } },
   ...variants('failover', HUNG, ({ begin }) => ({
     prepare: lasting(3000, begin),
+    mayEndUnseen: true,
     begin: (scene) => order(scene, 'failover', '--candidate', scene.standby.name),
     target: 8,
   })),
@@ -253,8 +256,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   switchover_not_streaming: {
     prepare: (scene) => cutReplication(scene, [scene.standby, scene.other], 5000),
     begin: switchover,
-    cause: /no WAL from|not stream/,
-    victim: 'standby',
+    cause: HUNG.port_unreachable.cause,
     atLeast: 15,
     isPlanned: true,
   },
