@@ -405,8 +405,8 @@ function belongsTo(pid, directory) {
 
 async function runSimulation() {
   const counts = await runTests(tests('sim'), { limit: 6 * MINUTE, atOnce: 2 })
-  for (const [script, ...args] of [['sim'], ['sim:raft', '--', '--seeds', '100']]) {
-    const status = await run('npm', ['run', '--silent', script, ...args], {}, 6 * MINUTE)
+  for (const [script, ...args] of [['sim'], ['sim-raft', '--seeds', '100']]) {
+    const status = await run(process.execPath, [`.build/tools/${script}.mjs`, ...args], {}, 6 * MINUTE)
     counts[status === 0 ? 'passed' : 'failed'] += 1
   }
   return counts
@@ -415,14 +415,14 @@ async function runSimulation() {
 /** Forty seconds, in which each server and one agent are restarted. */
 async function runSiege() {
   return outcomeOf(
-    await run('npm', ['run', '--silent', 'siege', '--', '--minutes', '0.7', '--seed', '1'], {}, 6 * MINUTE),
+    await run(process.execPath, ['.build/tools/siege.cjs', '--minutes', '0.7', '--seed', '1'], {}, 6 * MINUTE),
   )
 }
 
 /** A minute with three members, three store servers and a few faults. */
 async function runChaos() {
-  const args = ['--minutes', '1', '--seed', '8', '--mode', 'quorum', '--quiet']
-  const status = await run('npm', ['run', '--silent', 'chaos', '--', ...args], {}, 8 * MINUTE)
+  const args = ['--minutes', '1', '--seed', '1091', '--mode', 'quorum', '--quiet']
+  const status = await run(process.execPath, ['.build/tools/chaos.cjs', ...args], {}, 8 * MINUTE)
   return outcomeOf(status)
 }
 
