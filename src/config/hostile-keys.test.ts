@@ -93,7 +93,7 @@ function hostileAt(path: string, value: Json): void {
     const line = printProblem(problem)
     assert.ok(line.length < 500, `${line.length} characters: ${line.slice(0, 100)}`)
     assert.doesNotMatch(line, /\[object|undefined|native code/)
-    if (/password|token|\.auth$/.test(path)) assert.ok(!line.includes(SECRET), 'a message shows the secret')
+    if (/password|token|(?<!require_)auth$/.test(path)) assert.ok(!line.includes(SECRET), 'a message shows the secret')
   }
   if (outcome.kind === 'broken') {
     const [section = ''] = keys
