@@ -136,5 +136,10 @@ export function save(folder: string, result: Result): void {
   })
   const runs =
     'Each figure is the median of the runs in the JSON file of the same name; of two nodes that accept writes, the worst run. The machines are shared and noisy: compare ratios within one day.'
-  writeFileSync(join(folder, 'README.md'), `# Measurements\n\n${runs}\n\n${table(all)}\n${machines.join('\n')}\n`)
+  const pages = readdirSync(folder).filter((name) => name.endsWith('.md') && name !== 'README.md')
+  const more = `Other benchmarks: ${pages.map((name) => `[${name.slice(0, -3)}](${name})`).join(', ')}.`
+  writeFileSync(
+    join(folder, 'README.md'),
+    `# Measurements\n\n${more}\n\n${runs}\n\n${table(all)}\n${machines.join('\n')}\n`,
+  )
 }
