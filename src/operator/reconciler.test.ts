@@ -19,9 +19,14 @@ const { settings } = parseSettings({ docker_image: 'image' })
 const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
 /** A namespace with the manifest `shop` and these objects, by the end of their paths. It takes every write, and keeps none. */
-function site(more: JsonObject, objects: Readonly<Record<string, JsonObject>> = {}) {
+function site(more: JsonObject, objects: Readonly<Record<string, JsonObject>> = {}, metadata: JsonObject = {}) {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
-  const object = { apiVersion: API_VERSION, kind: 'postgresql', metadata: { name: 'shop', namespace: 'a' }, spec }
+  const object = {
+    apiVersion: API_VERSION,
+    kind: 'postgresql',
+    metadata: { name: 'shop', namespace: 'a', ...metadata },
+    spec,
+  }
   const secret = {
     metadata: { labels: { 'cluster-name': 'shop' } },
     data: { password: 'eA==', 'tls.crt': 'eA==', 'tls.key': 'eA==' },
@@ -152,4 +157,37 @@ test('a misspelt field of a clone is refused: the clone would get other data', a
     await site({ clone: { cluster: 'old', timestmp: 'x' } }).writesOfLook(),
     /spec.clone.timestmp is unknown/,
   )
+})
+
+test('a deleted cluster is removed only with the annotations that the settings demand', async () => {
+  const writesWith = (annotations: JsonObject) => {
+    const deleted = {
+      deletionTimestamp: '2026-12-24T23:59:59Z',
+      finalizers: ['postgres-operator.acid.zalan.do'],
+      annotations,
+    }
+    const objects = {
+      deployments: {},
+      statefulsets: {},
+      persistentvolumeclaims: { items: [{ metadata: { name: 'data', namespace: 'a' } }] },
+    }
+    const { deps, writesOfLook } = site(TLS, objects, deleted)
+    deps.settings = parseSettings({
+      docker_image: 'image',
+      delete_annotation_name_key: 'name',
+      delete_annotation_date_key: 'date',
+    }).settings
+    return writesOfLook()
+  }
+  const DELETES_VOLUME = /^persistentvolumeclaims\/data /m
+  assert.match(await writesWith({ name: 'shop', date: '2026-12-24' }), DELETES_VOLUME)
+  for (const [annotations, awaited] of [
+    [{}, 'the annotation name is shop and the annotation date is 2026-12-24'],
+    [{ name: 'other', date: '2026-12-24' }, 'the annotation name is shop'],
+    [{ name: 'shop', date: '2026-01-01' }, 'the annotation date is 2026-12-24'],
+  ] as const) {
+    const writes = await writesWith(annotations)
+    assert.doesNotMatch(writes, DELETES_VOLUME)
+    assert.match(writes, new RegExp(`as soon as ${awaited};`))
+  }
 })

@@ -1,6 +1,7 @@
 import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
 import { keepCertificates } from './certificates/certificates.ts'
+import { deletionAwaits } from './core/deletion-guard.ts'
 import { stepEvent } from './core/events.ts'
 import { textAt, valueAt } from './core/fields.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
@@ -69,7 +70,7 @@ export class Reconciler {
     const { object } = found
     const report = new Report(scope, object)
     // A manifest with a mistake can be deleted too. A protected cluster is looked after as before.
-    if (textAt(object, 'metadata', 'deletionTimestamp') !== '' && !valueAt(object, 'spec', 'deletionProtection')) {
+    if (textAt(object, 'metadata', 'deletionTimestamp') !== '' && deletionAwaits(object, settings).length === 0) {
       const obstacle = await remove(scope, object)
       if (obstacle === null) return null
       await report.tell(() => deletingStatus(obstacle))

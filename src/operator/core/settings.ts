@@ -36,6 +36,8 @@ const DEFAULTS = {
   enable_pod_antiaffinity: true,
   pod_antiaffinity_topology_key: 'kubernetes.io/hostname',
   enable_finalizers: true,
+  delete_annotation_name_key: '',
+  delete_annotation_date_key: '',
   enable_secrets_deletion: true,
   enable_persistent_volume_claim_deletion: true,
   enable_database_access: true,

@@ -18,7 +18,7 @@ export type ClusterWord =
 export type PoolerState = { readonly name: string; readonly readyInstances: number }
 
 export interface StatusFacts {
-  readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted'>
+  readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted' | 'deletionAwaits'>
   readonly members: readonly Member[] | null
   readonly step: RolloutStep
   readonly restarts: readonly WaitingMember[]
@@ -44,7 +44,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const isWhole = waiting === null
   const ignored = manifest.ignored.length === 0 ? '' : `; ${ignoredText(manifest.ignored)}`
   const state = failures[0] ?? waiting ?? `${healthy} of ${wanted} members run${ignored}`
-  const reason = manifest.isDeleted ? `${PROTECTED}; ${state}` : state
+  const reason = manifest.isDeleted ? `${PROTECTED} ${manifest.deletionAwaits.join(' and ')}; ${state}` : state
   const word = wordOf(failures.length > 0, isWhole, previous)
   return {
     PostgresClusterStatus: word,
@@ -90,7 +90,7 @@ export function membersStatus(facts: MemberFacts, pods: number, previous: JsonOb
   return { ...memberFields(facts, pods), conditions }
 }
 
-const PROTECTED = 'the object was deleted, and the cluster goes with it as soon as spec.deletionProtection is false'
+const PROTECTED = 'the object was deleted, and the cluster goes with it as soon as'
 
 /** What is under way; `null`: the cluster is as its manifest says. */
 export function waitsFor({

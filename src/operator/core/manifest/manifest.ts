@@ -25,6 +25,7 @@ export interface Manifest {
   readonly labels: Readonly<Record<string, string>>
   /** It is being deleted, and waits for us. */
   readonly isDeleted: boolean
+  readonly deletionAwaits: readonly string[]
   readonly finalizers: readonly string[]
   readonly spec: ClusterSpec
   /** Fields that are not (yet) supported. The cluster is as if they were not there, and its status says so. */

@@ -2,6 +2,7 @@ import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textForm } from '../../../cluster/values.ts'
 import { readPreparedDatabases } from '../databases/prepared.ts'
 import { ROTATED_NAME_MAX, type RotationWay } from '../databases/rotation.ts'
+import { deletionAwaits } from '../deletion-guard.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
 import { DEFAULT_SETTINGS, type Settings } from '../settings.ts'
@@ -54,6 +55,7 @@ export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): 
       annotations: metadata.textMap('annotations') ?? {},
       labels: metadata.textMap('labels') ?? {},
       isDeleted: metadata.has('deletionTimestamp'),
+      deletionAwaits: deletionAwaits(object, settings),
       finalizers: metadata.texts('finalizers') ?? [],
       spec: understood,
       ignored: spec.unread(),
