@@ -34,7 +34,8 @@ function story(title: string, act: () => Promise<void>): void {
     } catch (error) {
       reason = 'a test before this one has failed'
       const logs = await Promise.all(hosts.all.map((host) => host.tryTo('journalctl -u matriarch -o cat | tail -n 15')))
-      throw new Error(logs.map(({ output }, i) => `${hosts.all[i]?.name}:\n${output}`).join('\n'), { cause: error })
+      const tails = logs.map(({ output }, i) => `${hosts.all[i]?.name}:\n${output}`)
+      throw new Error([String(error), ...tails].join('\n'), { cause: error })
     }
   })
 }
@@ -103,9 +104,10 @@ story('an upgrade replaces the agents, and every PostgreSQL runs on in its role'
   const [servers, agents] = [await ofEach(SERVER), await ofEach(AGENT)]
   for (const host of hosts.all) {
     await host.do('cat > new.deb', readFileSync(deb))
-    await until('fast failover is armed', HEAL_MS, async () =>
-      /fast failover(?: is|:) armed/i.test((await host.tryTo('matriarchctl status')).output),
-    )
+    await until('fast failover is armed', HEAL_MS, async () => {
+      assert.match((await host.tryTo('matriarchctl status')).output, /fast\s+failover\s+is\s+armed/)
+      return true
+    })
     await host.do('dpkg -i new.deb')
   }
   await streaming()
