@@ -84,6 +84,7 @@ const RULES: readonly (readonly [string, Rule])[] = [
   ['1.3 take writes the lock whoever has it', takeAnyway],
   ['1.3 release deletes only a lock of our own', releaseOwn],
   ['revocation frees the lock at once, and neither a rewrite nor a second revocation undoes that', revocationWins],
+  ['revocation succeeds before the watch has reported the rewritten leader key', revocationOutrunsWatch],
   ['revocation is refused after a rewrite, and after a renewal by a restarted agent', rewriteWins],
   ['revocation and rewrite at the same time: exactly one is done', revocationOrRewrite],
   ['1.7 the leader key expires a ttl after the last renewal, not before', lockExpiry],
@@ -523,6 +524,16 @@ async function revocationWins(world: World): Promise<void> {
   assert.equal((await a.rewriteLock(armed, budget())).kind, 'refused')
   assert.equal((await a.revokeLock('a', armed, budget())).kind, 'refused')
   assert.equal((await viewOf(b, budget())).leader?.name, 'b')
+}
+
+async function revocationOutrunsWatch(world: World): Promise<void> {
+  const { budget } = world
+  const [a, b] = await initialized(world)
+  for (let round = 0; round < 20; round++) {
+    value(await a.take(budget()))
+    value(await b.revokeLock('a', value(await a.rewriteLock(null, budget())), budget()))
+  }
+  assert.equal((await viewOf(b, budget())).leader, null)
 }
 
 async function rewriteWins(world: World): Promise<void> {

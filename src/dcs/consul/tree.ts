@@ -142,7 +142,8 @@ export class ConsulTree implements Tree {
   async #attempt(write: Write, conditions: readonly Condition[], budget: Budget): Promise<WriteOutcome> {
     const { gateway, prefix, member } = this.#parts
     const { key, to } = write
-    let known = this.copy
+    const cached = this.copy
+    let known = cached
     let frees = false
     let doubtful = false
     for (let round = 1; ; round += 1) {
@@ -191,7 +192,8 @@ export class ConsulTree implements Tree {
         member?.session.forget(id)
         continue
       }
-      if (texts.length > 0 && known !== null && known === this.copy && !isLast) {
+      // The version that stood for a text may have been outdated, also if the watch has replaced that copy by now.
+      if (texts.length > 0 && known !== null && (known === cached || known === this.copy) && !isLast) {
         known = null
         continue
       }
