@@ -26,7 +26,11 @@ export async function unlessDiskHangs<T>(
     const outcome = await Promise.race([ended, aborted(check.signal)]).finally(check.done)
     if (outcome !== null) return outcome
     if (probes.isDiskTestPending() && actions.running === null) {
-      actions.begin(longAction('wait-for-disk'), (cancel) => Promise.race([ended, aborted(cancel).then(abort)]))
+      actions.begin(longAction('wait-for-disk'), async (cancel) => {
+        await Promise.race([ended, aborted(cancel).then(abort)])
+        // A step that gave up while the disk still hangs counts as failed, so that the next attempt backs off.
+        return cancel.aborted || !probes.isDiskTestPending()
+      })
       return null
     }
     probes.testDisk()

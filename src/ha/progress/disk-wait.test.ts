@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LongActions } from '../long-action.ts'
+import { unlessDiskHangs } from './disk-wait.ts'
+
+for (const stillHangs of [true, false]) {
+  test(`a step that ends on a disk that ${stillHangs ? 'still hangs backs off' : 'is back wakes the loop at once'}`, async (t) => {
+    const pauses: number[] = []
+    const clock = {
+      now: () => 0,
+      sleep: async (ms: number) => void pauses.push(ms),
+      deadline: () => ({ signal: AbortSignal.abort(), done: () => {} }),
+    }
+    let [hangs, endStep, wake] = [true, () => {}, () => {}]
+    const woken = new Promise<void>((resolve) => (wake = resolve))
+    const step = new Promise<void>((resolve) => (endStep = resolve))
+    const actions = new LongActions(clock as never, wake, (_, error) => assert.ifError(error))
+    const probes = { read: () => ({ at: 0 }), isDiskTestPending: () => hangs }
+    assert.equal(await unlessDiskHangs({ clock, probes, actions, signal: t.signal } as never, () => step), null)
+    hangs = stillHangs
+    endStep()
+    await woken
+    assert.deepEqual(pauses, stillHangs ? [1000] : [])
+  })
+}
