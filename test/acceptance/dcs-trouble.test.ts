@@ -104,7 +104,8 @@ told("a full etcd is reported with etcd's own reason, in the log and by status, 
   try {
     await leader.sql('INSERT INTO orders VALUES (0)')
     await statusSays(/database space exceeded/)
-    assert.match(leader.logSince(), /ERROR.*database space exceeded/)
+    // The standby's cycle may have come first.
+    await until('the leader logs the reason', LIMIT_MS, () => /ERROR.*database space exceeded/.test(leader.logSince()))
   } finally {
     await alarm('DEACTIVATE')
   }
