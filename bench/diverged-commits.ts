@@ -1,7 +1,7 @@
-import { cutReplication, divergenceReport } from '../lab/divergence.ts'
-import type { ConfigDocument } from '../lab/member.ts'
-import { sleep, until } from '../lab/wait.ts'
-import { Writer } from '../lab/writer.ts'
+import { cutReplication, divergenceReport } from '../test/harness/divergence.ts'
+import type { ConfigDocument } from '../test/harness/member.ts'
+import { sleep, until } from '../test/harness/wait.ts'
+import { Writer } from '../test/harness/writer.ts'
 import { type Figures, HEAL_MS } from './probe.ts'
 import type { Bench, Scenario } from './scenarios.ts'
 

@@ -1,8 +1,8 @@
 import { randomInt } from 'node:crypto'
-import { longestGap } from '../lab/ledger.ts'
-import { type LinkFault, ReplicationLinks } from '../lab/replication-links.ts'
-import { sleep, until } from '../lab/wait.ts'
-import { Writer } from '../lab/writer.ts'
+import { longestGap } from '../test/harness/ledger.ts'
+import { type LinkFault, ReplicationLinks } from '../test/harness/replication-links.ts'
+import { sleep, until } from '../test/harness/wait.ts'
+import { Writer } from '../test/harness/writer.ts'
 import { type Figures, HEAL_MS } from './probe.ts'
 import type { Bench, Scenario } from './scenarios.ts'
 

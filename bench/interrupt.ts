@@ -1,5 +1,5 @@
-import type { Cluster } from '../lab/cluster.ts'
-import { processTree, serversBelow, signalAll } from '../lab/processes.ts'
+import type { Cluster } from '../test/harness/cluster.ts'
+import { processTree, serversBelow, signalAll } from '../test/harness/processes.ts'
 
 const INTERRUPTED = 130
 

@@ -1,8 +1,8 @@
-import type { Cluster } from '../lab/cluster.ts'
-import { dualWriteMs, longestGap } from '../lab/ledger.ts'
-import type { Member } from '../lab/member.ts'
-import { sleep, until } from '../lab/wait.ts'
-import { Writer } from '../lab/writer.ts'
+import type { Cluster } from '../test/harness/cluster.ts'
+import { dualWriteMs, longestGap } from '../test/harness/ledger.ts'
+import type { Member } from '../test/harness/member.ts'
+import { sleep, until } from '../test/harness/wait.ts'
+import { Writer } from '../test/harness/writer.ts'
 
 /** What one run of a scenario measured; the unit ends the name. */
 export type Figures = Readonly<Record<string, number>>

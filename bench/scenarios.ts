@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process'
-import type { Cluster } from '../lab/cluster.ts'
-import type { Timing } from '../lab/member.ts'
-import { processTitle, processTree, resourceUse } from '../lab/processes.ts'
-import type { StoreKind } from '../lab/store.ts'
-import { sleep, until } from '../lab/wait.ts'
+import type { Cluster } from '../test/harness/cluster.ts'
+import type { Timing } from '../test/harness/member.ts'
+import { processTitle, processTree, resourceUse } from '../test/harness/processes.ts'
+import type { StoreKind } from '../test/harness/store.ts'
+import { sleep, until } from '../test/harness/wait.ts'
 import { type Figures, HEAL_MS, type Probe, probe } from './probe.ts'
 
 export interface Bench {

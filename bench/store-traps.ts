@@ -1,7 +1,7 @@
-import type { ConsulStore } from '../lab/consul-store.ts'
-import { until } from '../lab/wait.ts'
-import { fakeTime, libraryOfFaketime, setWallClock } from '../lab/wall-clock.ts'
-import type { ZooKeeperStore } from '../lab/zookeeper-store.ts'
+import type { ConsulStore } from '../test/harness/consul-store.ts'
+import { until } from '../test/harness/wait.ts'
+import { fakeTime, libraryOfFaketime, setWallClock } from '../test/harness/wall-clock.ts'
+import type { ZooKeeperStore } from '../test/harness/zookeeper-store.ts'
 import { HEAL_MS, probe } from './probe.ts'
 import type { Scenario } from './scenarios.ts'
 

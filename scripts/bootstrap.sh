@@ -25,7 +25,7 @@ need_packages() {
 build() {
   local log file
   for file in "$@"; do
-    [ -e "$file" ] && [ -z "$(find src lab scripts/build.mjs package-lock.json -newer "$file" -print -quit)" ] && continue
+    [ -e "$file" ] && [ -z "$(find src test/harness scripts/build.mjs package-lock.json -newer "$file" -print -quit)" ] && continue
     log=$(node scripts/build.mjs "$@" 2>&1) || { say "$log"; die "the build failed"; }
     return 0
   done

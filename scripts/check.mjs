@@ -52,7 +52,7 @@ const GROUPS = 6
 const pureTests = () => grouped(tests('src').filter(needsNothing).filter(isPure), BUILT, GROUPS)
 const unitTests = () => [
   ...pureTests(),
-  ...['src', 'lab', 'bench', 'chaos', 'siege', 'test/house']
+  ...['src', 'test/harness', 'bench', 'test/chaos', 'test/security', 'test/repository']
     .flatMap(tests)
     .filter((file) => needsNothing(file) && !(file.startsWith(`${BUILT}/src/`) && isPure(file))),
 ]
@@ -92,7 +92,7 @@ const SUITES = [
     title: 'tests with an API server of Kubernetes, and acceptance tests on it',
     run: runKubernetes,
   },
-  { name: 'day-two', title: 'the operator: Helm chart, backups, clones, standby clusters, plugin', run: runDayTwo },
+  { name: 'operator', title: 'the operator: Helm chart, backups, clones, standby clusters, plugin', run: runOperator },
   { name: 'zookeeper', title: 'tests with ZooKeeper, and acceptance tests on it', run: runZooKeeper },
   { name: 'patroni', title: 'members of Patroni beside ours', run: runPatroni },
   { name: 'release', title: 'installation by npm, and a rolling upgrade from the last release', run: runRelease },
@@ -160,9 +160,9 @@ async function runKubernetes() {
 }
 
 /** What the chart makes; asked for by name, the stories with clusters too. */
-function runDayTwo() {
+function runOperator() {
   if (!hasApiServer()) return MISSING
-  const files = selected('day-two', (file) => file.endsWith('/chart.test.js'))
+  const files = selected('operator', (file) => file.endsWith('/chart.test.js'))
   return runTests(files, { limit: 60 * MINUTE, atOnce: 1 })
 }
 
@@ -404,7 +404,7 @@ function belongsTo(pid, directory) {
 }
 
 async function runSimulation() {
-  const counts = await runTests(tests('sim'), { limit: 6 * MINUTE, atOnce: 2 })
+  const counts = await runTests(tests('test/simulation'), { limit: 6 * MINUTE, atOnce: 2 })
   for (const [script, ...args] of [['sim'], ['sim-raft', '--seeds', '100']]) {
     const status = await run(process.execPath, [`.build/tools/${script}.mjs`, ...args], {}, 6 * MINUTE)
     counts[status === 0 ? 'passed' : 'failed'] += 1

@@ -4,7 +4,7 @@ import { globSources } from './sources.mjs'
 
 const bin = (name) => `node_modules/.bin/${name}`
 
-/** Stands for the compiled files of test/house/: in a fresh checkout there are none before the first check. */
+/** Stands for the compiled files of test/repository/: in a fresh checkout there are none before the first check. */
 const HOUSE_TESTS = Symbol('house tests')
 
 /** Each check: a name, and the command that fails when something is wrong. */
@@ -36,8 +36,8 @@ export function runLint() {
 
 /** Without any file `node --test` would look for tests everywhere and run them all. */
 function houseTests() {
-  const files = globSources('.build/all/test/house', '.test.js')
-  return files.length > 0 ? files : ['test/house is not compiled']
+  const files = globSources('.build/all/test/repository', '.test.js')
+  return files.length > 0 ? files : ['test/repository is not compiled']
 }
 
 function quietNpm() {

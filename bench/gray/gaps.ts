@@ -1,4 +1,4 @@
-import { OUTAGE_MS } from '../../chaos/outages.ts'
+import { OUTAGE_MS } from '../../test/chaos/outages.ts'
 
 export interface Gaps {
   readonly longestMs: number

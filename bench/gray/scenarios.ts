@@ -11,11 +11,11 @@ import {
   lockAgentOut,
   repeat,
   stallLogicalConsumer,
-} from '../../chaos/gray-faults.ts'
-import { armedPrimary } from '../../lab/fast-failover.ts'
-import { signalHost } from '../../lab/host-processes.ts'
-import type { Member } from '../../lab/member.ts'
-import { sleep } from '../../lab/wait.ts'
+} from '../../test/chaos/gray-faults.ts'
+import { armedPrimary } from '../../test/harness/fast-failover.ts'
+import { signalHost } from '../../test/harness/host-processes.ts'
+import type { Member } from '../../test/harness/member.ts'
+import { sleep } from '../../test/harness/wait.ts'
 import type { Scene, Setup } from './scene.ts'
 import { applicationAt } from './writers.ts'
 

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import { dirname, join } from 'node:path'
-import type { Machine } from '../../chaos/machine.ts'
-import { World } from '../../chaos/world.ts'
-import { type CtlResult, ctl } from '../../lab/ctl.ts'
-import type { ConfigDocument, Member } from '../../lab/member.ts'
-import { type Kind, Patroni } from '../../lab/patroni.ts'
-import { sleep, until } from '../../lab/wait.ts'
+import type { Machine } from '../../test/chaos/machine.ts'
+import { World } from '../../test/chaos/world.ts'
+import { type CtlResult, ctl } from '../../test/harness/ctl.ts'
+import type { ConfigDocument, Member } from '../../test/harness/member.ts'
+import { type Kind, Patroni } from '../../test/harness/patroni.ts'
+import { sleep, until } from '../../test/harness/wait.ts'
 import { Writers } from './writers.ts'
 
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 } as const

@@ -1,9 +1,9 @@
-import { isRefusal } from '../../chaos/follower.ts'
-import type { Acknowledged } from '../../chaos/history.ts'
-import { PLACE, placeOf } from '../../chaos/tables.ts'
-import type { Member } from '../../lab/member.ts'
-import { type ServerAddress, Session } from '../../lab/sql.ts'
-import { sleep } from '../../lab/wait.ts'
+import { isRefusal } from '../../test/chaos/follower.ts'
+import type { Acknowledged } from '../../test/chaos/history.ts'
+import { PLACE, placeOf } from '../../test/chaos/tables.ts'
+import type { Member } from '../../test/harness/member.ts'
+import { type ServerAddress, Session } from '../../test/harness/sql.ts'
+import { sleep } from '../../test/harness/wait.ts'
 
 export type ClientKind = 'open session' | 'new connection'
 

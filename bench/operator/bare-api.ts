@@ -2,9 +2,9 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { apiServerBinary, Kubernetes } from '../../lab/kubernetes.ts'
-import { defineKinds } from '../../lab/operator/operator-lab.ts'
-import { removeTree } from '../../lab/remove-tree.ts'
+import { apiServerBinary, Kubernetes } from '../../test/harness/kubernetes.ts'
+import { defineKinds } from '../../test/harness/operator/operator-lab.ts'
+import { removeTree } from '../../test/harness/remove-tree.ts'
 import { nameImage, startOperator } from './operator-process.ts'
 
 /** An API server and the operator, without controllers and nodes: no pod ever runs. */

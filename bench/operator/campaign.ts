@@ -1,5 +1,5 @@
-import { CLUSTERS, ManagedCluster } from '../../lab/operator/managed-cluster.ts'
-import { type OperatorLab, startOperatorLab } from '../../lab/operator/operator-lab.ts'
+import { CLUSTERS, ManagedCluster } from '../../test/harness/operator/managed-cluster.ts'
+import { type OperatorLab, startOperatorLab } from '../../test/harness/operator/operator-lab.ts'
 
 /** Prints a result. */
 export type Say = (line: string) => void

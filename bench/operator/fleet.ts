@@ -1,6 +1,6 @@
 import { once } from 'node:events'
-import { SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
-import { sleep, until } from '../../lab/wait.ts'
+import { SETTLE_MS } from '../../test/harness/operator/managed-cluster.ts'
+import { sleep, until } from '../../test/harness/wait.ts'
 import { withBareApi } from './bare-api.ts'
 import { type Say, secondsSince } from './campaign.ts'
 import { costOf, startOperator } from './operator-process.ts'

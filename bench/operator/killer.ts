@@ -1,8 +1,8 @@
 import type { ChildProcess } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
-import type { Kubernetes } from '../../lab/kubernetes.ts'
-import { TcpRelay } from '../../lab/tcp-relay.ts'
+import type { Kubernetes } from '../../test/harness/kubernetes.ts'
+import { TcpRelay } from '../../test/harness/tcp-relay.ts'
 import { nameImage, startOperator } from './operator-process.ts'
 
 /** About two looks at a cluster. */

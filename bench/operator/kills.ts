@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { ManagedCluster } from '../../lab/operator/managed-cluster.ts'
-import { kubectl, type OperatorLab } from '../../lab/operator/operator-lab.ts'
+import type { ManagedCluster } from '../../test/harness/operator/managed-cluster.ts'
+import { kubectl, type OperatorLab } from '../../test/harness/operator/operator-lab.ts'
 import { createOrders, type Say, withPods } from './campaign.ts'
 import { Killer } from './killer.ts'
 

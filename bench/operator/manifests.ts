@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { basename } from 'node:path'
-import { CLUSTERS, type ClusterObject, SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
-import { kubectl } from '../../lab/operator/operator-lab.ts'
-import { until } from '../../lab/wait.ts'
+import { CLUSTERS, type ClusterObject, SETTLE_MS } from '../../test/harness/operator/managed-cluster.ts'
+import { kubectl } from '../../test/harness/operator/operator-lab.ts'
+import { until } from '../../test/harness/wait.ts'
 import { withBareApi } from './bare-api.ts'
 import type { Say } from './campaign.ts'
 

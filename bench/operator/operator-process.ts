@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { type Kubernetes, NAMESPACE } from '../../lab/kubernetes.ts'
+import { type Kubernetes, NAMESPACE } from '../../test/harness/kubernetes.ts'
 
 /** Writes the settings that `startOperator` reads. */
 export async function nameImage(api: Kubernetes): Promise<void> {

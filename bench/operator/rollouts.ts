@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { Clients } from '../../lab/operator/clients.ts'
-import { SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
-import { kubectl } from '../../lab/operator/operator-lab.ts'
-import { until } from '../../lab/wait.ts'
+import { Clients } from '../../test/harness/operator/clients.ts'
+import { SETTLE_MS } from '../../test/harness/operator/managed-cluster.ts'
+import { kubectl } from '../../test/harness/operator/operator-lab.ts'
+import { until } from '../../test/harness/wait.ts'
 import { createOrders, type Say, secondsSince, withPods } from './campaign.ts'
 
 /** All settings have their defaults. */

@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
-import type { Kubernetes } from '../../lab/kubernetes.ts'
-import { type ClusterObject, isSettled, SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
-import { sleep, until } from '../../lab/wait.ts'
+import type { Kubernetes } from '../../test/harness/kubernetes.ts'
+import { type ClusterObject, isSettled, SETTLE_MS } from '../../test/harness/operator/managed-cluster.ts'
+import { sleep, until } from '../../test/harness/wait.ts'
 import { manifestOf } from './campaign.ts'
 
 /** A cluster of one member that is only a pod object and a REST server. This class also stands in for the controllers of Kubernetes. */

@@ -1,5 +1,5 @@
-import { HttpRelay, type Upstream } from '../../lab/http-relay.ts'
-import { TcpRelay } from '../../lab/tcp-relay.ts'
+import { HttpRelay, type Upstream } from '../../test/harness/http-relay.ts'
+import { TcpRelay } from '../../test/harness/tcp-relay.ts'
 
 /** Between one member and its store: passes everything on, and counts what the member asks for. */
 export interface RequestCounter {

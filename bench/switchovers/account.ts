@@ -1,4 +1,4 @@
-import type { ClientKind, CountingClients } from '../../lab/counting-clients.ts'
+import type { ClientKind, CountingClients } from '../../test/harness/counting-clients.ts'
 import type { Event } from './events.ts'
 
 export const KINDS: readonly ClientKind[] = ['keep', 'new', 'tx']

@@ -1,8 +1,8 @@
-import type { Cluster } from '../../lab/cluster.ts'
-import type { Member } from '../../lab/member.ts'
-import type { Pooler } from '../../lab/pooler.ts'
-import { Session } from '../../lab/sql.ts'
-import { sleep, until } from '../../lab/wait.ts'
+import type { Cluster } from '../../test/harness/cluster.ts'
+import type { Member } from '../../test/harness/member.ts'
+import type { Pooler } from '../../test/harness/pooler.ts'
+import { Session } from '../../test/harness/sql.ts'
+import { sleep, until } from '../../test/harness/wait.ts'
 
 /**
  * What happens to the primary, or to the router beside the pooler. `kill`: its server is killed; `lose`: the whole host is;

@@ -1,11 +1,11 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Cluster } from '../../lab/cluster.ts'
-import { SUPERUSER } from '../../lab/member.ts'
-import { freePorts } from '../../lab/ports.ts'
-import { type Program, startProgram } from '../../lab/processes.ts'
-import { query, type ServerAddress } from '../../lab/sql.ts'
-import { until } from '../../lab/wait.ts'
+import type { Cluster } from '../../test/harness/cluster.ts'
+import { SUPERUSER } from '../../test/harness/member.ts'
+import { freePorts } from '../../test/harness/ports.ts'
+import { type Program, startProgram } from '../../test/harness/processes.ts'
+import { query, type ServerAddress } from '../../test/harness/sql.ts'
+import { until } from '../../test/harness/wait.ts'
 
 /** Checks of the primary every 3 seconds, as the sample has them that comes with Patroni. */
 const PACE = 'inter 3s fall 3 rise 2 on-marked-down shutdown-sessions'

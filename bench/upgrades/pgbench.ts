@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { query, type ServerAddress } from '../../lab/sql.ts'
+import { query, type ServerAddress } from '../../test/harness/sql.ts'
 
 const LIMIT_MS = 300_000
 const SUMS = `SELECT (SELECT sum(abalance) FROM pgbench_accounts)::text AS accounts, (SELECT sum(tbalance) FROM pgbench_tellers)::text AS tellers,

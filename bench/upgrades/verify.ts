@@ -1,6 +1,6 @@
-import type { Member } from '../../lab/member.ts'
-import { query } from '../../lab/sql.ts'
-import type { UpgradeScene } from '../../lab/upgrade/scene.ts'
+import type { Member } from '../../test/harness/member.ts'
+import { query } from '../../test/harness/sql.ts'
+import type { UpgradeScene } from '../../test/harness/upgrade/scene.ts'
 
 const LIMIT_MS = 1_800_000
 

@@ -2,10 +2,10 @@ import { existsSync } from 'node:fs'
 import { chmod, readdir, rmdir } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy } from '../pg-tools/copy.ts'
+import { startIsolated, tablespaceObstacle } from '../pg-tools/isolation.ts'
 import type { Clock } from '../ports/clock.ts'
-import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy } from './copy.ts'
 import type { Backup } from './core/repository.ts'
-import { startIsolated, tablespaceObstacle } from './isolation.ts'
 import type { BackupTool, RecoveryEnd } from './tools/port.ts'
 
 export interface CopyRequest {

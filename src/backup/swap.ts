@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { copyFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { removeTree } from './copy.ts'
+import { removeTree } from '../pg-tools/copy.ts'
 import { tablespacesOf } from './make-copy.ts'
 import { newestHistoryFile, walFolder } from './timeline-files.ts'
 

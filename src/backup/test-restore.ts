@@ -1,11 +1,19 @@
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import {
+  askCopy,
+  type CopyPlace,
+  makeFolder,
+  removeTree,
+  roomObstacle,
+  stopCopy,
+  withSocketFolder,
+} from '../pg-tools/copy.ts'
+import { startIsolated, tablespaceObstacle } from '../pg-tools/isolation.ts'
+import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
-import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy, withSocketFolder } from './copy.ts'
 import type { Backup } from './core/repository.ts'
-import { startIsolated, tablespaceObstacle } from './isolation.ts'
-import { runTool } from './tool.ts'
 import type { BackupSource, BackupTool } from './tools/port.ts'
 
 export interface TestRestore {

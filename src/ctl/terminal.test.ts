@@ -3,12 +3,12 @@ import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
+import { prettyTable } from '../terminal/pretty.ts'
+import { CLEAR } from '../terminal/visible.ts'
 import { withProgress } from './progress.ts'
-import { prettyTable } from './table/pretty.ts'
 import { processTerminal, type Streams } from './term/process-terminal.ts'
 import { askInteger, askText, confirm } from './term/prompts.ts'
 import type { Terminal } from './term/terminal.ts'
-import { CLEAR } from './term/visible.ts'
 
 function piped(input: string): { readonly terminal: Terminal; readonly output: () => string } {
   const stdin = new PassThrough()

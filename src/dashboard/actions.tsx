@@ -1,5 +1,5 @@
-import { type Action, clusterActions, memberActions } from '../story/now/actions.ts'
-import type { ClusterState, MemberState } from '../story/now/state.ts'
+import { type Action, clusterActions, memberActions } from '../diagnostics/status/actions.ts'
+import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { ask, signIn } from './ask.ts'
 import { type Asked, change, current, type Model } from './model.ts'
 import { SignIn, signInFields, textOf } from './sign-in.tsx'

@@ -1,6 +1,6 @@
 import { bytesText, spanText } from '../cluster/quantities.ts'
-import type { ClusterState } from '../story/now/state.ts'
-import type { Stretch } from '../story/past/lanes.ts'
+import type { Stretch } from '../diagnostics/incidents/lanes.ts'
+import type { ClusterState } from '../diagnostics/status/state.ts'
 import { clock } from './clock.ts'
 import { DAY_MS } from './journals.ts'
 import type { Model } from './model.ts'

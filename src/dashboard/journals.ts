@@ -1,8 +1,8 @@
 import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
+import { laneOf } from '../diagnostics/incidents/lanes.ts'
+import { findStories } from '../diagnostics/incidents/stories.ts'
 import { parseRecord } from '../ports/journal-records.ts'
-import { type MemberJournal, mergedEvents } from '../story/past/events.ts'
-import { laneOf } from '../story/past/lanes.ts'
-import { findStories } from '../story/past/stories.ts'
 import { ask } from './ask.ts'
 import { change, current } from './model.ts'
 

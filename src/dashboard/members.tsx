@@ -1,6 +1,6 @@
 import { bytesText, spanText } from '../cluster/quantities.ts'
-import type { ClusterState, MemberState } from '../story/now/state.ts'
-import { type Placed, treesOf } from '../story/now/trees.ts'
+import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
+import { type Placed, treesOf } from '../diagnostics/status/trees.ts'
 import { MemberActions } from './actions.tsx'
 import type { Model } from './model.ts'
 

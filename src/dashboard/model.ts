@@ -1,8 +1,8 @@
+import type { Stretch } from '../diagnostics/incidents/lanes.ts'
+import type { Story } from '../diagnostics/incidents/story.ts'
+import type { Action } from '../diagnostics/status/actions.ts'
+import type { ClusterState } from '../diagnostics/status/state.ts'
 import type { Activity } from '../ports/activity.ts'
-import type { Action } from '../story/now/actions.ts'
-import type { ClusterState } from '../story/now/state.ts'
-import type { Stretch } from '../story/past/lanes.ts'
-import type { Story } from '../story/past/story.ts'
 
 /** What the page shows. */
 export interface Model {

@@ -1,4 +1,4 @@
-import { VERDICTS, type VerdictCode } from '../story/now/verdict.ts'
+import { VERDICTS, type VerdictCode } from '../diagnostics/status/verdict.ts'
 import type { Model } from './model.ts'
 
 /** A colour never stands alone: a sign goes with it. */

@@ -1,6 +1,6 @@
 import { parseJson } from '../cluster/json.ts'
-import { readState } from '../story/now/read-state.ts'
-import type { ClusterState } from '../story/now/state.ts'
+import { readState } from '../diagnostics/status/read-state.ts'
+import type { ClusterState } from '../diagnostics/status/state.ts'
 import { ask, BASE, follow } from './ask.ts'
 import { change, current } from './model.ts'
 

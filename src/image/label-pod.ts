@@ -1,5 +1,5 @@
-import { readApiServer } from '../dcs/kubernetes/credentials.ts'
 import { createHttpClient, type HttpClient } from '../http/client.ts'
+import { readApiServer } from '../kubernetes/credentials.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Environment } from './variables.ts'
 

@@ -1,6 +1,6 @@
-import { recoveryTime, strictRestoreCommand } from '../backup/core/recovery-settings.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
+import { recoveryTime, strictRestoreCommand } from '../pg-tools/recovery-settings.ts'
 import { readArchive } from './backups/archive.ts'
 import type { Archive, ArchiveRequest, Container } from './backups/place.ts'
 import type { WrittenFile } from './certificates.ts'

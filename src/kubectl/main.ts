@@ -1,6 +1,6 @@
-import { visible } from '../ctl/term/visible.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
+import { visible } from '../terminal/visible.ts'
 import { type CommandLine, parseCommandLine, USAGE } from './command-line.ts'
 import { backup, logs, promoteMember, promoteStandby, restart, status } from './commands.ts'
 import { Kubectl } from './kubectl.ts'

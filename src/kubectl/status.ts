@@ -1,9 +1,9 @@
 import { type JsonObject, parseJson } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
-import { ago, byteText } from '../ctl/backup-text.ts'
-import { prettyTable } from '../ctl/table/pretty.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
 import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { ago, byteText } from '../terminal/backup-text.ts'
+import { prettyTable } from '../terminal/pretty.ts'
 
 export interface StatusFacts {
   readonly cluster: JsonObject

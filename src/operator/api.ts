@@ -1,5 +1,5 @@
 import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
-import type { Gateway, Request } from '../dcs/http-gateway.ts'
+import type { Gateway, Request } from '../http/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 

@@ -137,3 +137,6 @@ export interface DcsTiming {
   readonly loopWaitMs: number
   readonly retryTimeoutMs: number
 }
+
+/** `persist`: try again, on other servers too, until the budget is spent. `once`: each server once at most. */
+export type Effort = 'persist' | 'once'

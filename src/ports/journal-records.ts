@@ -1,5 +1,5 @@
 import { isObject, type Json, parseJson } from '../cluster/json.ts'
-import type { CycleRecord, TimedEntry } from '../ports/journal.ts'
+import type { CycleRecord, TimedEntry } from './journal.ts'
 
 const KINDS: readonly TimedEntry['kind'][] = ['saw', 'asked', 'considered', 'decided', 'did']
 

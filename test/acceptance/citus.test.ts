@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { Formation, hasCitus } from '../../lab/formation.ts'
+import { Formation, hasCitus } from '../harness/formation.ts'
 import { formationStory, LIMIT_MS, open, order, seconds, switchOver, withClients } from '../support/formation.ts'
 import { testStore } from '../support/store.ts'
 

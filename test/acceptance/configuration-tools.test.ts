@@ -3,13 +3,13 @@ import { appendFileSync, mkdirSync, readFileSync, statSync, writeFileSync } from
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { stringify } from 'yaml'
-import { Cluster } from '../../lab/cluster.ts'
-import { agentCommand, ctl, run } from '../../lab/ctl.ts'
-import { type ConfigDocument, type Member, REPLICATION, SUPERUSER } from '../../lab/member.ts'
-import { asUser, giveTo, serverUser } from '../../lab/server-user.ts'
-import { until } from '../../lab/wait.ts'
 import type { JsonObject } from '../../src/cluster/json.ts'
 import { parseYaml } from '../../src/config/yaml.ts'
+import { Cluster } from '../harness/cluster.ts'
+import { agentCommand, ctl, run } from '../harness/ctl.ts'
+import { type ConfigDocument, type Member, REPLICATION, SUPERUSER } from '../harness/member.ts'
+import { asUser, giveTo, serverUser } from '../harness/server-user.ts'
+import { until } from '../harness/wait.ts'
 import { story, withLogs } from '../support/story.ts'
 
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }

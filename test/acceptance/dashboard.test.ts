@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
-import { Cluster } from '../../lab/cluster.ts'
-import type { Member } from '../../lab/member.ts'
+import { Cluster } from '../harness/cluster.ts'
+import type { Member } from '../harness/member.ts'
 import { story, withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 60_000

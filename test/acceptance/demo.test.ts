@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { serverUser } from '../../lab/server-user.ts'
-import { until } from '../../lab/wait.ts'
 import { leaseFilePath } from '../../src/fence/lease-place.ts'
+import { serverUser } from '../harness/server-user.ts'
+import { until } from '../harness/wait.ts'
 
 const LIMIT_MS = 120_000
 const PROGRAM = '.build/tools/demo.cjs'

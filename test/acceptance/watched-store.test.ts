@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
-import { Cluster } from '../../lab/cluster.ts'
-import { sleep, until } from '../../lab/wait.ts'
+import { Cluster } from '../harness/cluster.ts'
+import { sleep, until } from '../harness/wait.ts'
 import { testStore } from '../support/store.ts'
 import { story } from '../support/story.ts'
 

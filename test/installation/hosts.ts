@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { until } from '../../lab/wait.ts'
+import { until } from '../harness/wait.ts'
 
 /** A busy machine takes its time, and what hangs must not hold up the others for ever. */
 const BOOT_MS = 120_000

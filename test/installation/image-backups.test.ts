@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { after, before, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
-import { until } from '../../lab/wait.ts'
+import { until } from '../harness/wait.ts'
 import { archive, execute, first, log, prepare } from './containers.ts'
 import { type DebianHost, Hosts } from './hosts.ts'
 

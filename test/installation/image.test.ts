@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { until } from '../../lab/wait.ts'
+import { until } from '../harness/wait.ts'
 import { archive, execute, first, log, prepare } from './containers.ts'
 import { type DebianHost, Hosts } from './hosts.ts'
 

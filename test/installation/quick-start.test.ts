@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { parse } from 'yaml'
-import { until } from '../../lab/wait.ts'
+import { until } from '../harness/wait.ts'
 import { stepOf } from './documents.ts'
 import { type DebianHost, debian, Hosts } from './hosts.ts'
 

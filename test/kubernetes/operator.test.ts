@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { controllersBinary, NAMESPACE } from '../../lab/kubernetes.ts'
-import { Clients } from '../../lab/operator/clients.ts'
-import { CLUSTERS, ManagedCluster, SETTLE_MS } from '../../lab/operator/managed-cluster.ts'
-import { kubectl, type OperatorLab, startOperatorLab } from '../../lab/operator/operator-lab.ts'
-import type { List, PodObject } from '../../lab/pods/objects.ts'
-import { whyNoPods } from '../../lab/pods/permission.ts'
-import { until } from '../../lab/wait.ts'
+import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
+import { Clients } from '../harness/operator/clients.ts'
+import { CLUSTERS, ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
+import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import type { List, PodObject } from '../harness/pods/objects.ts'
+import { whyNoPods } from '../harness/pods/permission.ts'
+import { until } from '../harness/wait.ts'
 
 const skip =
   controllersBinary() === null

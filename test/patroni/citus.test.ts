@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { Formation, hasCitus } from '../../lab/formation.ts'
-import { Patroni } from '../../lab/patroni.ts'
+import { Formation, hasCitus } from '../harness/formation.ts'
+import { Patroni } from '../harness/patroni.ts'
 import { formationStory, LIMIT_MS, open, seconds, switchOver, withClients } from '../support/formation.ts'
 
 const skip = hasCitus() ? false : 'Citus is not installed'

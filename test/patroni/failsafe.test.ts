@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
-import { sleep, until } from '../../lab/wait.ts'
+import { sleep, until } from '../harness/wait.ts'
 import { assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { BOTH_KINDS, HEAL_MS, SHORT_LEASE, SideBySide } from '../support/side-by-side.ts'
 import { story } from '../support/story.ts'

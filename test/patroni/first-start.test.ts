@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Cluster } from '../../lab/cluster.ts'
+import type { Cluster } from '../harness/cluster.ts'
 import { assertNoBug } from '../support/looks.ts'
 import { HEAL_MS, SideBySide } from '../support/side-by-side.ts'
 

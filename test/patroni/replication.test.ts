@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { until } from '../../lab/wait.ts'
+import { until } from '../harness/wait.ts'
 import { assertNoBug, timeline } from '../support/looks.ts'
 import { BOTH_KINDS, HEAL_MS, SideBySide } from '../support/side-by-side.ts'
 import { testStore } from '../support/store.ts'

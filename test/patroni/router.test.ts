@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before } from 'node:test'
-import { CountingClients } from '../../lab/counting-clients.ts'
-import { Pooler } from '../../lab/pooler.ts'
-import { freePorts } from '../../lab/ports.ts'
+import { CountingClients } from '../harness/counting-clients.ts'
+import { Pooler } from '../harness/pooler.ts'
+import { freePorts } from '../harness/ports.ts'
 import { HEAL_MS, SHORT_LEASE, SideBySide } from '../support/side-by-side.ts'
 import { story } from '../support/story.ts'
 

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import type { Cluster } from '../../lab/cluster.ts'
-import { type Member, REPLICATION } from '../../lab/member.ts'
-import { serverUser } from '../../lab/server-user.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import { type Member, REPLICATION } from '../harness/member.ts'
+import { serverUser } from '../harness/server-user.ts'
 
 /** A base backup that starts on its own: the WAL it needs is in it. */
 export function takeBackup(cluster: Cluster, from: Member, folder: string): void {

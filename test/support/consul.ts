@@ -1,2 +1,2 @@
 /** For the tests of rooms that may not see the lab. */
-export { Consul, consulBinary } from '../../lab/consul.ts'
+export { Consul, consulBinary } from '../harness/consul.ts'

@@ -4,9 +4,9 @@ import http from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { freePorts } from '../../lab/ports.ts'
-import { isStopped } from '../../lab/processes.ts'
-import { until } from '../../lab/wait.ts'
+import { freePorts } from '../harness/ports.ts'
+import { isStopped } from '../harness/processes.ts'
+import { until } from '../harness/wait.ts'
 
 /** Files for a server that speaks TLS to its clients. */
 export interface ServerTls {

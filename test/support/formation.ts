@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { CountingClients } from '../../lab/counting-clients.ts'
-import { ctl } from '../../lab/ctl.ts'
-import type { Formation } from '../../lab/formation.ts'
-import { query } from '../../lab/sql.ts'
+import { CountingClients } from '../harness/counting-clients.ts'
+import { ctl } from '../harness/ctl.ts'
+import type { Formation } from '../harness/formation.ts'
+import { query } from '../harness/sql.ts'
 import { withLogs } from './story.ts'
 
 export const LIMIT_MS = 100_000

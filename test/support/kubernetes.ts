@@ -1,2 +1,2 @@
 /** For the tests of rooms that may not see the lab. */
-export { apiServerBinary, Kubernetes, NAMESPACE } from '../../lab/kubernetes.ts'
+export { apiServerBinary, Kubernetes, NAMESPACE } from '../harness/kubernetes.ts'

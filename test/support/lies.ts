@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import type { HttpRelay, Lie } from '../../lab/http-relay.ts'
-import type { TcpRelay } from '../../lab/tcp-relay.ts'
-import { until } from '../../lab/wait.ts'
 import type { Store } from '../../src/dcs/tree/store.ts'
+import type { HttpRelay, Lie } from '../harness/http-relay.ts'
+import type { TcpRelay } from '../harness/tcp-relay.ts'
+import { until } from '../harness/wait.ts'
 import { budget } from './real.ts'
 
 /** What a server that is ill, behind a broken proxy or too busy has been seen to answer. */

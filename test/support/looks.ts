@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import type { Cluster } from '../../lab/cluster.ts'
-import type { Account } from '../../lab/ledger.ts'
-import type { Member } from '../../lab/member.ts'
-import { until } from '../../lab/wait.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import type { Account } from '../harness/ledger.ts'
+import type { Member } from '../harness/member.ts'
+import { until } from '../harness/wait.ts'
 
 /** Every acknowledged row is there. */
 export function assertNothingLost(account: Account): void {

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Cluster } from '../../lab/cluster.ts'
-import type { ConfigDocument } from '../../lab/member.ts'
-import { giveTo, serverUser } from '../../lab/server-user.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import type { ConfigDocument } from '../harness/member.ts'
+import { giveTo, serverUser } from '../harness/server-user.ts'
 
 /** From which pgBackRest on a major version of PostgreSQL is known to it. */
 const KNOWS = [

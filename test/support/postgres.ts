@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { appendFile, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { freePorts } from '../../lab/ports.ts'
+import { freePorts } from '../harness/ports.ts'
 
 const exec = promisify(execFile)
 

@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Cluster } from '../../lab/cluster.ts'
-import type { ConfigDocument, Member } from '../../lab/member.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import type { ConfigDocument, Member } from '../harness/member.ts'
 
 /**
  * Gives a member its own folder of PostgreSQL's programs, in which one of them first runs some lines of bash; `real` is

@@ -3,12 +3,12 @@ import type { Budget } from '../../src/ports/clock.ts'
 import type { Log } from '../../src/ports/log.ts'
 import { systemClock } from '../../src/system/clock.ts'
 
-export { Disk } from '../../lab/disk.ts'
-export { ask } from '../../lab/http.ts'
-export { freePorts } from '../../lab/ports.ts'
-export { until } from '../../lab/wait.ts'
 export { systemClock } from '../../src/system/clock.ts'
 export { systemRandom } from '../../src/system/random.ts'
+export { Disk } from '../harness/disk.ts'
+export { ask } from '../harness/http.ts'
+export { freePorts } from '../harness/ports.ts'
+export { until } from '../harness/wait.ts'
 
 /** On the real clock. The timer keeps no test waiting. */
 export function budget(ms: number): Budget {

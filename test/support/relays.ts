@@ -1,3 +1,3 @@
 /** For the tests of rooms that may not see the lab. */
-export { HttpRelay } from '../../lab/http-relay.ts'
-export { TcpRelay } from '../../lab/tcp-relay.ts'
+export { HttpRelay } from '../harness/http-relay.ts'
+export { TcpRelay } from '../harness/tcp-relay.ts'

@@ -1,7 +1,7 @@
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Cluster } from '../../lab/cluster.ts'
-import { asUser, serverUser } from '../../lab/server-user.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import { asUser, serverUser } from '../harness/server-user.ts'
 
 /** A shell script of the user that leaves behind how it was called. */
 export interface Script {

@@ -1,4 +1,4 @@
-import { STORE_KINDS, type StoreKind } from '../../lab/store.ts'
+import { STORE_KINDS, type StoreKind } from '../harness/store.ts'
 
 /** The store that acceptance tests run on: `MATRIARCH_TEST_DCS=raft`, else `etcd3`. */
 export function testStore(): StoreKind {

@@ -1,5 +1,5 @@
 import { test } from 'node:test'
-import type { Cluster } from '../../lab/cluster.ts'
+import type { Cluster } from '../harness/cluster.ts'
 
 /** A case that hangs is a failure like any other. */
 const LIMIT_MS = 150_000

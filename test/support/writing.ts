@@ -1,7 +1,7 @@
-import type { Cluster } from '../../lab/cluster.ts'
-import { longestGap } from '../../lab/ledger.ts'
-import { sleep, until } from '../../lab/wait.ts'
-import { Writer } from '../../lab/writer.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import { longestGap } from '../harness/ledger.ts'
+import { sleep, until } from '../harness/wait.ts'
+import { Writer } from '../harness/writer.ts'
 
 /** Writes before and after an event, so that its effect shows. */
 const AROUND_MS = 700

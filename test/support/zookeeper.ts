@@ -1,2 +1,2 @@
 /** For the tests of rooms that may not see the lab. */
-export { ZooKeeperServer, zooKeeperJars } from '../../lab/zookeeper.ts'
+export { ZooKeeperServer, zooKeeperJars } from '../harness/zookeeper.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ctl } from '../../lab/ctl.ts'
-import { until } from '../../lab/wait.ts'
+import { ctl } from '../harness/ctl.ts'
+import { until } from '../harness/wait.ts'
 import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from './scene.ts'
 
 const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true } })

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
-import type { ClusterOptions } from '../../lab/cluster.ts'
-import type { CtlResult } from '../../lab/ctl.ts'
-import type { Member } from '../../lab/member.ts'
-import type { StoreKind } from '../../lab/store.ts'
-import { UpgradeScene } from '../../lab/upgrade/scene.ts'
+import type { ClusterOptions } from '../harness/cluster.ts'
+import type { CtlResult } from '../harness/ctl.ts'
+import type { Member } from '../harness/member.ts'
+import type { StoreKind } from '../harness/store.ts'
+import { UpgradeScene } from '../harness/upgrade/scene.ts'
 import { story, withLogs } from '../support/story.ts'
 
 /** Given by ./check, which says so where there is none. */

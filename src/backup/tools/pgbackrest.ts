@@ -1,7 +1,7 @@
 import { inOneLine } from '../../cluster/values.ts'
-import { escapeSetting, recoveryTime, strictRestoreCommand } from '../core/recovery-settings.ts'
+import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
+import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
-import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
 import {
   type BackupSource,
   type BackupTool,

@@ -1,6 +1,6 @@
 import type { BackupToolName, Retention } from '../../cluster/backup-plan.ts'
+import type { ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Backup, BackupType, Repository } from '../core/repository.ts'
-import type { ToolOutcome } from '../tool.ts'
 
 /** The server that a backup is made of, as the tool reaches it: by its socket, as the user of the agent. */
 export interface BackupSource {

@@ -2,7 +2,8 @@ import { appendFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Retention } from '../../cluster/backup-plan.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { printSettings, recoveryTime, strictRestoreCommand } from '../core/recovery-settings.ts'
+import { printSettings, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
+import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { type Backup, type BackupType, printTest } from '../core/repository.ts'
 import {
   backupNames,
@@ -12,7 +13,6 @@ import {
   type WalGRepository,
 } from '../core/wal-g-repository.ts'
 import { newestHistoryFile } from '../timeline-files.ts'
-import { runTool, type ToolOptions, type ToolOutcome } from '../tool.ts'
 import {
   type BackupSource,
   type BackupTool,

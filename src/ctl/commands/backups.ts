@@ -1,7 +1,8 @@
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
 import { lockOwner } from '../../cluster/view.ts'
-import { ago, byteText, shownMoment } from '../backup-text.ts'
+import { ago, byteText, shownMoment } from '../../terminal/backup-text.ts'
+import { prettyTable } from '../../terminal/pretty.ts'
 import { callMember, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, optional, withDefault } from '../cli/options.ts'
@@ -10,7 +11,6 @@ import { clusterName, readSnapshot } from '../reading.ts'
 import { leaderFirst } from '../roles.ts'
 import type { Session } from '../session.ts'
 import type { Group, Target } from '../snapshot.ts'
-import { prettyTable } from '../table/pretty.ts'
 
 export default defineCommand({
   description:

@@ -1,9 +1,9 @@
 import type { HistoryRecord } from '../../cluster/history.ts'
+import { type PrettyColumn, prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, withDefault } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
 import { FORMATS, printRecords, printTsv } from '../table/format.ts'
-import { type PrettyColumn, prettyTable } from '../table/pretty.ts'
 
 const COLUMNS: readonly PrettyColumn[] = [
   { header: 'TL', align: 'right' },

@@ -1,10 +1,10 @@
 import { later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
+import { prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional, word } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { RaftStatus, Session } from '../session.ts'
-import { prettyTable } from '../table/pretty.ts'
 
 /** Of one question, and of the whole change with all its steps. */
 const ASK_MS = 10_000

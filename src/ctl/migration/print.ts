@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import { prettyTable } from '../../terminal/pretty.ts'
 import type { Session } from '../session.ts'
-import { prettyTable } from '../table/pretty.ts'
 import type { MigratingMember } from './members.ts'
 import { type Destination, differences, type NextStep, protection, TITLES } from './plan.ts'
 

@@ -1,11 +1,11 @@
 import { bytesText, spanText } from '../../cluster/quantities.ts'
-import { withVerdict } from '../../story/now/problems.ts'
-import type { ClusterState, MemberState } from '../../story/now/state.ts'
-import { VERDICTS } from '../../story/now/verdict.ts'
-import { storyTitle } from '../../story/past/print.ts'
-import { reasonWords } from '../../story/past/reasons.ts'
-import type { Story } from '../../story/past/story.ts'
-import { displayWidth } from '../table/width.ts'
+import { storyTitle } from '../../diagnostics/incidents/print.ts'
+import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
+import type { Story } from '../../diagnostics/incidents/story.ts'
+import { withVerdict } from '../../diagnostics/status/problems.ts'
+import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
+import { VERDICTS } from '../../diagnostics/status/verdict.ts'
+import { displayWidth } from '../../terminal/width.ts'
 
 const WIDTH = 80
 const SIGNS = { error: '!', warning: '!', note: '-' } as const

@@ -1,4 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { type PrettyColumn, prettyTable } from '../../terminal/pretty.ts'
+import { displayWidth } from '../../terminal/width.ts'
 import type { Snapshot } from '../snapshot.ts'
 import { footer } from './footer.ts'
 import { type Format, printRecords, printTsv, yamlFlowText, yamlText } from './format.ts'
@@ -10,9 +12,7 @@ import {
   memberRecords,
   shortenedReasons,
 } from './member-columns.ts'
-import { type PrettyColumn, prettyTable } from './pretty.ts'
 import { replicationTree } from './tree.ts'
-import { displayWidth } from './width.ts'
 
 const RIGHT_ALIGNED: readonly ColumnName[] = ['Group', 'TL', 'Receive LSN', 'Receive Lag', 'Replay LSN', 'Replay Lag']
 

@@ -1,8 +1,8 @@
 import { openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { ReadStream } from 'node:tty'
+import { CLEAR, visible } from '../../terminal/visible.ts'
 import type { Terminal } from './terminal.ts'
-import { CLEAR, visible } from './visible.ts'
 
 export interface Streams {
   readonly input: ReadStream

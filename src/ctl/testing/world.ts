@@ -5,12 +5,12 @@ import type { Instant } from '../../cluster/time.ts'
 import { type ClusterView, viewFromKeys } from '../../cluster/view.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { DONE, type StoreOutcome } from '../../ports/dcs.ts'
+import { CLEAR } from '../../terminal/visible.ts'
 import { CtlError } from '../errors.ts'
 import { runProgram, type World } from '../program.ts'
 import type { MemberAnswer, MemberCall, RaftGroup } from '../session.ts'
 import type { Keywords, SqlClient } from '../sql/client.ts'
 import type { LocalAnswer, LocalRequest, TemporaryFile } from '../term/tools.ts'
-import { CLEAR } from '../term/visible.ts'
 
 /** Keys of a cluster relative to its tree, as text or as a document. */
 export type Keys = Readonly<Record<string, Json>>

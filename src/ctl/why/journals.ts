@@ -1,7 +1,7 @@
 import { isObject, type Json, parseJson } from '../../cluster/json.ts'
+import type { MemberJournal } from '../../diagnostics/incidents/events.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
 import { parseRecord } from '../../ports/journal-records.ts'
-import type { MemberJournal } from '../../story/past/events.ts'
 import { callAt, QUICK_MS } from '../calls.ts'
 import { withProgress } from '../progress.ts'
 import type { Session } from '../session.ts'

@@ -1,6 +1,6 @@
 import { parseJson } from '../../cluster/json.ts'
-import { readReport } from '../../story/now/report.ts'
-import { failoverWords, stallWords } from '../../story/now/stalls.ts'
+import { readReport } from '../../diagnostics/status/report.ts'
+import { failoverWords, stallWords } from '../../diagnostics/status/stalls.ts'
 import { callAt, QUICK_MS } from '../calls.ts'
 import type { Session } from '../session.ts'
 import type { MemberAddress } from './journals.ts'

@@ -1,4 +1,4 @@
-import { type Meaning, usualMeaning } from '../http-gateway.ts'
+import { type Meaning, usualMeaning } from '../../http/gateway.ts'
 
 /** What the texts mean that Consul says instead of a status of its own (spec dcs.md 3.4). */
 

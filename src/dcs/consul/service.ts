@@ -1,10 +1,10 @@
 import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { textForm } from '../../cluster/values.ts'
+import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import type { Gateway } from '../http-gateway.ts'
 import type { ServiceOptions } from './options.ts'
 
 interface Deps {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock as clock, LogBook } from '../../../test/support/real.ts'
 import { later } from '../../cluster/time.ts'
-import { type Answer, Gateway, NOWHERE, type Request } from '../http-gateway.ts'
+import { type Answer, Gateway, NOWHERE, type Request } from '../../http/gateway.ts'
 import { OwnSession } from './session.ts'
 
 test('a token that was refused for a while does not tie later sessions to the local agent', async (t) => {

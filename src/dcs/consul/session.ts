@@ -1,10 +1,10 @@
 import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { textForm } from '../../cluster/values.ts'
+import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { DcsTiming, Lease } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import type { Answer, Gateway } from '../http-gateway.ts'
 import { durationMs, leastTtlMs } from './errors.ts'
 
 export type SessionOutcome =

@@ -1,9 +1,9 @@
 import { after, before, describe } from 'node:test'
+import { storeContract } from '../../../test/support/dcs-contract.ts'
 import { type EtcdProcess, hasEtcd, startCluster } from '../../../test/support/etcd-process.ts'
 import { startedStore, TIMING } from '../../../test/support/etcd-store.ts'
 import { groupsContract } from '../../../test/support/groups-contract.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
-import { storeContract } from '../contract.ts'
 import type { Store } from '../tree/store.ts'
 
 const TTL_MS = 2000

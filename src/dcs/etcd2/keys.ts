@@ -1,6 +1,6 @@
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { type StoredValue, version } from '../../cluster/stored.ts'
-import type { Answer, Request } from '../http-gateway.ts'
+import type { Answer, Request } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition } from '../tree/tree.ts'
 

@@ -1,9 +1,9 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn, withoutDowngrade } from '../etcd/bootstrap.ts'
 import type { EtcdOptions } from '../etcd/options.ts'
-import type { Gateway } from '../http-gateway.ts'
 
 interface Deps {
   readonly bootstrap: BootstrapDeps

@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
-import type { Gateway } from '../http-gateway.ts'
 import type { Listing } from '../tree/cache.ts'
 import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
 import { pathOf, readListing, readNode, readVerdict } from './keys.ts'

@@ -1,8 +1,8 @@
 import { after } from 'node:test'
+import { storeContract } from '../../../test/support/dcs-contract.ts'
 import { startedStore, TIMING } from '../../../test/support/etcd-store.ts'
 import { FakeEtcd } from '../../../test/support/fake-etcd.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
-import { storeContract } from '../contract.ts'
 
 /** Against the pretended servers of the other tests: what those show holds only as far as they behave like etcd. */
 const servers: FakeEtcd[] = []

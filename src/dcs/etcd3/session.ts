@@ -1,7 +1,7 @@
 import type { Credentials } from '../../config/types.ts'
+import { atMost, divide, leastTryMs, timeLeftMs } from '../../http/budget.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { atMost, divide, leastTryMs, timeLeftMs } from '../budget.ts'
 import { type Connection, LOGIN_PATH } from './connection.ts'
 import { meaning, TEXT } from './errors.ts'
 import type { Topology } from './topology.ts'

@@ -1,10 +1,10 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { KEYS } from '../../cluster/view.ts'
+import { type Answer, messageOf, type Request } from '../../kubernetes/gateway.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import { holds } from '../tree/one-step.ts'
 import type { Beside, Write, WriteOutcome } from '../tree/tree.ts'
-import { type Answer, messageOf, type Request } from './gateway.ts'
 import { lockChanges } from './lock.ts'
 import {
   type AnnotationChanges,

@@ -1,7 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { type Gateway, messageOf } from '../../kubernetes/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { type Gateway, messageOf } from './gateway.ts'
 import type { Holder } from './lock.ts'
 import { type KubeObject, readObject } from './objects.ts'
 import type { KubernetesOptions } from './options.ts'

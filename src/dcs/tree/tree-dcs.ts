@@ -7,6 +7,7 @@ import type { StoredValue, Version } from '../../cluster/stored.ts'
 import { printSyncState } from '../../cluster/sync-state.ts'
 import { type ClusterView, KEYS, ViewReader, viewFromKeys } from '../../cluster/view.ts'
 import type { Budget } from '../../ports/clock.ts'
+import type { Effort } from '../../ports/dcs.ts'
 import {
   type DcsTiming,
   DONE,
@@ -21,7 +22,7 @@ import { LeaderKey } from './leader-key.ts'
 import { asRead, split } from './one-step.ts'
 import { sameContent } from './same-content.ts'
 import type { StartOutcome, Store, StoreIdentity } from './store.ts'
-import { ALWAYS, type Condition, type Effort, type Keys, type Tree, type Write, type WriteOutcome } from './tree.ts'
+import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOutcome } from './tree.ts'
 
 const NO_LOCK: StoreOutcome<never> = { kind: 'refused', reason: 'a client of the store takes no lock' }
 

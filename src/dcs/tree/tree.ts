@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import type { StoredValue, Version } from '../../cluster/stored.ts'
 import type { Budget } from '../../ports/clock.ts'
-import type { DcsTiming, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
+import type { DcsTiming, Effort, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { StartOutcome } from './store.ts'
 
 /**
@@ -94,9 +94,6 @@ export interface NewValue {
    */
   readonly onSession: boolean
 }
-
-/** `persist`: try again, on other servers too, until the budget is spent. `once`: each server once at most. */
-export type Effort = 'persist' | 'once'
 
 export type WriteOutcome =
   /** `version`: of what was written; `null` after a deletion. `lease`: of our session, where the key lives on it. */

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { runTool } from '../../backup/tool.ts'
+import { runTool } from '../../pg-tools/tool.ts'
 
 /** A major version of PostgreSQL on this host. */
 export interface Installation {

@@ -1,9 +1,9 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { askCopy, type CopyPlace, stopCopy } from '../../backup/copy.ts'
-import { runTool } from '../../backup/tool.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
+import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
+import { runTool } from '../../pg-tools/tool.ts'
 import type { Installation } from '../check/target.ts'
 
 export interface Conversion {

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { type CopyPlace, signalCopy } from '../../backup/copy.ts'
-import { runTool, type ToolOutcome } from '../../backup/tool.ts'
+import { type CopyPlace, signalCopy } from '../../pg-tools/copy.ts'
+import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 
 const START_MS = 600_000
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import type { Member } from '../../../lab/member.ts'
-import { query, Session } from '../../../lab/sql.ts'
-import type { UpgradeScene } from '../../../lab/upgrade/scene.ts'
-import { until } from '../../../lab/wait.ts'
+import type { Member } from '../../harness/member.ts'
+import { query, Session } from '../../harness/sql.ts'
+import type { UpgradeScene } from '../../harness/upgrade/scene.ts'
+import { until } from '../../harness/wait.ts'
 import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
 import { VARIETY } from '../variety.ts'
 

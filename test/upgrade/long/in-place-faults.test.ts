@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import type { CtlResult } from '../../../lab/ctl.ts'
-import type { Member } from '../../../lab/member.ts'
-import { signalAll } from '../../../lab/processes.ts'
-import { readyForUpgrade } from '../../../lab/upgrade/scene.ts'
-import { until } from '../../../lab/wait.ts'
+import type { CtlResult } from '../../harness/ctl.ts'
+import type { Member } from '../../harness/member.ts'
+import { signalAll } from '../../harness/processes.ts'
+import { readyForUpgrade } from '../../harness/upgrade/scene.ts'
+import { until } from '../../harness/wait.ts'
 import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from '../scene.ts'
 
 const told = stories({ members: ['db1', 'db2', 'db3'] })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { chmodSync } from 'node:fs'
-import { ctl } from '../../../lab/ctl.ts'
-import { query, Session } from '../../../lab/sql.ts'
-import { until } from '../../../lab/wait.ts'
+import { ctl } from '../../harness/ctl.ts'
+import { query, Session } from '../../harness/sql.ts'
+import { until } from '../../harness/wait.ts'
 import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
 
 const told = stories({ members: ['db1', 'db2'], dcs: { maximum_lag_on_failover: 1e9 } })

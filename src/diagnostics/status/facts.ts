@@ -1,0 +1,103 @@
+import type { Position, Verdict } from '../../cluster/journal-event.ts'
+import type { ProblemCode } from '../../cluster/member-problem.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { failoverPriority } from '../../cluster/tags.ts'
+import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
+import type { ServerRole } from '../../ports/postgres-recovery.ts'
+import { verdictWords } from '../incidents/step-words.ts'
+import type { MemberReport } from './report.ts'
+
+/** A member as it answered, or did not. */
+export interface SeenMember {
+  readonly name: string
+  readonly apiUrl: string | null
+  /** `null`: it did not answer. */
+  readonly report: MemberReport | null
+  readonly silentBecause: string | null
+  /** Since the last sign of its agent; `null`: not known. */
+  readonly silentForMs: number | null
+  /** The silence counts from the first question, because nothing tells when it began. */
+  readonly maySilenceBeLonger?: boolean
+}
+
+/** A member that could take over, or could not: by the rules of the election itself. */
+export interface Candidate {
+  readonly member: string
+  readonly verdict: Verdict
+  readonly detail?: Position
+}
+
+/** Everything that one member, the teller, knows about the cluster in one moment. */
+export interface ClusterFacts {
+  /** Milliseconds since 1970, by the clock of the teller. */
+  readonly at: number
+  readonly teller: string
+  readonly scope: string
+  /** As the store showed the cluster last. */
+  readonly view: ClusterView
+  readonly settings: ClusterSettings
+  /** How old that view is. */
+  readonly storeHeardMsAgo: number
+  /** By name. */
+  readonly members: readonly SeenMember[]
+  readonly candidates: readonly Candidate[]
+  /** What the PostgreSQL of the lock's owner says, where its agent says nothing; `null`: it was not asked. */
+  readonly silentOwner: ServerRole | null
+}
+
+export type HeardMember = SeenMember & { readonly report: MemberReport }
+
+export function heardMembers({ members }: ClusterFacts): readonly HeardMember[] {
+  return members.filter((member): member is HeardMember => member.report !== null)
+}
+
+/** It has the lock by its own word; members with another agent do not say, and are believed to have what the store says. */
+export function leads(facts: ClusterFacts, { name, report }: HeardMember): boolean {
+  if (report.holdsLock !== null) return report.holdsLock
+  return lockOwner(facts.view) === name && (report.role === 'primary' || report.role === 'standby_leader')
+}
+
+export function leaderOf(facts: ClusterFacts): HeardMember | null {
+  return heardMembers(facts).find((member) => leads(facts, member)) ?? null
+}
+
+/** Its server runs and is no standby. */
+export function isPrimary({ report }: HeardMember): boolean {
+  return report.state === 'running' && report.inRecovery === false
+}
+
+/**
+ * Whether the view of a member is as new as views are while the store answers. Where it does not say, the teller's view counts.
+ * @param name the teller where absent
+ */
+export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
+  const report = facts.members.find((member) => member.name === name)?.report
+  const heardMsAgo = (name === facts.teller ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
+  return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
+}
+
+/** What keeps a member from taking the lock even if it wins the election. Failing writes at one member, as in a full DCS, count for all. */
+function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
+  const reporters = (code: ProblemCode): readonly string[] =>
+    members.filter(({ report }) => report?.problems.some((one) => one.code === code)).map(({ name }) => name)
+  if (reporters('dcs_write_fails').length > 0) return 'needs a DCS that accepts writes'
+  return reporters('dcs_outdated').includes(member) ? 'has found the DCS outdated' : null
+}
+
+/** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
+export function candidateWords({ members }: ClusterFacts, { member, verdict, detail }: Candidate): string {
+  if (verdict === 'fit') return dcsObstacle(members, member) ?? verdictWords({ verdict })
+  const report = members.find(({ name }) => name === member)?.report
+  if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
+  return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
+}
+
+/** Members that could take over now, the best first. */
+export function successors({ candidates, members, view }: ClusterFacts): readonly string[] {
+  const lsnOf = (name: string): number => members.find((member) => member.name === name)?.report?.lsn ?? 0
+  const priorityOf = (name: string): number => failoverPriority(memberNamed(view, name)?.data.tags ?? {})
+  const fit = candidates
+    .filter(({ member, verdict }) => verdict === 'fit' && dcsObstacle(members, member) === null)
+    .map(({ member }) => member)
+  return fit.sort((a, b) => lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a))
+}

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Clock } from '../ports/clock.ts'
+import type { HttpClient } from './client.ts'
+import { Gateway } from './gateway.ts'
+
+test('a request that is repeated because a kept connection broke may have been carried out the first time', async () => {
+  const answers = [
+    { kind: 'failed', reason: 'read ECONNRESET', sent: true, stale: true },
+    { kind: 'response', status: 200, headers: {}, body: 'false' },
+  ]
+  const http = { request: async () => answers.shift() } as unknown as HttpClient
+  const gateway = new Gateway(
+    { http, endpoints: ['http://127.0.0.1:1'], headers: {}, query: {} },
+    {
+      clock: { now: () => 0 } as unknown as Clock,
+      random: { next: () => 0 },
+      log: { debug() {}, info() {}, warning() {}, error() {}, critical() {} },
+      timing: () => ({ ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }),
+    },
+  )
+  const budget = { deadline: 5000, signal: new AbortController().signal } as unknown as Parameters<Gateway['call']>[1]
+  const answer = await gateway.call({ method: 'PUT', path: '/v1/txn' }, budget, 'once')
+  assert.deepEqual([answer.kind, answer.doubtful], ['answer', true])
+})

@@ -1,0 +1,224 @@
+import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import type { Budget, Clock, Random } from '../ports/clock.ts'
+import type { DcsTiming, Effort } from '../ports/dcs.ts'
+import type { Log } from '../ports/log.ts'
+import { atMost, divide, leastTryMs, Pauses, timeLeftMs } from './budget.ts'
+import type { HttpClient, HttpHeaders, HttpRequest, HttpStream } from './client.ts'
+
+/** One request to whichever server answers. The path begins with a slash. */
+export interface Request {
+  readonly method: HttpRequest['method']
+  readonly path: string
+  readonly query?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: string
+}
+
+/** `doubtful`: an earlier attempt got no clear answer, and may have been carried out or may still be. */
+export type Answer =
+  | {
+      readonly kind: 'answer'
+      readonly status: number
+      readonly headers: HttpHeaders
+      readonly body: string
+      /** Before the request that was answered left. */
+      readonly sentAt: Instant
+      readonly doubtful: boolean
+    }
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
+
+export interface Access {
+  readonly http: HttpClient
+  /** URLs without a path. */
+  readonly endpoints: readonly string[]
+  /** Sent with each request. */
+  readonly headers: Readonly<Record<string, string>>
+  readonly query: Readonly<Record<string, string>>
+}
+
+/**
+ * What an answer says about its request. `settled`: this is the answer. `not-now`: nothing was looked at, and another attempt may be
+ * successful. `unclear`: the request may have been carried out, or may still be.
+ */
+export type Meaning = 'settled' | 'not-now' | 'unclear'
+
+/** Where the store has no rules of its own. */
+export function usualMeaning({ status }: Pick<HttpAnswer, 'status'>): Meaning {
+  if (status === 429) return 'not-now'
+  return status >= 500 ? 'unclear' : 'settled'
+}
+
+interface HttpAnswer {
+  readonly status: number
+  readonly headers: HttpHeaders
+  readonly body: string
+}
+
+interface Deps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+  readonly timing: () => DcsTiming
+  readonly meaning?: (answer: HttpAnswer) => Meaning
+  /** Brings `access` up to date before each round of attempts, for a store whose credentials are replaced while we run. @returns why it cannot */
+  readonly refresh?: (budget: Budget) => Promise<string | null>
+}
+
+const NOWHERE_TO_GO = { kind: 'failed', reason: 'no server is known', sent: false, stale: false } as const
+
+/** Before it is known where the servers are. */
+export const NOWHERE: Access = {
+  http: { request: async () => NOWHERE_TO_GO, stream: async () => NOWHERE_TO_GO, close() {} },
+  endpoints: [],
+  headers: {},
+  query: {},
+}
+
+/** `waitMs`: for so long the server wants to be left alone. */
+type Lost = Extract<Answer, { readonly kind: 'unreachable' }> & { readonly waitMs: number }
+type Attempt = Extract<Answer, { readonly kind: 'answer' }> | Lost
+
+/** All keys of a cluster and whatever lies beside them. */
+const LONGEST_ANSWER = 64 * 1024 * 1024
+const REPEAT_COMPLAINT_MS = 10_000
+
+/**
+ * Requests to a store that speaks HTTP: the next of its servers when one fails, again after a pause, within one budget
+ * (spec dcs.md 1.6).
+ */
+export class Gateway {
+  /** Replaced when the configuration is read again. */
+  access: Access
+  /** No server has answered a call: what is believed about the store may be outdated. */
+  failedHard: () => void = () => {}
+  /** A call was answered by another server than the last one that was asked before. */
+  movedOn: () => void = () => {}
+  readonly #deps: Deps
+  #current = 0
+  #complaint: { readonly text: string; readonly at: Instant } | null = null
+
+  constructor(access: Access, deps: Deps) {
+    this.access = access
+    this.#deps = deps
+  }
+
+  /** The servers are these now; the one in use stays so while it is among them, else chance chooses. */
+  setEndpoints(endpoints: readonly string[]): void {
+    const at = endpoints.indexOf(this.#endpoint)
+    this.#current = at >= 0 ? at : Math.floor(this.#deps.random.next() * endpoints.length)
+    this.access = { ...this.access, endpoints }
+  }
+
+  get #endpoint(): string {
+    const { endpoints } = this.access
+    return endpoints[this.#current % endpoints.length] ?? ''
+  }
+
+  async call(request: Request, budget: Budget, effort: Effort): Promise<Answer> {
+    const { clock, random, timing, refresh } = this.#deps
+    const pauses = new Pauses(random)
+    const before = this.#endpoint
+    let doubtful = false
+    let reason = 'no time left'
+    for (;;) {
+      reason = (await refresh?.(budget)) ?? reason
+      const { endpoints } = this.access
+      const division = divide(timeLeftMs(clock, budget), endpoints.length, leastTryMs(timing().retryTimeoutMs))
+      let waitMs = 0
+      for (let i = 0; i < (division?.endpoints ?? 0) && timeLeftMs(clock, budget) > 0; i += 1) {
+        const limits = { ...atMost(clock, budget, division?.perTryMs ?? 0), connectMs: division?.connectMs ?? 0 }
+        const attempt = await this.#try(request, limits)
+        if (attempt.kind === 'answer') {
+          if (this.#endpoint !== before) this.movedOn()
+          return { ...attempt, doubtful: doubtful || attempt.doubtful }
+        }
+        doubtful ||= attempt.doubtful
+        ;({ reason } = attempt)
+        waitMs = Math.max(waitMs, attempt.waitMs)
+        if (budget.signal.aborted) break
+        this.#current += 1
+      }
+      // A server that names a time wants to be left alone for so long.
+      const pauseMs = Math.max(waitMs, pauses.next())
+      if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
+      await clock.sleep(pauseMs, budget.signal)
+    }
+    // A caller who no longer wants to know says nothing about the store.
+    if (!budget.signal.aborted || clock.now() >= budget.deadline) this.failedHard()
+    return { kind: 'unreachable', reason, doubtful }
+  }
+
+  /** A request that may wait at the server for as long as the budget says; one attempt. */
+  async wait(request: Request, budget: Budget): Promise<Answer> {
+    const limits = { ...budget, connectMs: this.#deps.timing().retryTimeoutMs }
+    const attempt = await this.#try(request, limits)
+    if (attempt.kind === 'unreachable' && !budget.signal.aborted) this.#current += 1
+    return attempt
+  }
+
+  /** An answer that goes on until the signal ends it; one attempt. @returns why there is none */
+  async stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {
+    const { clock, timing, refresh } = this.#deps
+    const { retryTimeoutMs } = timing()
+    const budget = { deadline: later(clock.now(), retryTimeoutMs), signal }
+    const trouble = await refresh?.(budget)
+    if (trouble) return trouble
+    const endpoint = this.#endpoint
+    const stream = await this.access.http.stream(this.#sent(request), { ...budget, connectMs: retryTimeoutMs })
+    if (stream.kind === 'stream' && stream.status === 200) return stream
+    this.#current += 1
+    if (stream.kind === 'failed') return `${endpoint}: ${stream.reason}`
+    stream.close()
+    this.#deps.meaning?.({ status: stream.status, headers: stream.headers, body: '' })
+    return `${endpoint}: the watch was answered with status ${stream.status}`
+  }
+
+  async #try(request: Request, limits: Budget & { readonly connectMs: number }): Promise<Attempt> {
+    const { clock, meaning = usualMeaning } = this.#deps
+    const endpoint = this.#endpoint
+    const sent = this.#sent(request)
+    // A kept connection that breaks may have brought the request to the server all the same.
+    let doubtful = false
+    for (;;) {
+      const sentAt = clock.now()
+      const response = await this.access.http.request(sent, { ...limits, maxBodyBytes: LONGEST_ANSWER })
+      if (response.kind === 'failed') {
+        doubtful ||= response.sent
+        if (response.stale && timeLeftMs(clock, limits) > 0) continue
+        return this.#lost(endpoint, response.reason, { doubtful, waitMs: 0 })
+      }
+      const { status, headers, body } = response
+      const says = meaning(response)
+      if (says === 'settled') return { kind: 'answer', status, headers, body, sentAt, doubtful }
+      const wait = headers['retry-after'] ?? ''
+      return this.#lost(endpoint, `status ${status} ${body.slice(0, 200)}`.trim(), {
+        doubtful: doubtful || says === 'unclear',
+        waitMs: /^\d{1,6}$/.test(wait) ? Number(wait) * 1000 : 0,
+      })
+    }
+  }
+
+  #sent({ method, path, query, headers, body }: Request): HttpRequest {
+    const all = new URLSearchParams({ ...this.access.query, ...query })
+    return {
+      method,
+      url: `${this.#endpoint}${path}${all.size > 0 ? `?${all.toString()}` : ''}`,
+      headers: { ...this.access.headers, ...headers },
+      ...(body === undefined ? {} : { body }),
+    }
+  }
+
+  /** While a server stays away it is mentioned now and then, not with each attempt. */
+  #lost(endpoint: string, cause: string, more: Pick<Lost, 'doubtful' | 'waitMs'>): Lost {
+    const { clock, log } = this.#deps
+    const reason = `${endpoint}: ${cause}`
+    const text = `Request to server ${endpoint} failed: ${cause}`
+    const isOld = this.#complaint?.text === text && elapsedMs(this.#complaint.at, clock.now()) < REPEAT_COMPLAINT_MS
+    if (isOld) log.debug(text)
+    else {
+      this.#complaint = { text, at: clock.now() }
+      log.warning(text)
+    }
+    return { kind: 'unreachable', reason, ...more }
+  }
+}

@@ -1,0 +1,113 @@
+import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
+import { createHttpClient, type HttpClient } from '../http/client.ts'
+import type { Access } from '../http/gateway.ts'
+import type { Budget, Clock } from '../ports/clock.ts'
+import type { Log } from '../ports/log.ts'
+import type { ApiServer } from './credentials.ts'
+
+interface Deps {
+  readonly clock: Clock
+  readonly log: Log
+  readonly userAgent: string
+  readonly read: () => ApiServer | string
+  /** Ask the API servers themselves rather than the Service before them. */
+  readonly bypass: boolean
+  readonly closing: AbortSignal
+}
+
+/** Tokens are replaced by the kubelet when four fifths of their time are over: there are minutes to notice it. */
+const READ_AGAIN_MS = 60_000
+const STILL_USED_MS = 60_000
+
+/** Where the API is: files with credentials and the list of its servers are read again now and then. */
+export class Connection {
+  readonly #deps: Deps
+  #server: ApiServer | null = null
+  #http: HttpClient | null = null
+  #readAt: Instant = LONG_AGO
+  #direct: readonly string[] = []
+  #bypass: boolean
+
+  constructor(deps: Deps) {
+    this.#deps = deps
+    this.#bypass = deps.bypass
+  }
+
+  /** @returns why there is no access */
+  async access(budget: Budget): Promise<Access | string> {
+    const { clock, log } = this.#deps
+    if (elapsedMs(this.#readAt, clock.now()) >= READ_AGAIN_MS) {
+      const read = this.#deps.read()
+      if (typeof read !== 'string') this.#take(read)
+      else if (this.#server === null) return read
+      else log.warning(`Credentials for Kubernetes cannot be read again, those from before stay: ${read}`)
+      this.#readAt = clock.now()
+      if (this.#bypass) await this.#findServers(budget)
+    }
+    if (!this.#server || !this.#http) return 'no API server is known'
+    const endpoints = this.#direct.length > 0 ? this.#direct : [this.#server.url]
+    const { authorization } = this.#server
+    return { endpoints, http: this.#http, headers: authorization === null ? {} : { authorization }, query: {} }
+  }
+
+  /** Credentials were refused, or a server is gone: the next request reads everything again. */
+  doubt(): void {
+    this.#readAt = LONG_AGO
+  }
+
+  close(): void {
+    this.#http?.close()
+  }
+
+  #take(server: ApiServer): void {
+    const isSame = this.#server !== null && JSON.stringify(this.#server.tls) === JSON.stringify(server.tls)
+    this.#server = server
+    if (isSame) return
+    const { clock, userAgent, closing } = this.#deps
+    const before = this.#http
+    // Of API servers that are asked by their addresses the certificate is checked, but not the name in it.
+    const name = this.#bypass ? { checkServerIdentity: () => undefined } : {}
+    const tls = () => ({ kind: 'tls', settings: { ...server.tls, ...name } }) as const
+    this.#http = createHttpClient({ tls, userAgent }, clock)
+    // Requests under way end by themselves.
+    if (before) void clock.sleep(STILL_USED_MS, closing).then(() => before.close())
+  }
+
+  /** The addresses behind the Service `kubernetes`; where they are not told, the Service does as well. */
+  async #findServers(budget: Budget): Promise<void> {
+    if (!this.#server || !this.#http) return
+    const { url, authorization } = this.#server
+    const request = {
+      method: 'GET',
+      url: `${url}/api/v1/namespaces/default/endpoints/kubernetes`,
+      headers: authorization === null ? {} : { authorization },
+    } as const
+    const response = await this.#http.request(request, budget)
+    if (response.kind === 'failed') return
+    if (response.status === 403) {
+      this.#bypass = false
+      this.#deps.log.warning(
+        'kubernetes.bypass_api_service is ignored: the service account may not get the Endpoints kubernetes in default',
+      )
+    }
+    if (response.status === 200) this.#direct = serversIn(parseJson(response.body))
+  }
+}
+
+function serversIn(document: Json | undefined): readonly string[] {
+  return listIn(document, 'subsets').flatMap((subset) => {
+    const port = listIn(subset, 'ports').find((one) => isObject(one) && one['name'] === 'https')
+    if (!isObject(port) || typeof port['port'] !== 'number') return []
+    const number = port['port']
+    return listIn(subset, 'addresses').flatMap((address) => {
+      const ip = isObject(address) ? address['ip'] : undefined
+      return typeof ip === 'string' ? [`https://${ip.includes(':') ? `[${ip}]` : ip}:${number}`] : []
+    })
+  })
+}
+
+function listIn(value: Json | undefined, key: string): readonly Json[] {
+  const list = isObject(value) ? value[key] : undefined
+  return Array.isArray(list) ? (list as readonly Json[]) : []
+}

@@ -1,0 +1,74 @@
+import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import type { HttpRequest, HttpStream } from '../http/client.ts'
+import { type Gateway as HttpGateway, type Meaning, type Request as Sent, usualMeaning } from '../http/gateway.ts'
+import type { Budget } from '../ports/clock.ts'
+import type { Effort } from '../ports/dcs.ts'
+
+export interface Request {
+  readonly method: HttpRequest['method']
+  readonly path: string
+  readonly query?: Readonly<Record<string, string>>
+  readonly body?: Json
+  /** Only the metadata of the objects, as each or as a list. */
+  readonly metadata?: 'PartialObjectMetadata' | 'PartialObjectMetadataList'
+}
+
+/** `doubtful`: an attempt got no clear answer, and may have been carried out or may still be. */
+export type Answer =
+  | {
+      readonly kind: 'answer'
+      readonly status: number
+      readonly document: Json | undefined
+      readonly doubtful: boolean
+    }
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
+
+/** What the API of Kubernetes expects and answers, over the loop that all stores with HTTP have. */
+export class Gateway {
+  readonly #http: HttpGateway
+
+  constructor(http: HttpGateway) {
+    this.#http = http
+  }
+
+  async call(request: Request, budget: Budget, effort: Effort): Promise<Answer> {
+    const answer = await this.#http.call(inHttp(request), budget, effort)
+    if (answer.kind === 'unreachable') return answer
+    const { status, body, doubtful } = answer
+    return { kind: 'answer', status, document: parseJson(body), doubtful }
+  }
+
+  stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {
+    return this.#http.stream(inHttp(request), signal)
+  }
+}
+
+/** 401: the token may have been replaced a moment ago. A server that names a time wants to be asked again, whatever it says. */
+export function meaningOf(
+  answer: Parameters<typeof usualMeaning>[0] & { readonly headers: Readonly<Record<string, string | undefined>> },
+  retriable: readonly number[],
+): Meaning {
+  if (answer.status === 401) return 'not-now'
+  const usual = usualMeaning(answer)
+  if (usual !== 'settled') return usual
+  return retriable.includes(answer.status) || answer.headers['retry-after'] !== undefined ? 'unclear' : 'settled'
+}
+
+/** What an error of the API says for people. */
+export function messageOf(document: Json | undefined): string {
+  const message = isObject(document) ? document['message'] : undefined
+  return typeof message === 'string' ? message.slice(0, 300) : ''
+}
+
+function inHttp({ method, path, query, body, metadata }: Request): Sent {
+  const accept =
+    metadata === undefined ? 'application/json' : `application/json;as=${metadata};g=meta.k8s.io;v=v1,application/json`
+  const type = method === 'PATCH' ? 'application/strategic-merge-patch+json' : 'application/json'
+  return {
+    method,
+    path,
+    ...(query ? { query } : {}),
+    headers: { accept, ...(body === undefined ? {} : { 'content-type': type }) },
+    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+  }
+}

@@ -1,0 +1,175 @@
+import { readFileSync } from 'node:fs'
+import { appendFile, mkdir, mkdtemp, readFile, rm, statfs, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { bytesText } from '../cluster/quantities.ts'
+import { inOneLine } from '../cluster/values.ts'
+import type { Clock } from '../ports/clock.ts'
+import { ensureAccessRule } from './copy-access.ts'
+import { printSettings } from './recovery-settings.ts'
+import { runTool } from './tool.ts'
+
+/** A restored data directory and the server that is started on it. It archives nothing, and follows nobody. */
+export interface CopyPlace {
+  readonly dataDir: string
+  /** Where the programs of PostgreSQL are. */
+  readonly binDir: string
+  readonly port: string
+  readonly socketDir: string
+  /** Empty: by the socket only. */
+  readonly listen: string
+  /** `null`: that of the copied cluster. */
+  readonly accessFile: string | null
+  readonly logFile: string
+}
+
+const POLL_MS = 100
+const TOOL_LIMIT_MS = 60_000
+/** Recovery writes WAL, and recycles it. */
+const ROOM_FOR_WAL = 256 * 1024 * 1024
+
+/** @returns why there is no room for the backup at that place; `null`: there is */
+export async function roomObstacle({ bytes }: { readonly bytes: number }, dataDir: string): Promise<string | null> {
+  let folder = dirname(dataDir)
+  for (;;) {
+    const found = await statfs(folder).catch(() => null)
+    if (found) {
+      const free = found.bavail * found.bsize
+      const wanted = bytes + ROOM_FOR_WAL
+      return free >= wanted ? null : `${folder} has ${bytesText(free)} free, the copy takes ${bytesText(wanted)}`
+    }
+    if (folder === dirname(folder)) return `${dataDir}: there is no such disk`
+    folder = dirname(folder)
+  }
+}
+
+/**
+ * Starts the server and waits until recovery has ended.
+ * @returns why it did not come up; `null`: it takes connections
+ */
+export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
+  const { dataDir, binDir, logFile } = place
+  await writeSettings(place)
+  const words = ['-D', dataDir, '-l', logFile, '-w', '-t', '3600', '-o', '-c hot_standby=off', 'start']
+  const started = await runTool([join(binDir, 'pg_ctl'), ...words], {
+    limitMs: 3_700_000,
+    signal,
+    env: { LC_ALL: 'C' },
+  })
+  // With hot_standby off it tells of its beginning only; afterwards the file says how far the server is.
+  for (;;) {
+    const status = (await readFile(join(dataDir, 'postmaster.pid'), 'utf8').catch(() => '')).split('\n')[7]?.trim()
+    if (status === 'ready') return null
+    if (status === undefined || signal.aborted || !signalCopy(dataDir, 0))
+      return (
+        (await lastWords(logFile)) ??
+        (started.kind === 'failed'
+          ? started.reason
+          : 'PostgreSQL has ended during the recovery without a message: it may have been killed')
+      )
+    await clock.sleep(POLL_MS, signal)
+  }
+}
+
+/** A server that was killed leaves its file behind. @returns whether there is such a process */
+export function signalCopy(dataDir: string, signal: 'SIGQUIT' | 0): boolean {
+  try {
+    const pid = Number.parseInt(readFileSync(join(dataDir, 'postmaster.pid'), 'utf8'), 10)
+    return pid > 1 && process.kill(pid, signal)
+  } catch {
+    return false
+  }
+}
+
+export async function stopCopy(
+  { dataDir, binDir }: Pick<CopyPlace, 'dataDir' | 'binDir'>,
+  mode: 'fast' | 'immediate',
+): Promise<boolean> {
+  const { signal } = new AbortController()
+  const words = ['-D', dataDir, '-m', mode, '-w', '-t', '3600', 'stop']
+  return (await runTool([join(binDir, 'pg_ctl'), ...words], { limitMs: 3_700_000, signal })).kind === 'done'
+}
+
+/** Its old settings name the address, the files and the memory of another server. */
+export function copySettings({
+  dataDir,
+  port,
+  socketDir,
+  listen,
+  accessFile,
+}: CopyPlace): Readonly<Record<string, string>> {
+  return {
+    port,
+    listen_addresses: listen,
+    unix_socket_directories: socketDir,
+    hba_file: accessFile ?? join(dataDir, 'pg_hba.conf'),
+    ident_file: join(dataDir, 'pg_ident.conf'),
+    external_pid_file: '',
+    cluster_name: 'copy',
+    shared_buffers: '128MB',
+    huge_pages: 'off',
+    ssl: 'off',
+    logging_collector: 'off',
+    archive_mode: 'off',
+    synchronous_standby_names: '',
+  }
+}
+
+/** The last line of a name counts. */
+async function writeSettings(place: CopyPlace): Promise<void> {
+  const { dataDir, accessFile } = place
+  await appendFile(
+    join(dataDir, 'postgresql.conf'),
+    `\n# This is a copy, made from a backup.\n${printSettings(copySettings(place))}`,
+  )
+  await writeFile(join(dataDir, 'pg_ident.conf'), '', { flag: 'a' })
+  if (accessFile === null) await ensureAccessRule(dataDir)
+}
+
+async function lastWords(logFile: string): Promise<string | null> {
+  const lines = (await readFile(logFile, 'utf8').catch(() => '')).split('\n')
+  const at = lines.findLastIndex((line) => /FATAL|PANIC/.test(line))
+  if (at < 0) return null
+  // PostgreSQL knows only the exit status of restore_command; the tool has said why just before.
+  const cause = lines[at]?.includes('from archive')
+    ? lines.slice(0, at).findLast((line) => line.includes('ERROR'))
+    : null
+  return inOneLine(`${lines[at]?.replace(/^.*?(FATAL|PANIC):\s*/, '')}${cause ? `: ${cause}` : ''}`, 900)
+}
+
+/** @returns rows of one column, or why there are none */
+export async function askCopy(
+  { binDir, socketDir, port }: CopyPlace,
+  user: string,
+  sql: string,
+  signal: AbortSignal,
+  password: string | null = null,
+): Promise<{ readonly rows: readonly string[] } | { readonly problem: string }> {
+  const argv = [join(binDir, 'psql'), '-XAtw', '-h', socketDir, '-p', port, '-U', user, '-d', 'template1', '-c', sql]
+  const outcome = await runTool(argv, {
+    limitMs: TOOL_LIMIT_MS,
+    signal,
+    env: password === null ? {} : { PGPASSWORD: password },
+  })
+  if (outcome.kind === 'failed') return { problem: outcome.reason }
+  return { rows: outcome.output.split('\n').filter((line) => line !== '') }
+}
+
+/** A socket has to have a short path, and nobody else may reach it. */
+export async function withSocketFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
+  const folder = await mkdtemp(join(tmpdir(), 'matriarch-copy-'))
+  try {
+    return await work(folder)
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+  }
+}
+
+/** WAL-G fetches WAL ahead, by processes that go on writing for a moment after the server has ended. */
+export function removeTree(path: string): Promise<void> {
+  return rm(path, { recursive: true, force: true, maxRetries: 10 })
+}
+
+export async function makeFolder(path: string): Promise<void> {
+  await mkdir(path, { recursive: true, mode: 0o700 })
+}

@@ -1,0 +1,68 @@
+import { existsSync } from 'node:fs'
+import { appendFile, readdir, readlink } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Clock } from '../ports/clock.ts'
+import { type CopyPlace, copySettings, signalCopy, startCopy } from './copy.ts'
+import { printSettings } from './recovery-settings.ts'
+import { runTool } from './tool.ts'
+
+/** A copy must not do the work of the cluster a second time. */
+const IDLE = {
+  // A subscription would take changes out of the publisher's slot, and the cluster would never get them.
+  max_logical_replication_workers: '0',
+  'cron.launch_active_jobs': 'off',
+}
+/** The reason for a failure is read from the log. */
+const READABLE = { log_destination: 'stderr', lc_messages: 'C' }
+const QUESTION_MS = 60_000
+
+/**
+ * PostgreSQL replays CREATE TABLESPACE with the original folder: a copy would write into the files of the member on this host.
+ * @param liveDir the data directory of that member; `null`: this host has none
+ * @returns why the restored data must not be recovered here; `null`: they may
+ */
+export async function tablespaceObstacle(restoredDir: string, liveDir: string | null): Promise<string | null> {
+  if (liveDir === null) return null
+  const links = (dataDir: string): Promise<readonly string[]> => readdir(join(dataDir, 'pg_tblspc')).catch(() => [])
+  const restored = await links(restoredDir)
+  const newer = (await links(liveDir)).find((oid) => !restored.includes(oid))
+  if (newer === undefined) return null
+  const link = join(liveDir, 'pg_tblspc', newer)
+  const folder = await readlink(link).catch(() => link)
+  return `the tablespace in ${folder} is newer than the backup, and the copy could write into it. Restore on a host that is no member, with an empty folder of that name`
+}
+
+/**
+ * Starts restored data as `startCopy` does, whatever settings came with the backup. A recovery that is under way ends with this program.
+ * @returns why the server did not come up; `null`: it takes connections
+ */
+export async function startIsolated(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
+  const { dataDir } = place
+  // The file can name the data directory of the cluster. PostgreSQL reads this setting from the main file only.
+  await appendFile(join(dataDir, 'postgresql.conf'), `\n${printSettings({ data_directory: dataDir })}`)
+  const settings = { ...copySettings(place), ...IDLE, ...READABLE, ...(await installedLibraries(place, signal)) }
+  // What ALTER SYSTEM has set counts more than the main file.
+  await appendFile(join(dataDir, 'postgresql.auto.conf'), `\n${printSettings(settings)}`)
+  const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
+  process.prependOnceListener('exit', endToo)
+  try {
+    return await startCopy(place, clock, signal)
+  } finally {
+    process.removeListener('exit', endToo)
+  }
+}
+
+/** The server does not start without a library that the cluster has loaded, such as one for monitoring that this host lacks. */
+async function installedLibraries(
+  { binDir, dataDir }: CopyPlace,
+  signal: AbortSignal,
+): Promise<Readonly<Record<string, string>>> {
+  const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
+  // Every installation has this one: the libraries are elsewhere.
+  if (!isInstalled('plpgsql')) return {}
+  const argv = [join(binDir, 'postgres'), '-D', dataDir, '-C', 'shared_preload_libraries']
+  const told = await runTool(argv, { limitMs: QUESTION_MS, signal })
+  if (told.kind === 'failed') return {}
+  const names = told.output.split(',').map((name) => name.trim())
+  return { shared_preload_libraries: names.filter((name) => !/^\w+$/.test(name) || isInstalled(name)).join() }
+}

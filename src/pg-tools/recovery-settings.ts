@@ -1,0 +1,36 @@
+import type { BackupToolName } from '../cluster/backup-plan.ts'
+import { printTimestamp, utcTimestamp } from '../cluster/timestamp.ts'
+
+/** The exit status for a file that the archive does not have. */
+const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }
+
+/** As `recovery_target_time` takes it. */
+export function recoveryTime(atMs: number): string {
+  const seconds = printTimestamp(utcTimestamp(Math.floor(atMs)), ' ').slice(0, 19)
+  return `${seconds}.${String(Math.floor(atMs) % 1000).padStart(3, '0')}+00`
+}
+
+/** A value as it stands between quotes in a configuration file of PostgreSQL. */
+export function escapeSetting(value: string): string {
+  return value.replace(/['\\]/g, '$&$&')
+}
+
+/** Lines for a configuration file of PostgreSQL. */
+export function printSettings(settings: Readonly<Record<string, string>>): string {
+  return Object.entries(settings)
+    .map(([name, value]) => `${name} = '${escapeSetting(value)}'\n`)
+    .join('')
+}
+
+/**
+ * A `restore_command` that stops recovery when the repository fails. PostgreSQL takes every exit status up to 125 for the end of the
+ * archive: it would open a copy that lacks the rest of the WAL.
+ * @param command the words that start the tool
+ */
+export function strictRestoreCommand(tool: BackupToolName, command: readonly string[], stanza: string): string {
+  const words = tool === 'wal-g' ? [...command, 'wal-fetch'] : [...command, `--stanza=${stanza}`, 'archive-get']
+  const quoted = words.map((word) =>
+    /^[\w./=-]+$/.test(word) ? word : `"${word.replace(/["$`\\]/g, '\\$&').replaceAll('%', '%%')}"`,
+  )
+  return `${quoted.join(' ')} %f "%p" || { [ $? -eq ${NO_SUCH_WAL[tool]} ] && exit 1; exit 128; }`
+}

@@ -1,0 +1,157 @@
+import { chmodSync, mkdirSync } from 'node:fs'
+import { statfs } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Cluster } from '../harness/cluster.ts'
+import { Disk } from '../harness/disk.ts'
+import type { Host } from '../harness/host.ts'
+import { signalHost } from '../harness/host-processes.ts'
+import type { ConfigDocument, Member, Timing } from '../harness/member.ts'
+import { Network } from '../harness/network.ts'
+import { giveTo, serverUser } from '../harness/server-user.ts'
+import { command } from '../harness/shell.ts'
+import { fakeTime, setWallClock } from '../harness/wall-clock.ts'
+import type { Mode } from './checker.ts'
+import type { Machine } from './machine.ts'
+
+export const MEMBERS = ['n1', 'n2', 'n3'] as const
+/** As the lab calls them. */
+export const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
+/** What a failover may lose in asynchronous mode, bytes. */
+export const MAXIMUM_LAG = 1_048_576
+/**
+ * Of the file system on which a member has its data: what PostgreSQL needs, and what an hour of WAL on dozens of
+ * timelines may take that is kept for a member which is away.
+ */
+const DISK_MB = 640
+const DISK_MB_A_MINUTE = 40
+
+export interface WorldOptions {
+  readonly mode: Mode
+  readonly timing: Timing
+  readonly machine: Machine
+  /** How long it will be used, as far as that is known. */
+  readonly lengthMs?: number
+  /** The dynamic configuration, in place of the one for `mode`. */
+  readonly dcs?: ConfigDocument
+  /** Default: all three. */
+  readonly stores?: readonly (typeof STORES)[number][]
+}
+
+/** Three members and three store servers, each on a host of its own, and what can be done to the hosts. */
+export class World {
+  readonly cluster: Cluster
+  readonly network: Network
+  readonly #disks = new Map<Member, Disk>()
+
+  private constructor(cluster: Cluster, network: Network) {
+    this.cluster = cluster
+    this.network = network
+  }
+
+  static async create({ mode, timing, machine, lengthMs = 0, dcs, stores = STORES }: WorldOptions): Promise<World> {
+    const network = await Network.open()
+    const hosts = new Map<string, Host>()
+    let world: World | null = null
+    try {
+      for (const name of [...stores, ...MEMBERS]) hosts.set(name, await network.addHost(name))
+      const host = (name: string): Host => hosts.get(name) as Host
+      const cluster = await Cluster.create({
+        checkout: process.cwd(),
+        scope: 'chaos',
+        members: MEMBERS,
+        store: 'etcd3',
+        timing,
+        purpose: 'chaos',
+        dcs: { maximum_lag_on_failover: MAXIMUM_LAG, ...(dcs ?? dynamicConfig(mode, timing)) },
+        parameters: machine.disk === true ? { fsync: 'on' } : {},
+        storeHosts: stores.map(host),
+        placeOf: (name, folder) => ({
+          host: host(name),
+          dataDir: join(mountPointOf(folder), 'data'),
+          ...(machine.faketime === null ? {} : { env: fakeTime(machine.faketime, folder) }),
+        }),
+      })
+      world = new World(cluster, network)
+      for (const member of cluster.members) await world.#prepare(member, machine, lengthMs)
+      return world
+    } catch (error) {
+      await (world ? world.close({ keep: false }) : network.close())
+      throw error
+    }
+  }
+
+  namespaceOf(name: string): string {
+    return this.network.namespaceOf(name)
+  }
+
+  diskOf(member: Member): Disk {
+    const disk = this.#disks.get(member)
+    if (!disk) throw new Error(`${member.name} has no disk of its own`)
+    return disk
+  }
+
+  /** Leaves not a single block free on a member's disk. @returns what frees them */
+  async fillDisk(member: Member): Promise<() => Promise<void>> {
+    const disk = mountPointOf(member.folder)
+    const ballast = join(disk, 'ballast')
+    // Nearly all of it is only reserved, for speed; then what is left.
+    const { bavail, bsize } = await statfs(disk)
+    const user = serverUser()
+    // In his folder root writes nothing: a link there would lead it elsewhere.
+    const as = user ? ['setpriv', `--reuid=${user.uid}`, `--regid=${user.gid}`, '--clear-groups'] : []
+    await command([...as, 'fallocate', '-l', String(Math.max(1, bavail * bsize - 2 ** 20)), ballast])
+    await command([...as, 'sh', '-c', `cat /dev/zero >> '${ballast}' 2>/dev/null || true`])
+    return async () => void (await command(['rm', '-f', ballast]))
+  }
+
+  /** Ends everything; `keep` leaves the folder with logs and journals. */
+  async close({ keep }: { readonly keep: boolean }): Promise<void> {
+    for (const { name } of [...this.cluster.members, ...this.cluster.stores])
+      signalHost(this.namespaceOf(name), 'SIGKILL')
+    // First, because a process that waits for a frozen disk does not end.
+    for (const disk of this.#disks.values()) await disk.close()
+    await this.cluster.kill()
+    await this.network.close()
+    if (!keep) await this.cluster.destroy()
+  }
+
+  async #prepare(member: Member, machine: Machine, lengthMs: number): Promise<void> {
+    const disk = mountPointOf(member.folder)
+    mkdirSync(disk, { recursive: true })
+    chmodSync(member.folder, 0o755)
+    if (machine.disk === true) {
+      const sizeMb = DISK_MB + Math.ceil((lengthMs / 60_000) * DISK_MB_A_MINUTE)
+      this.#disks.set(member, await Disk.mount(disk, sizeMb))
+    }
+    const user = serverUser()
+    giveTo(user, disk, member.folder)
+    setWallClock(member.folder, 0)
+    // What was done and why is wanted above all when the disk is full.
+    member.config['journal'] = { dir: join(member.folder, 'journal') }
+  }
+}
+
+function mountPointOf(memberFolder: string): string {
+  return join(memberFolder, 'disk')
+}
+
+function dynamicConfig(mode: Mode, timing: Timing): ConfigDocument {
+  return {
+    ...(mode === 'async' ? {} : { synchronous_mode: mode === 'quorum' ? 'quorum' : true }),
+    postgresql: {
+      use_pg_rewind: true,
+      parameters: {
+        wal_log_hints: 'on',
+        wal_level: 'logical',
+        shared_buffers: '16MB',
+        // Commits that wait for a standby keep their connections, and clients come anew.
+        max_connections: 500,
+        min_wal_size: '80MB',
+        max_wal_size: '160MB',
+        // With PostgreSQL's 60 s a standby that vanished without a word holds synchronous commits up for a minute.
+        wal_sender_timeout: `${Math.ceil(timing.ttl / 2)}s`,
+        wal_receiver_timeout: `${Math.ceil(timing.ttl / 2)}s`,
+      },
+    },
+  }
+}

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { needsRoot } from '../support/other-user.ts'
+import { startProgram } from './processes.ts'
+import { removeTree } from './remove-tree.ts'
+import { asUser, giveTo } from './server-user.ts'
+
+const USER = { name: 'nobody', uid: 65534, gid: 65534 }
+
+/** A folder of his, and a file of root's to which he has put a link there. */
+function folderWithLink(t: TestContext): { readonly link: string; readonly precious: string; readonly folder: string } {
+  const root = mkdtempSync(join(tmpdir(), 'mt-lab-'))
+  t.after(() => removeTree(root))
+  chmodSync(root, 0o755)
+  const precious = join(root, 'precious')
+  writeFileSync(precious, 'precious', { mode: 0o600 })
+  const folder = mkdtempSync(join(root, 'his-'))
+  giveTo(USER, folder)
+  const link = join(folder, 'agent.log')
+  asUser(USER, () => symlinkSync(precious, link))
+  return { link, precious, folder }
+}
+
+test("a link in the servers' user's folder gives him none of root's files", { skip: needsRoot }, async (t) => {
+  const { link, precious, folder } = folderWithLink(t)
+  await assert.rejects(startProgram(['true'], { logFile: link, cwd: folder, user: USER }), { code: 'EACCES' })
+  assert.throws(() => giveTo(USER, link), { code: 'ELOOP' })
+  const { uid, size } = statSync(precious)
+  assert.deepEqual([uid, size, process.geteuid?.(), process.getegid?.()], [0, 8, 0, 0])
+  rmSync(link)
+  const program = await startProgram(['echo', 'hello'], { logFile: link, cwd: folder, user: USER })
+  await program.ended
+  assert.equal(readFileSync(link, 'utf8'), 'hello\n')
+  assert.equal(statSync(link).uid, USER.uid)
+})
+
+test('what is removed takes nothing with it that a link leads to', { skip: needsRoot }, async (t) => {
+  const { precious, folder } = folderWithLink(t)
+  await removeTree(folder)
+  assert.equal(readFileSync(precious, 'utf8'), 'precious')
+})

@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { dirname, resolve } from 'node:path'
+import { after, before, test } from 'node:test'
+import type { JsonObject } from '../../src/cluster/json.ts'
+import { isObserved } from '../../src/kubectl/status.ts'
+import { textAt } from '../../src/operator/core/fields.ts'
+import { kubernetesProgram } from '../harness/kubernetes.ts'
+import { CLUSTERS, ManagedCluster } from '../harness/operator/managed-cluster.ts'
+import { type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
+import type { Image } from '../harness/pods/container.ts'
+import { whyNoPods } from '../harness/pods/permission.ts'
+import { sleep, until } from '../harness/wait.ts'
+
+const LIMIT_MS = 300_000
+const program = kubernetesProgram('kubectl')
+const skip =
+  program === null ? 'there is no Kubernetes: node scripts/kubernetes.mjs installs it or says why' : await whyNoPods()
+
+/** A volume that all pods share, as with NFS, and the backups in it. */
+export const WITH_BACKUPS = {
+  env: [
+    { name: 'WALG_FILE_PREFIX', value: '/backups/$(SCOPE)/{major}' },
+    { name: 'BACKUP_TOOL', value: 'pgbackrest' },
+  ],
+  additionalVolumes: [
+    { name: 'backups', mountPath: '/backups', volumeSource: { persistentVolumeClaim: { claimName: 'backups' } } },
+  ],
+}
+
+let site: OperatorLab
+let kubeconfig: string
+let hasFailed = false
+
+/** Gives the stories of a file their Kubernetes. @param extend adds to the image */
+export function useKubernetes(extend?: (image: Image) => Image): void {
+  before(async () => {
+    if (skip) return
+    site = await startImageLab(extend)
+    kubeconfig = await site.lab.api.kubeconfig()
+  })
+  after(() => site?.close())
+}
+
+/** A test in the Kubernetes of this file. Each goes on where the one before has ended. */
+export function story(title: string, tell: () => Promise<void>): void {
+  test(title, { skip, timeout: 3 * LIMIT_MS }, async () => {
+    assert(!hasFailed, 'an earlier story has failed')
+    await tell().catch(async (error: unknown) => {
+      hasFailed = true
+      const objects = await run('kubectl get pg,pgbackup,pgschedule,pods -o wide').catch(String)
+      throw new Error(`${String(error)}\n${objects}\n${site.lab.logTails(25)}`, { cause: error })
+    })
+  })
+}
+
+/** A line of the shell, with kubectl, its plugin and helm. @returns what it printed. @throws with its complaint */
+export function run(line: string, input = ''): Promise<string> {
+  const PATH = [resolve('bin'), dirname(program ?? ''), process.env['PATH']].join(':')
+  const options = { env: { PATH, KUBECONFIG: kubeconfig, HOME: site.lab.folder }, timeout: LIMIT_MS }
+  return new Promise((done, fail) => {
+    const child = execFile('sh', ['-c', line], options, (error, out) =>
+      error ? fail(new Error(error.message + out)) : done(out),
+    )
+    child.stdin?.on('error', () => undefined).end(input)
+  })
+}
+
+export function applyCluster(name: string, spec: object, metadata: object = {}): Promise<string> {
+  const least = {
+    numberOfInstances: 1,
+    postgresql: { version: site.major },
+    volume: { size: '1Gi' },
+    patroni: { loop_wait: 3, ttl: 120, retry_timeout: 40 },
+  }
+  const manifest = {
+    apiVersion: 'acid.zalan.do/v1',
+    kind: 'postgresql',
+    metadata: { name, ...metadata },
+    spec: { ...least, ...spec },
+  }
+  return run('kubectl apply -f -', JSON.stringify(manifest))
+}
+
+const PAUSE_MS = 500
+
+/** Waits until a field of the cluster's status fits, for the manifest as it is now. @returns the cluster */
+export function statusSays(name: string, field: string, wanted: RegExp): Promise<JsonObject> {
+  return until(`${field} of ${name} is ${wanted}`, LIMIT_MS, async () => {
+    await sleep(PAUSE_MS)
+    const cluster = (await site.lab.api.ask('GET', `${CLUSTERS}/${name}`))?.json as JsonObject
+    return isObserved(cluster) && wanted.test(textAt(cluster, 'status', ...field.split('.'))) && cluster
+  })
+}
+
+/** Runs the command at the end of the status of `orders`. */
+export async function agree(question: RegExp): Promise<void> {
+  const reason = textAt(await statusSays('orders', 'reason', question), 'status', 'reason')
+  await run(reason.slice(reason.indexOf('kubectl annotate')))
+}
+
+/** @returns the leader */
+export async function running(name: string): Promise<string> {
+  return textAt(await statusSays(name, 'PostgresClusterStatus', /^Running$/), 'status', 'currentPrimary')
+}
+
+/** @returns `null`: it has failed */
+export function ask(pod: string, sql: string): Promise<string | null> {
+  return new ManagedCluster(site.lab, pod.replace(/-\d+$/, '')).ask(pod, sql)
+}
+
+export async function answers(pod: string, sql: string, wanted: string): Promise<void> {
+  await until(`${pod} answers ${wanted} to ${sql}`, LIMIT_MS, async () => {
+    await sleep(PAUSE_MS)
+    return (await ask(pod, sql)) === wanted
+  })
+}

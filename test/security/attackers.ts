@@ -1,0 +1,66 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
+import { Rng } from '../simulation/engine/random.ts'
+import { attackHost, type Neighbourhood } from './neighbour.ts'
+import { attackNetwork, type Targets } from './stranger.ts'
+
+/** What one attacker is told, by its standard input: nothing of it may appear in the list of processes. */
+export type Order =
+  | { readonly part: 'host'; readonly seed: string; readonly where: Neighbourhood }
+  | { readonly part: 'network'; readonly seed: string; readonly where: Targets }
+
+export interface Attacker {
+  /** Ends it; it takes back what it has planted. @throws when it had ended before: nothing was attacked then */
+  stop(): Promise<void>
+}
+
+/**
+ * Starts this program once more as an attacker, at the lowest priority: a real one would not use the processors of the
+ * host, or not more than its share.
+ * @param uid the unprivileged user that it runs as; `null`: we are one
+ */
+export function startAttacker(
+  program: { readonly node: string; readonly file: string },
+  uid: number | null,
+  order: Order,
+  tell: (breach: string) => void,
+): Attacker {
+  const child: ChildProcess = spawn('nice', ['-n', '19', program.node, program.file, '--attacker'], {
+    cwd: '/',
+    stdio: ['pipe', 'pipe', 'inherit'],
+    env: { PATH: process.env['PATH'] },
+    ...(uid === null ? {} : { uid, gid: uid }),
+  })
+  const ended = new Promise<number | null>((resolve) => {
+    child.once('exit', resolve)
+    child.once('error', () => resolve(null))
+  })
+  child.stdin?.on('error', () => undefined)
+  child.stdin?.end(JSON.stringify(order))
+  if (child.stdout) createInterface({ input: child.stdout }).on('line', tell)
+  return {
+    stop: async () => {
+      const alreadyEnded = child.exitCode !== null || child.signalCode !== null
+      child.kill('SIGTERM')
+      const code = await ended
+      if (alreadyEnded || code !== 0)
+        throw new Error(`the attacker of the ${order.part} ended early (exit code ${code})`)
+    },
+  }
+}
+
+/** What the started program does: attacks until SIGTERM; prints each breach once. */
+export async function beAttacker(): Promise<void> {
+  const stop = new AbortController()
+  process.once('SIGTERM', () => stop.abort())
+  const order = JSON.parse(await text(process.stdin)) as Order
+  const rng = new Rng(order.seed)
+  const told = new Set<string>()
+  const tell = (breach: string): void => {
+    if (!told.has(breach)) process.stdout.write(`${breach}\n`)
+    told.add(breach)
+  }
+  if (order.part === 'host') await attackHost(order.where, rng, stop.signal, tell)
+  else await attackNetwork(order.where, rng, stop.signal, tell)
+}

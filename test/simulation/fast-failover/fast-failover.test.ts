@@ -1,0 +1,196 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { KEYS, viewFromKeys } from '../../../src/cluster/view.ts'
+import { Rng } from '../engine/random.ts'
+import { bootHost, crashHost, killAgent } from '../faults/processes.ts'
+import { isolate } from '../faults/wires.ts'
+import type { Stage } from '../scenario.ts'
+import { STORE } from '../store/service.ts'
+import { REAL_STORES } from '../store/styles.ts'
+import type { Host } from '../world/host.ts'
+import { cutFrom, type Incident, playArmed, replicaNames, restartAgent, votersOf } from './incidents.ts'
+
+async function assertClean(incident: Incident, seed?: string): Promise<void> {
+  const [violation] = await playArmed(incident, seed)
+  if (violation !== undefined) assert.fail(`${seed ?? ''} ${violation}`)
+}
+
+/** Virtual time: the timeout, the race and the promotion. */
+const FAILOVER_MS = 3000
+
+function replaced(stage: Stage, old: Host, limitMs = FAILOVER_MS): Promise<void> {
+  const { singleWriter } = stage.world
+  return stage.until('a replica takes writes', () => singleWriter.writers().some((one) => one !== old.server), limitMs)
+}
+
+for (const [name, style] of Object.entries(REAL_STORES)) {
+  test(`${name}: a lost host is replaced within 3 s, in every replication mode, with two members and more`, async () => {
+    for (const mode of [false, true, 'quorum'])
+      for (const members of [
+        ['a', 'b'],
+        ['a', 'b', 'c', 'd'],
+      ]) {
+        const play: Incident['play'] = async (stage) => {
+          await stage.run(20_000)
+          const old = stage.leader
+          crashHost(stage.world, old)
+          await replaced(stage, old)
+          bootHost(stage.world, old)
+          await stage.settled()
+        }
+        const options = { store: { ...style, tellsAll: true, watchDelayMs: 5 } }
+        await assertClean({ members, config: { synchronous_mode: mode }, options, play }, `${mode} ${members.length}`)
+      }
+  })
+}
+
+const LOSSES: Readonly<Record<string, (stage: Stage) => unknown>> = {
+  'is isolated': ({ world, leader }) => isolate(world, leader.name),
+  'has a killed agent': ({ world, leader }) => killAgent(world, leader, true),
+  'has a frozen agent': ({ leader }) => leader.agent?.process.freeze(),
+}
+
+for (const [name, lose] of Object.entries(LOSSES)) {
+  test(`a primary that ${name} is replaced within 3 s, also in failsafe mode`, async () => {
+    for (const failsafe of [false, true])
+      await assertClean({
+        config: { failsafe_mode: failsafe },
+        async play(stage) {
+          await stage.run(30_000)
+          const old = stage.leader
+          lose(stage)
+          await replaced(stage, old)
+          await stage.run(40_000)
+          stage.expect(!old.server.isWritable, 'the old primary is killed in the end')
+        },
+      })
+  })
+}
+
+async function during(stage: Stage, ms: number, end: () => void): Promise<void> {
+  await stage.run(ms)
+  end()
+}
+
+const HARMLESS: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
+  'a DCS stall of 9 s': (stage) => during(stage, 9000, stage.world.store.trouble('*', { kind: 'slow', delayMs: 9000 })),
+  'the loss of one replica': (stage) => during(stage, 9000, isolate(stage.world, replicaNames(stage)[0] ?? '')),
+  'the loss of all replicas': (stage) => during(stage, 9000, cutFrom(stage, stage.leader, replicaNames(stage))),
+  'a restart of all voters': async (stage) => stage.standbys.forEach((host) => restartAgent(stage, host)),
+  "a quick restart of the primary's agent": async (stage) => restartAgent(stage, stage.leader),
+  'a deleted leader key': async ({ world }) => world.store.tree.delete(KEYS.leader, null),
+  'a DCS snapshot from before a disarm that the voters missed': async (stage) => {
+    const { tree } = stage.world.store
+    const snapshot = new Map(tree.keys)
+    const heal = cutFrom(stage, stage.leader, replicaNames(stage))
+    const ends = stage.standbys.map((host) => cutFrom(stage, host, [STORE]))
+    await stage.run(7000)
+    tree.restore(snapshot)
+    for (const end of ends) end()
+    await during(stage, 15_000, heal)
+  },
+}
+
+for (const [name, happen] of Object.entries(HARMLESS)) {
+  test(`${name} neither suspends nor replaces the primary, and it arms again`, () =>
+    assertClean({
+      async play(stage) {
+        const { server, peerGuard } = stage.leader
+        const { postmaster } = server
+        await happen(stage)
+        await stage.run(40_000)
+        stage.expect(stage.primary?.server.postmaster === postmaster, 'the same postmaster is the primary')
+        stage.expect(peerGuard.suspensions === 0, 'it was never suspended')
+        stage.expect(votersOf(stage).length === 2, 'it is armed')
+      },
+    }))
+}
+
+test('a false alarm only suspends the primary: it resumes when its disarm wins', () =>
+  assertClean({
+    async play(stage) {
+      const { leader, standbys, world } = stage
+      const { postmaster } = leader.server
+      for (const { name } of standbys) isolate(world, name)
+      await during(stage, 3000, cutFrom(stage, leader, [STORE]))
+      stage.expect(world.singleWriter.writers().length === 0, 'it is suspended')
+      await stage.until('it resumes', () => world.singleWriter.writers()[0]?.postmaster === postmaster, 2500)
+    },
+  }))
+
+test('a DCS snapshot from before the revocation does not resume the old primary', () =>
+  assertClean({
+    config: { synchronous_mode: true },
+    async play(stage) {
+      await stage.run(20_000)
+      const { leader: old, world } = stage
+      const snapshot = new Map(world.store.tree.keys)
+      const heal = isolate(world, old.name)
+      await replaced(stage, old)
+      await stage.run(2000)
+      world.store.tree.restore(snapshot)
+      heal()
+      await stage.run(60_000)
+      await stage.settled()
+    },
+  }))
+
+test('a lost synchronous standby is replaced within 2.5 s', () =>
+  assertClean({
+    config: { synchronous_mode: true },
+    async play(stage) {
+      await stage.run(20_000)
+      const isSynchronous = ({ name }: Host): boolean =>
+        viewFromKeys(stage.world.store.tree.keys).sync.voters.includes(name)
+      const lost = stage.standbys.find(isSynchronous) ?? assert.fail('no standby is synchronous')
+      isolate(stage.world, lost.name)
+      await stage.until(
+        'the other is synchronous',
+        () => stage.standbys.some((one) => one !== lost && isSynchronous(one)),
+        2500,
+      )
+    },
+  }))
+
+test('the primary and a voter lost together: the failover waits for ttl', () =>
+  assertClean({
+    async play(stage) {
+      const old = stage.leader
+      for (const host of [...stage.standbys.slice(1), old]) crashHost(stage.world, host)
+      await stage.run(15_000)
+      stage.expect(stage.holder === old.name, 'the leader key is not revoked')
+      await replaced(stage, old, 30_000)
+    },
+  }))
+
+test('a round trip that is too long for the timeout: not armed, and the member key says why', () =>
+  assertClean({
+    members: ['a', 'b'],
+    async play(stage) {
+      const { leader, world } = stage
+      for (const name of replicaNames(stage)) world.network.degrade(name, leader.name, { delayMs: 510, loss: 0 })
+      const published = (): string => world.store.tree.keys.get(KEYS.members + leader.name)?.text ?? ''
+      const reason = 'the round trip exceeds the 250 ms that fast_failover_timeout 1.5 allows'
+      await stage.until('it says why', () => published().includes(reason))
+    },
+  }))
+
+/** Each of 12 bits cuts one direction of a link; the low 6 are the primary's. MATRIARCH_PARTITIONS=all runs all 4,096. */
+test('partitions of three members and the DCS, one-way cuts included: one writer, no synchronous commit lost', async () => {
+  const rng = new Rng('partitions')
+  const masks =
+    process.env['MATRIARCH_PARTITIONS'] === 'all'
+      ? Array.from({ length: 4096 }, (_, mask) => mask)
+      : Array.from({ length: 96 }, (_, mask) => (mask < 64 ? mask : Math.floor(rng.between(64, 4096))))
+  for (const mask of masks) {
+    const play: Incident['play'] = async (stage) => {
+      const nodes = [stage.leader.name, ...replicaNames(stage), STORE]
+      const links = nodes.flatMap((a, i) => nodes.slice(i + 1).flatMap((b) => [[a, b] as const, [b, a] as const]))
+      const ends = links.filter((_, bit) => mask & (1 << bit)).map(([from, to]) => stage.world.network.cut(from, to))
+      await during(stage, 8000, () => ends.forEach((end) => end()))
+      await stage.run(3000)
+      await stage.settled()
+    }
+    await assertClean({ config: { synchronous_mode: true, loop_wait: 2 }, play }, `partition ${mask}`)
+  }
+})

@@ -1,0 +1,111 @@
+import type { JsonObject } from '../../../src/cluster/json.ts'
+import { isolate } from '../faults/wires.ts'
+import { perform, type Scenario, type Stage } from '../scenario.ts'
+import { STORE } from '../store/service.ts'
+import type { Host } from '../world/host.ts'
+
+export type Incident = Pick<Scenario, 'members' | 'config' | 'options' | 'tags' | 'play'>
+
+/** The voters of the primary; none where it is not armed. */
+export function votersOf({ primary }: Stage): readonly string[] {
+  const state = primary?.agent?.fastFailover.state()
+  return state?.armed ? state.voters : []
+}
+
+/** Plays an incident on a cluster in which every replica is a voter. @returns the violations, in words */
+export async function playArmed(incident: Incident, seed = 'fast failover'): Promise<readonly string[]> {
+  const scenario: Scenario = {
+    ...incident,
+    name: seed,
+    guard: { name: 'the peer lease', out: {} },
+    config: { ttl: 30, loop_wait: 10, retry_timeout: 10, fast_failover: true, ...incident.config },
+    async play(stage) {
+      await stage.until('it is armed', () => votersOf(stage).length === stage.standbys.length)
+      await stage.run(3000)
+      await incident.play(stage)
+    },
+  }
+  const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 40 })
+  return violations.map(({ invariant, text }) => [`${invariant}: ${text}`, ...trace].join('\n'))
+}
+
+/** @returns what ends the cut */
+export function cutFrom(stage: Stage, host: Host, others: readonly string[]): () => void {
+  const ends = others.map((other) => stage.world.network.cutBothWays(host.name, other))
+  return () => ends.forEach((end) => end())
+}
+
+export const replicaNames = (stage: Stage): readonly string[] => stage.standbys.map(({ name }) => name)
+
+export function restartAgent({ world }: Stage, host: Host): void {
+  host.agent?.kill()
+  world.startAgent(host)
+}
+
+/** Every window is longer than a promotion, and the DCS lease ends nothing meanwhile. */
+const SLOW: JsonObject = { ttl: 150, retry_timeout: 60, fast_failover_timeout: 10 }
+const WATCH_MS = 30_000
+
+const slow = (play: Incident['play']): Incident => ({
+  config: SLOW,
+  play: (stage) => play(stage).then(() => stage.run(WATCH_MS)),
+})
+
+/** The old primary reaches a voter again after the revocation, but not the DCS. */
+const returns = (meanwhile: (stage: Stage, successor: Host) => void): Incident =>
+  slow(async (stage) => {
+    const old = stage.leader
+    cutFrom(stage, old, [STORE])
+    const heal = cutFrom(stage, old, replicaNames(stage))
+    await stage.until('a replica takes writes', () =>
+      stage.world.singleWriter.writers().some((one) => one !== old.server),
+    )
+    meanwhile(stage, stage.host(stage.holder ?? ''))
+    heal()
+  })
+
+/** The primary reaches only one voter. */
+const oneVoterLeft = (meanwhile: (stage: Stage, voter: Host) => void): Incident =>
+  slow(async (stage) => {
+    const [lost = '', left = ''] = replicaNames(stage)
+    // Else the race would be left to this voter, which has more WAL and still sees the primary.
+    stage.host(left).tags = { nofailover: true }
+    cutFrom(stage, stage.leader, [STORE, lost])
+    await stage.run(7500)
+    meanwhile(stage, stage.host(left))
+  })
+
+/** The incidents in which one rule of the protocol alone prevents a split-brain (mutants.test.ts). */
+export const INCIDENTS = {
+  isolated: slow(async (stage) => void isolate(stage.world, stage.leader.name)),
+  returns: { ...returns(() => {}), members: ['a', 'b'] },
+  returnsToRestartedVoter: { ...returns(restartAgent), members: ['a', 'b'] },
+  oneVoterLeft: oneVoterLeft(() => {}),
+  lastVoterRestarts: oneVoterLeft(restartAgent),
+  lateAnswers: slow(async (stage) => {
+    const { network } = stage.world
+    const { name } = stage.leader
+    cutFrom(stage, stage.leader, [STORE])
+    for (const voter of replicaNames(stage)) network.degrade(voter, name, { delayMs: 5500, loss: 0 })
+    await stage.run(1700)
+    for (const voter of replicaNames(stage)) network.cut(name, voter)
+  }),
+  guardStartHangs: slow(async (stage) => {
+    const { leader } = stage
+    let isBinding = false
+    leader.peerGuard.bind = () => {
+      isBinding = true
+      return new Promise(() => {})
+    }
+    restartAgent(stage, leader)
+    await stage.until('it arms again', () => isBinding)
+    await stage.run(100)
+    isolate(stage.world, leader.name)
+  }),
+  disarmedUnseen: slow(async (stage) => {
+    const { leader } = stage
+    cutFrom(stage, leader, replicaNames(stage))
+    await stage.until('it disarms', () => !leader.peerGuard.isWatching())
+    cutFrom(stage, leader, [STORE])
+  }),
+} as const satisfies Record<string, Incident>

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import type * as Incidents from './incidents.ts'
+
+/** In a compiled module, a text that stands there once, and what replaces it. */
+type Edit = readonly [file: string, text: string, instead: string]
+
+const HERE = 'src/ha/fast-failover'
+const TICKET_CHECK = 'if (vote?.ticket !== request.ticket)'
+const grantsAfterRestart = (kind: string): Edit => [
+  `${HERE}/vote.js`,
+  TICKET_CHECK,
+  `if (!vote?.heartbeat && request.kind === '${kind}') return { ticket: request.ticket, heartbeat: null }; ${TICKET_CHECK}`,
+]
+
+const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edit])[] = [
+  [
+    'a voter answers the primary after its consent',
+    'returns',
+    [`${HERE}/vote.js`, "vote.state === 'consented' ? CONSENTED", 'false ? CONSENTED'],
+  ],
+  ['the lease counts from the answer', 'lateAnswers', [`${HERE}/epoch.js`, 'later(sentAt,', 'later(clock.now(),']],
+  ['a restart forgets the promise', 'lastVoterRestarts', grantsAfterRestart('consent')],
+  ['a restart forgets the consent', 'returnsToRestartedVoter', grantsAfterRestart('release')],
+  [
+    'the primary unbinds before the disarm is confirmed',
+    'isolated',
+    [`${HERE}/primary-side.js`, 'const end = await', 'await c.guard.unbind(); const end = await'],
+  ],
+  [
+    'the primary announces before it binds',
+    'guardStartHangs',
+    [`${HERE}/primary-side.js`, 'const failure =', 'epoch.sendHeartbeat(); const failure ='],
+  ],
+  ['one consent is enough', 'oneVoterLeft', [`${HERE}/replica-side.js`, '!answers.every(', 'false && !answers.every(']],
+  [
+    'the consents of an ended epoch still revoke',
+    'disarmedUnseen',
+    ['src/dcs/tree/leader-key.js', ', asRead(LEADER, version)', ''],
+  ],
+]
+
+/** The protocol has to be safe without its two extra checks, in which members look at each other's servers. */
+const NO_PROBES: readonly Edit[] = [
+  [`${HERE}/primary-side.js`, 'await hasSuccessor(', 'false && hasSuccessor('],
+  [`${HERE}/replica-side.js`, 'await this.#takesWrites(vote.leader)', 'false'],
+]
+
+const scratch = mkdtempSync(join(tmpdir(), 'matriarch-mutants-'))
+after(() => rmSync(scratch, { recursive: true }))
+
+async function simulatorWith(edits: readonly Edit[]): Promise<typeof Incidents> {
+  const root = mkdtempSync(join(scratch, 'copy-'))
+  const filter = (path: string): boolean => !/\.(test\.js|map|ts)$/.test(path)
+  for (const part of ['src/cluster', 'src/ports', 'src/ha', 'src/dcs/tree', 'src/router/core', 'test/simulation'])
+    cpSync(join(import.meta.dirname, '..', '..', '..', part), join(root, part), { recursive: true, filter })
+  writeFileSync(join(root, 'package.json'), '{"type": "module"}')
+  for (const [file, text, instead] of edits) {
+    const parts = readFileSync(join(root, file), 'utf8').split(text)
+    assert.equal(parts.length, 2, `${file} has to contain once: ${text}`)
+    writeFileSync(join(root, file), parts.join(instead))
+  }
+  return (await import(
+    pathToFileURL(join(root, 'test/simulation/fast-failover/incidents.js')).href
+  )) as typeof Incidents
+}
+
+const correct = await simulatorWith(NO_PROBES)
+
+for (const [name, incident, edit] of MUTANTS) {
+  test(`mutant: ${name}: two primaries, and one without the mutation`, async () => {
+    assert.deepEqual(await correct.playArmed(correct.INCIDENTS[incident]), [])
+    const mutant = await simulatorWith([...NO_PROBES, edit])
+    const [violation = 'none'] = await mutant.playArmed(mutant.INCIDENTS[incident])
+    assert.match(violation, /^one writable primary/)
+  })
+}

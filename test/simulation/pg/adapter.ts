@@ -1,0 +1,111 @@
+import type { Role } from '../../../src/cluster/instance.ts'
+import { ServerStatus } from '../../../src/cluster/server-status.ts'
+import type { Callbacks, LocalServer, PostgresPorts } from '../../../src/ports/postgres.ts'
+import type { ServerConfiguration } from '../../../src/ports/postgres-settings.ts'
+import { type Local, pause, upstreamHost } from './context.ts'
+import { simBootstrap, simCopies } from './copies.ts'
+import { SimDataDirectory } from './data-directory.ts'
+import { SimLifecycle } from './lifecycle.ts'
+import { simProbes } from './probes.ts'
+import { simRecovery } from './recovery.ts'
+import { reloadServer } from './running.ts'
+import { SimSql } from './sql.ts'
+
+/** The ports of PostgreSQL over a virtual server. */
+export interface SimPostgres extends PostgresPorts {
+  close(): void
+}
+
+export function simPostgres(local: Local): SimPostgres {
+  const postgres = new SimLocalServer(local)
+  const callbacks = new SimCallbacks()
+  const sql = new SimSql(local, postgres)
+  const dataDirectory = new SimDataDirectory(local, postgres)
+  const lifecycle = new SimLifecycle(local, { postgres, sql, callbacks })
+  return {
+    postgres,
+    lifecycle,
+    sql,
+    probes: simProbes(local),
+    callbacks,
+    dataDirectory,
+    bootstrap: simBootstrap(local, postgres, lifecycle),
+    copies: simCopies(local, postgres, dataDirectory),
+    recovery: simRecovery(local, dataDirectory),
+    slots: { sync: async () => [], copyLogical: async () => true, scheduleReload: () => {} },
+    configuration: simConfiguration(local),
+    close: () => postgres.close(),
+  }
+}
+
+/** What the agent remembers of its server, and whether it lives. */
+export class SimLocalServer extends ServerStatus implements LocalServer {
+  readonly #local: Local
+  readonly #listeners = new Set<() => void>()
+  readonly #unsubscribe: () => void
+
+  /** Adopts what it finds, as an agent does that starts beside a server (spec ha.md 1.4). */
+  constructor(local: Local) {
+    super(() => local.clock.now())
+    this.#local = local
+    const { files, postmaster } = local.server
+    const found: Role = files === null ? 'uninitialized' : files.standbySignal ? 'replica' : 'primary'
+    this.becomes(postmaster === null && found === 'primary' ? 'demoted' : found)
+    if (postmaster !== null) this.enters('starting')
+    let lives = postmaster !== null
+    this.#unsubscribe = local.server.onChange(() => {
+      const alive = this.isAlive()
+      if (lives && !alive) local.process.deliver(() => this.#ended())
+      lives = alive
+    })
+  }
+
+  isAlive(): boolean {
+    return this.#local.server.postmaster !== null
+  }
+
+  onEnded(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  close(): void {
+    this.#unsubscribe()
+    this.#listeners.clear()
+  }
+
+  #ended(): void {
+    for (const listener of this.#listeners) listener()
+  }
+}
+
+export class SimCallbacks implements Callbacks {
+  attempted = false
+
+  fire(): void {
+    this.attempted = true
+  }
+}
+
+function simConfiguration(local: Local): ServerConfiguration {
+  const { server } = local
+  return {
+    pendingRestart: {},
+    async recoveryDifference(upstream) {
+      const { postmaster, files } = server
+      if (!files || postmaster?.phase !== 'ready') return 'none'
+      if (!files.standbySignal) return 'restart'
+      return files.upstream === upstreamHost(upstream) ? 'none' : 'reload'
+    },
+    syncOverride: null,
+    forgetSyncOverride() {},
+    async setSynchronousStandbyNames(text, signal) {
+      const { files } = server
+      await pause(local, 1, signal)
+      if (!files) return
+      files.synchronousStandbyNames = text ?? ''
+      reloadServer(local)
+      await pause(local, 3, signal)
+    },
+  }
+}

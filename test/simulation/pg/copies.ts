@@ -1,0 +1,42 @@
+import type { Bootstrap, Copies } from '../../../src/ports/postgres-data.ts'
+import type { SimLocalServer } from './adapter.ts'
+import { type Local, pause, serverOf } from './context.ts'
+import { baseBackup, canReach, initdb } from './copying.ts'
+import type { SimDataDirectory } from './data-directory.ts'
+import type { SimLifecycle } from './lifecycle.ts'
+
+export function simBootstrap(local: Local, postgres: SimLocalServer, lifecycle: SimLifecycle): Bootstrap {
+  return {
+    isConfigured: () => true,
+    async create(signal) {
+      postgres.enters('initializing new cluster')
+      const made = await initdb(local, signal)
+      if (!made) postgres.enters('initdb failed')
+      return made && (await lifecycle.start({ timeoutMs: null }, signal)) === 'running'
+    },
+    async finish(signal) {
+      await pause(local, 100, signal)
+      return postgres.isAlive()
+    },
+  }
+}
+
+export function simCopies(local: Local, postgres: SimLocalServer, dataDirectory: SimDataDirectory): Copies {
+  return {
+    areMadeWithoutSource: () => false,
+    async obstacle({ source: upstream }, signal) {
+      const source = serverOf(local, upstream)
+      await pause(local, 3, signal)
+      return source && canReach(local, source) ? null : 'no connection'
+    },
+    async make(request, signal) {
+      const source = serverOf(local, request.source)
+      postgres.enters('creating replica')
+      dataDirectory.forgetSystemIdentifier()
+      const made = source !== null && (await baseBackup(local, source, signal))
+      postgres.enters('stopped')
+      if (made) postgres.becomes('replica')
+      return made
+    },
+  }
+}

@@ -1,0 +1,54 @@
+import { Probe, type ProbeOutcome, type ServerProbes } from '../../../src/ports/postgres-probes.ts'
+import { callWorld } from '../engine/call.ts'
+import { type Local, limit } from './context.ts'
+
+const PASSED: ProbeOutcome = { kind: 'passed' }
+
+/** The agent's probes of its virtual server. */
+export function simProbes(local: Local): ServerProbes {
+  const { server, process, clock, around } = local
+  const disk = new Probe(
+    () => clock.now(),
+    () =>
+      new Promise((resolve) => {
+        if (server.diskProbeBroken) resolve({ kind: 'unavailable', reason: 'dd is not installed' })
+        else server.disk.io(process, 1, () => resolve(PASSED))
+      }),
+  )
+  const connection = new Probe(
+    () => clock.now(),
+    () =>
+      callWorld<ProbeOutcome>(
+        process,
+        clock,
+        limit(local, new AbortController().signal),
+        () => ({ kind: 'failed', reason: 'no answer in time' }),
+        (finish) => server.postmaster?.accept(() => finish(PASSED)),
+      ),
+  )
+  return {
+    read: () =>
+      server.postmaster && {
+        at: clock.now(),
+        process: server.postmaster.process.isFrozen ? 'stopped' : 'sleeping',
+        disk: disk.state,
+        connection: connection.state,
+      },
+    testDisk: () => disk.start(),
+    isDiskTestPending: () => disk.isRunning,
+    testConnection: () => connection.start(),
+    reaches: (connUrl, budget) =>
+      callWorld<boolean>(
+        process,
+        clock,
+        budget,
+        () => false,
+        (finish) => {
+          const other = around.servers.get(new URL(connUrl).hostname)
+          if (!other || other.portBlocked) return
+          const reply = (): void => around.network.send(other.host, server.host, () => finish(true))
+          around.network.send(server.host, other.host, () => other.postmaster?.accept(reply))
+        },
+      ),
+  }
+}

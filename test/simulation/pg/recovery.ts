@@ -1,0 +1,64 @@
+import { ZERO_LSN } from '../../../src/cluster/lsn.ts'
+import type { LocalPosition, Recovery } from '../../../src/ports/postgres-recovery.ts'
+import { askServer, type Local, limit, pause, serverOf } from './context.ts'
+import { canReach, recoverAlone, rewindTo } from './copying.ts'
+import type { SimDataDirectory } from './data-directory.ts'
+import { historyOf } from './wal.ts'
+
+export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Recovery {
+  const { server } = local
+
+  async function stoppedPosition(signal: AbortSignal): Promise<LocalPosition | null> {
+    const control = await dataDirectory.controlData(signal)
+    if (!control || !/^shut down|^in archive recovery/.test(control.clusterState)) return null
+    const inRecovery = control.clusterState !== 'shut down' && (control.minRecoveryLsn ?? 0) > 0
+    const timeline = inRecovery ? control.minRecoveryTimeline : control.checkpointTimeline
+    const lsn = inRecovery ? control.minRecoveryLsn : control.checkpointLsn
+    return timeline === null || lsn === null ? null : { timeline, lsn, inRecovery }
+  }
+
+  return {
+    rewindObstacle: async () => (server.canRewind ? null : 'use_pg_rewind is off'),
+    removeOnRewindFailure: true,
+    removeOnDivergedTimelines: true,
+    async localPosition(signal) {
+      if (server.postmaster !== null) {
+        const running = await askServer(local, limit(local, signal), 1.5, (pm) => ({
+          timeline: pm.files.position.branch.timeline,
+          lsn: pm.inRecovery ? pm.replayLsn : pm.files.position.lsn,
+          inRecovery: pm.inRecovery,
+        }))
+        if (running !== null || server.postmaster?.phase !== 'starting') return running
+      }
+      return stoppedPosition(signal)
+    },
+    shutdownCheckpointEnd: async () => (server.files?.state === 'shut down' ? server.files.checkpoint.end : ZERO_LSN),
+    lastChange: async () => null,
+    saveDivergedWal: async () => null,
+    async rewindSource(upstream, signal) {
+      const source = serverOf(local, upstream)
+      await pause(local, 3, signal)
+      const postmaster = source && canReach(local, source) ? source.postmaster : null
+      if (!postmaster) return { kind: 'unreachable', reason: 'no connection' }
+      if (postmaster.inRecovery) return { kind: 'in-recovery' }
+      const { branch, lsn } = postmaster.files.position
+      return { kind: 'primary', timeline: branch.timeline, lsn, history: historyOf(branch) }
+    },
+    async roleOf(upstream, signal) {
+      const other = serverOf(local, upstream)
+      await pause(local, 3, signal)
+      if (!other || !local.around.network.isOpenBothWays(server.host, other.host)) return 'unknown'
+      if (!other.postmaster) return 'not-running'
+      if (!canReach(local, other)) return 'unknown'
+      return other.postmaster.inRecovery ? 'standby' : 'primary'
+    },
+    async rewind(upstream, signal) {
+      const source = serverOf(local, upstream)
+      if (!source) return { kind: 'failed', reason: 'no such host', sourceHealthy: false }
+      return rewindTo(local, source, signal)
+    },
+    recoverAlone: async (signal) => ((await recoverAlone(local, signal)) ? 'done' : 'failed'),
+    isArchiving: async () => false,
+    archiveLatestCheckpoint: async () => false,
+  }
+}

@@ -1,0 +1,267 @@
+import { later } from '../../../src/cluster/time.ts'
+import { KEYS } from '../../../src/cluster/view.ts'
+import { holds } from '../../../src/dcs/tree/one-step.ts'
+import type { StartOutcome } from '../../../src/dcs/tree/store.ts'
+import type {
+  Atomic,
+  Beside,
+  Condition,
+  Held,
+  KeepOutcome,
+  Keys,
+  Tree,
+  Write,
+  WriteOutcome,
+} from '../../../src/dcs/tree/tree.ts'
+import { TreeDcs } from '../../../src/dcs/tree/tree-dcs.ts'
+import type { Budget } from '../../../src/ports/clock.ts'
+import type { DcsTiming, Lease, StoreEvent, StoreOutcome } from '../../../src/ports/dcs.ts'
+import type { Log } from '../../../src/ports/log.ts'
+import { callWorld } from '../engine/call.ts'
+import { type HostClock, ProcessClock } from '../engine/clock.ts'
+import type { Process } from '../engine/process.ts'
+import { LockObserver, withoutLock } from './lock-observer.ts'
+import type { StoreService } from './service.ts'
+import type { ChangeKind, StoreTree } from './tree.ts'
+
+interface Client {
+  readonly name: string
+  /** Of this life of the member: its session. */
+  readonly incarnation: string
+  readonly store: StoreService
+  readonly process: Process
+  readonly clock: HostClock
+}
+
+/** One member's client of the virtual store: the program's own `Dcs`, over the virtual network. */
+export function createSimDcs(client: Client, log: Log): TreeDcs {
+  return new TreeDcs(new SimTree(client), { name: client.name, mode: 'member' }, log)
+}
+
+/** Who had the key tries more often than the others: its primary may still be there. */
+const HELD_BACK_PAUSE_MS = { own: 50, foreign: 400 }
+
+type Failure = { readonly kind: 'forbidden' | 'unknown'; readonly reason: string }
+
+/** One attempt per operation. */
+class SimTree implements Tree {
+  readonly #client: Client
+  #listener: (event: StoreEvent) => void = () => {}
+  #ttlMs = 30_000
+  #ownRevision = 0
+  #copy: Keys | null = null
+  /** Of a store that ends no lock. */
+  readonly #observer: LockObserver | null
+  readonly #unsubscribe: () => void
+
+  constructor(client: Client) {
+    this.#client = client
+    const { clock, process, store } = client
+    const ended = (): void => this.#listener('leader')
+    this.#observer = store.style.endsNoLock ? new LockObserver({ clock, process, ended }) : null
+    this.#unsubscribe = client.store.tree.onChange((key, kind, author) => this.#noticed(key, kind, author))
+  }
+
+  get losesSessions(): boolean {
+    return this.#client.store.style.losesSessions === true
+  }
+
+  get atomic(): Atomic {
+    return this.#client.store.style.atomic ?? 'tree'
+  }
+
+  get copy(): Keys | null {
+    return this.#copy && withoutLock(this.#copy, this.#observer?.overVersion ?? null)
+  }
+
+  get session(): string {
+    return this.#sessionFor(KEYS.leader)
+  }
+
+  get #grantedMs(): number {
+    return this.#ttlMs * (this.#client.store.style.grantedShare ?? 1)
+  }
+
+  get #delayMs(): number {
+    return this.#ttlMs * (this.#client.store.style.lockDelayShare ?? 0)
+  }
+
+  start(): Promise<StartOutcome> {
+    return Promise.resolve({ kind: 'ready' })
+  }
+
+  async read(budget: Budget): Promise<StoreOutcome<Keys>> {
+    const { store, name } = this.#client
+    const least = this.#ownRevision
+    const read = await this.#ask(budget, 'other', () => ({
+      kind: 'read' as const,
+      keys: store.read(store.lagOf(name), least),
+    }))
+    this.#copy = read.kind === 'read' ? read.keys : null
+    if (read.kind !== 'read') return { kind: 'unknown', reason: read.reason }
+    const leader = read.keys.get(KEYS.leader)
+    this.#observer?.hear(leader)
+    // A watch that has fallen silent looks like a leader that has, and a restored store like an old copy: the store knows.
+    const isDoubtful = this.#observer && leader && this.#observer.isOver(leader) !== false
+    if (!isDoubtful) return { kind: 'done', value: read.keys }
+    const latest = await this.readAll(budget)
+    this.#copy = latest.kind === 'done' ? latest.value : null
+    return latest
+  }
+
+  async readAll(budget: Budget): Promise<StoreOutcome<Keys>> {
+    const { store } = this.#client
+    const read = await this.#ask(budget, 'other', () => ({ kind: 'read' as const, keys: store.read(0, 0) }))
+    if (read.kind !== 'read') return { kind: 'unknown', reason: read.reason }
+    this.#observer?.see(read.keys.get(KEYS.leader))
+    return { kind: 'done', value: withoutLock(read.keys, this.#observer?.overVersion ?? null) }
+  }
+
+  async write(write: Write, budget: Budget): Promise<WriteOutcome> {
+    const { key, to, when, effort } = write
+    const isOwn = when.flat().some((one) => one.kind === 'text' && one.key === key && one.text === to?.text)
+    const pauseMs = isOwn ? HELD_BACK_PAUSE_MS.own : HELD_BACK_PAUSE_MS.foreign
+    const clock = new ProcessClock(this.#client.clock, this.#client.process)
+    for (;;) {
+      const outcome = await this.#attempt(write, budget)
+      if (outcome !== 'held back') return outcome
+      if (effort === 'once' || later(clock.now(), pauseMs) >= budget.deadline)
+        return { kind: 'forbidden', reason: 'its last session has just ended' }
+      await clock.sleep(pauseMs, budget.signal)
+    }
+  }
+
+  #attempt({ key, to, when }: Write, budget: Budget): Promise<WriteOutcome | 'held back'> {
+    const { clock, incarnation } = this.#client
+    const isLock = key === KEYS.leader && to !== null
+    // Lease times count from before the request leaves.
+    const lease: Lease = { sentAt: clock.now(), lastsMs: this.#grantedMs }
+    const over = this.#observer?.overVersion ?? null
+    return this.#ask<WriteOutcome | 'held back'>(budget, isLock ? 'renewal' : 'other', (tree) => {
+      const keys = withoutLock(tree.keys, over)
+      if (!when.some((conditions) => conditions.every((one) => this.#looksPast(one, key) || holds(one, keys)))) {
+        return { kind: 'not-applied', present: keys.get(key) ?? null, lease }
+      }
+      if (to) {
+        const session = to.onSession && this.#hasSession(key) ? this.#sessionFor(key) : null
+        if (session !== null && tree.isHeldBack(key)) return 'held back'
+        if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
+        tree.put(key, to.text, session, incarnation)
+      } else tree.delete(key, incarnation)
+      this.#ownRevision = tree.revision
+      const stored = tree.keys.get(key) ?? null
+      this.#note(key, stored)
+      return { kind: 'applied', version: stored?.version ?? null, lease: to?.onSession ? lease : null }
+    })
+  }
+
+  async keep({ key, text }: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome> {
+    const { clock, incarnation } = this.#client
+    const lease: Lease = { sentAt: clock.now(), lastsMs: this.#grantedMs }
+    const over = this.#observer?.overVersion ?? null
+    const session = this.#hasSession(key) ? this.#sessionFor(key) : null
+    return this.#ask<KeepOutcome>(budget, key === KEYS.leader ? 'renewal' : 'other', (tree) => {
+      const there = tree.keys.get(key)
+      if (there?.text !== text || there.session !== session || there.version === over) return { kind: 'not-held' }
+      if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
+      // A sign of life for those who count the time themselves.
+      if (this.#observer && key === KEYS.leader) {
+        tree.put(key, text, session, incarnation)
+        this.#note(key, tree.keys.get(key) ?? null)
+      }
+      if (beside) {
+        tree.put(beside.key, beside.text, null, incarnation)
+        this.#note(beside.key, tree.keys.get(beside.key) ?? null)
+      }
+      return { kind: 'kept', lease }
+    })
+  }
+
+  deleteAll(budget: Budget): Promise<WriteOutcome> {
+    return this.#ask<WriteOutcome>(budget, 'other', (tree) => {
+      tree.wipe()
+      this.#ownRevision = tree.revision
+      this.#copy = null
+      return { kind: 'applied', version: null, lease: null }
+    })
+  }
+
+  listen(listener: (event: StoreEvent) => void): void {
+    this.#listener = listener
+  }
+
+  configure(timing: DcsTiming): void {
+    this.#ttlMs = timing.ttlMs
+    if (this.#observer) this.#observer.ttlMs = timing.ttlMs
+  }
+
+  reload(): void {}
+
+  close(): Promise<void> {
+    this.#unsubscribe()
+    this.#listener = () => {}
+    return Promise.resolve()
+  }
+
+  #ask<T>(budget: Budget, what: 'renewal' | 'other', apply: (tree: StoreTree) => T): Promise<T | Failure> {
+    const { name, store, process, clock } = this.#client
+    const late = (): Failure => ({ kind: 'unknown', reason: 'no answer in time' })
+    return callWorld<T | Failure>(process, clock, budget, late, (finish) => {
+      store.request(name, what, apply, (answer) => {
+        if (answer.kind === 'answer') finish(answer.value)
+        else finish({ kind: answer.forbidden ? 'forbidden' : 'unknown', reason: answer.reason })
+      })
+    })
+  }
+
+  /** A store that does not look who has the lock when others of its keys are written. */
+  #looksPast(condition: Condition, key: string): boolean {
+    return this.#client.store.style.ignoresHolder === true && key !== KEYS.leader && condition.key === KEYS.leader
+  }
+
+  #note(key: string, stored: ReturnType<StoreTree['keys']['get']> | null): void {
+    if (key === KEYS.leader) this.#observer?.see(stored ?? undefined)
+    if (!this.#copy) return
+    const copy = new Map(this.#copy)
+    if (stored) copy.set(key, stored)
+    else copy.delete(key)
+    this.#copy = copy
+  }
+
+  /** With a life for each key nobody prolongs that of `initialize`. */
+  #hasSession(key: string): boolean {
+    const { sessions, membersStay } = this.#client.store.style
+    return membersStay ? key === KEYS.leader : sessions === 'shared' || key !== KEYS.initialize
+  }
+
+  #sessionFor(key: string): string {
+    const { store, incarnation, name } = this.#client
+    // A lock that no store ends is that of the pod, which outlives its agent.
+    if (store.style.endsNoLock) return name
+    return store.style.sessions === 'shared' ? incarnation : `${incarnation}:${key}`
+  }
+
+  #noticed(key: string, kind: ChangeKind, author: string | null): void {
+    const { name, store, process, incarnation } = this.#client
+    if (!process.isAlive || author === incarnation) return
+    const event = kind === 'renewed' ? null : eventOf(key, kind, store.style.tellsAll)
+    const leader = this.#observer && key === KEYS.leader ? store.tree.keys.get(key) : undefined
+    if ((event === null && !leader) || !store.isHearing(name)) return
+    process.after(store.style.watchDelayMs + store.lagOf(name), () => {
+      if (!store.isHearing(name)) return
+      this.#observer?.hear(leader)
+      if (event !== null) this.#listener(event)
+    })
+  }
+}
+
+function eventOf(key: string, kind: ChangeKind, tellsAll: boolean): StoreEvent | null {
+  if (key === KEYS.leader) return 'leader'
+  if (key === KEYS.config) return 'config'
+  if (key === KEYS.status) return 'status'
+  if (!tellsAll) return null
+  if (key === KEYS.sync) return 'sync'
+  if (key === KEYS.failover) return 'failover'
+  if (key === KEYS.initialize) return 'initialize'
+  return key.startsWith(KEYS.members) && kind !== 'changed' ? 'members' : null
+}

@@ -1,0 +1,171 @@
+import type { Handover, HoldAnswer, RoutingPicture } from '../../../src/cluster/routing.ts'
+import type { Instant } from '../../../src/cluster/time.ts'
+import type { Action, MemberSeen, Route } from '../../../src/router/core/route.ts'
+import { step } from '../../../src/router/core/step.ts'
+import { Process } from '../engine/process.ts'
+import type { Rng } from '../engine/random.ts'
+import type { Timer } from '../engine/scheduler.ts'
+import type { Host } from './host.ts'
+import type { World } from './world.ts'
+
+/** Its name in the network. */
+const NAME = 'app'
+const LOOK_MS = 500
+const HOLD_LIMIT_MS = 20_000
+/** A small process beside the router lets clients go so long after the limit, whatever has become of the router. */
+const DEAD_MAN_MS = 5000
+/** An answer of a member that comes too late, or not at all. */
+const UNHEARD = 0.02
+/** How often the router is killed, and how often it is frozen, at each look. */
+const KILLED = 1 / 600
+const FROZEN = 1 / 600
+const RESTART_MS = 5000
+/** A transaction that goes on for longer than the primary waits. */
+const BUSY = 0.05
+
+const UNKNOWN: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
+
+/** The host of an application: a pooler with clients, and the router that leads them. */
+export class Application {
+  readonly #world: World
+  readonly #rng: Rng
+  #router: Process
+  #route: Route
+  readonly #seen = new Map<string, MemberSeen>()
+  /** The pooler itself: it survives the router. */
+  #leadsTo: string | null = null
+  #waitingSince: number | null = null
+  #deadMan: Timer | null = null
+
+  constructor(world: World, rng: Rng) {
+    this.#world = world
+    this.#rng = rng
+    this.#router = new Process(world.scheduler, { wakesCode: false })
+    this.#route = this.#newRoute()
+    this.#router.after(LOOK_MS, () => this.#look())
+  }
+
+  /** Has a request open there. */
+  isListening(host: Host): boolean {
+    return this.#router.isRunning && this.#world.network.isOpenBothWays(NAME, host.name)
+  }
+
+  /** A member has news: the request that it kept open is answered. */
+  hear(host: Host): void {
+    this.#world.network.send(host.name, NAME, () => this.#router.deliver(() => this.#decide()))
+  }
+
+  /** What is wrong while the cluster is whole; `null`: clients reach the primary. */
+  illness(primary: string): string | null {
+    if (this.#waitingSince !== null) return 'clients of the pooler wait'
+    return this.#leadsTo === primary ? null : `clients of the pooler are led to ${this.#leadsTo ?? 'nobody'}`
+  }
+
+  #newRoute(): Route {
+    return { target: null, hold: null, isSpent: false, startedAt: this.#world.scheduler.now as Instant }
+  }
+
+  #look(): void {
+    this.#decide()
+    if (this.#rng.chance(KILLED)) return this.#restart()
+    if (this.#rng.chance(FROZEN)) {
+      const router = this.#router
+      router.freeze()
+      this.#world.scheduler.after(this.#rng.between(1000, 60_000), () => router.thaw({ timersFirst: false }))
+    }
+    this.#router.after(LOOK_MS, () => this.#look())
+  }
+
+  /** Killed at any moment; the service manager starts another one, which remembers nothing. */
+  #restart(): void {
+    this.#router.kill()
+    this.#seen.clear()
+    this.#world.scheduler.after(RESTART_MS, () => {
+      this.#router = new Process(this.#world.scheduler, { wakesCode: false })
+      this.#route = this.#newRoute()
+      this.#router.after(0, () => this.#look())
+    })
+  }
+
+  #decide(): void {
+    const { hosts, scheduler } = this.#world
+    for (const host of hosts.values()) this.#seen.set(host.name, this.#ask(host))
+    for (;;) {
+      const facts = {
+        members: [...this.#seen.values()],
+        route: this.#route,
+        now: scheduler.now as Instant,
+        holdLimitMs: HOLD_LIMIT_MS,
+      }
+      const { action, route } = step(facts)
+      this.#route = route
+      if (action.kind === 'none') return
+      this.#perform(action)
+    }
+  }
+
+  #ask(host: Host): MemberSeen {
+    const { network } = this.#world
+    const before = this.#seen.get(host.name) ?? UNKNOWN
+    const isReachable = host.isUp && network.isOpenBothWays(NAME, host.name)
+    if (isReachable && host.agent?.process.isRunning && !this.#rng.chance(UNHEARD))
+      return { picture: pictureOf(host, host.agent.routers.handover), isHeard: true, isTried: true, refuses: false }
+    return { ...before, isHeard: false, isTried: true, refuses: !isReachable || host.server.postmaster === null }
+  }
+
+  #perform(action: Exclude<Action, { kind: 'none' }>): void {
+    const { scheduler, trace } = this.#world
+    trace.add(NAME, `${action.kind}${action.kind === 'point' ? ` to ${action.to.member}` : ''}`)
+    if (action.kind !== 'hold') {
+      this.#leadsTo = this.#route.target?.member ?? null
+      this.#letGo()
+      return
+    }
+    this.#waitingSince ??= scheduler.now
+    if (this.#deadMan) this.#deadMan.cancelled = true
+    const since = this.#route.hold?.since ?? scheduler.now
+    this.#deadMan = scheduler.at(since + HOLD_LIMIT_MS + DEAD_MAN_MS, () => this.#letGo())
+    const { handover } = action
+    if (handover && !this.#rng.chance(BUSY)) this.#router.after(this.#rng.between(1, 50), () => this.#answer(handover))
+  }
+
+  #answer(handover: Handover): void {
+    const answer: HoldAnswer = { router: 'app1', handover: handover.id, outcome: 'held', open: 0 }
+    for (const host of this.#world.hosts.values())
+      this.#world.network.send(NAME, host.name, () => {
+        const { agent } = host
+        agent?.process.deliver(() => agent.routers.answer(answer))
+      })
+  }
+
+  /** By the router, or by the process beside it. */
+  #letGo(): void {
+    const { scheduler, violations } = this.#world
+    if (this.#deadMan) this.#deadMan.cancelled = true
+    this.#deadMan = null
+    const waitedMs = this.#waitingSince === null ? 0 : scheduler.now - this.#waitingSince
+    this.#waitingSince = null
+    if (waitedMs > HOLD_LIMIT_MS + DEAD_MAN_MS)
+      violations.report('clients are let go', `clients of the pooler have waited for ${Math.round(waitedMs)} ms`)
+  }
+}
+
+function pictureOf(host: Host, handover: Handover | null): RoutingPicture {
+  const { server } = host
+  const { postmaster } = server
+  const isWritable = server.isWritable
+  return {
+    seq: '',
+    scope: 'sim',
+    member: host.name,
+    systemIdentifier: null,
+    epoch: 0,
+    server: postmaster?.phase === 'ready' ? (isWritable ? 'writable' : 'standby') : 'away',
+    timeline: isWritable ? (postmaster?.files.position.branch.timeline ?? null) : null,
+    reads: false,
+    host: host.name,
+    port: 5432,
+    members: {},
+    handover,
+  }
+}

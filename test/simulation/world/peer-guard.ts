@@ -1,0 +1,87 @@
+import { type Instant, LONG_AGO } from '../../../src/cluster/time.ts'
+import type { PeerGuard } from '../../../src/ports/peer-lease.ts'
+import type { Timer } from '../engine/scheduler.ts'
+import type { PgServer } from '../pg/server.ts'
+import type { Host } from './host.ts'
+
+type Machine = Pick<Host, 'clock' | 'server' | 'guard'>
+
+/** The guard of the peer lease, as a model. Like the real one it knows one postmaster, and outlives agents. */
+export class SimPeerGuard implements PeerGuard {
+  readonly #host: Machine
+  readonly #onResume: () => void
+  #bound: PgServer['postmaster'] = null
+  #until: Instant = LONG_AGO
+  #killAfterMs = 0
+  #timer: Timer | null = null
+  #isSuspended = false
+  suspensions = 0
+
+  constructor(host: Machine, onResume: () => void) {
+    this.#host = host
+    this.#onResume = onResume
+  }
+
+  async inherit(): Promise<boolean> {
+    if (!this.isWatching()) await this.unbind()
+    return this.#bound !== null
+  }
+
+  async bind(until: Instant, killAfterMs: number): Promise<string | null> {
+    this.#bound = this.#host.server.postmaster
+    this.#killAfterMs = killAfterMs
+    this.#until = LONG_AGO
+    this.extend(until)
+    return this.#bound ? null : 'PostgreSQL is not running'
+  }
+
+  extend(until: Instant): void {
+    if (!this.#bound || until <= this.#until) return
+    this.#until = until
+    if (!this.hasExpired()) this.#resume()
+    this.#after(this.#host.clock.msUntil(until), () => {
+      if (!this.#isSuspended) this.#bound?.process.freeze()
+      this.#isSuspended = true
+      this.suspensions++
+      this.#after(this.#killAfterMs, () => this.#killServer())
+    })
+  }
+
+  isWatching(): boolean {
+    return this.#bound !== null && this.#bound === this.#host.server.postmaster
+  }
+
+  hasExpired(): boolean {
+    return this.#bound !== null && this.#until <= this.#host.clock.now()
+  }
+
+  async unbind(): Promise<void> {
+    this.#resume()
+    this.#timer = null
+    this.#bound = null
+  }
+
+  kill(): Promise<void> {
+    this.#killServer()
+    return this.unbind()
+  }
+
+  #killServer(): void {
+    if (this.isWatching()) this.#host.server.kill()
+  }
+
+  #resume(): void {
+    if (!this.#isSuspended) return
+    this.#isSuspended = false
+    this.#bound?.process.thaw({ timersFirst: false })
+    if (this.isWatching()) this.#onResume()
+  }
+
+  #after(ms: number, run: () => void): void {
+    if (this.#timer) this.#timer.cancelled = true
+    const timer = this.#host.guard.process.after(ms, () => {
+      if (this.#timer === timer) run()
+    })
+    this.#timer = timer
+  }
+}
