@@ -310,9 +310,9 @@ function runFor(limit, script, env = {}) {
 
 function runAcceptance(dcs, names) {
   if (FINDS[dcs]?.() === false) return MISSING
-  const files = tests('test/acceptance').filter(
-    (file) => !names || names.some((name) => file.endsWith(`/${name}.test.js`)),
-  )
+  const files = names
+    ? tests('test/acceptance').filter((file) => names.some((name) => file.endsWith(`/${name}.test.js`)))
+    : selected('acceptance', (file) => !file.includes('/long/'))
   return runTests(files, { limit: 40 * MINUTE, atOnce: 2, env: { MATRIARCH_TEST_DCS: dcs } })
 }
 
