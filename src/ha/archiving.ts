@@ -5,22 +5,14 @@ import {
   archivingProblem,
   isArchiverFailing,
 } from '../cluster/archiving.ts'
-import { type Lsn, maxLsn } from '../cluster/lsn.ts'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { maxLsn } from '../cluster/lsn.ts'
+import { elapsedMs } from '../cluster/time.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
+import type { ArchiveMemory } from './state/own-report.ts'
 import type { Ha } from './world.ts'
 
 /** An archive far away may take its time for one file. */
 const PATIENCE_MS = 300_000
-
-/** What is kept of a server that archives. */
-export interface ArchiveMemory {
-  readonly now: Archiving
-  /** At the last sign of progress: how many files had been archived, when that was seen, and where the server wrote then. */
-  readonly count: number
-  readonly at: Instant
-  readonly position: Lsn
-}
 
 /** Tells of a server whose WAL does not reach the archive: nobody notices otherwise until the disk is full, or a restore is needed. */
 export function reportArchiving(

@@ -3,7 +3,7 @@ import { NameSet } from '../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../cluster/settings.ts'
 import { STRICT_PLACEHOLDER } from '../cluster/standby-names.ts'
 import { isNofailover } from '../cluster/tags.ts'
-import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import { elapsedMs, later } from '../cluster/time.ts'
 import { isLocked, isSystemIdentifier, leaderMember } from '../cluster/view.ts'
 import { guardLease } from './lease.ts'
 import { isPrimary } from './local-server.ts'
@@ -13,25 +13,12 @@ import type { Memory } from './memory.ts'
 import { type CycleResult, fatal, result } from './messages.ts'
 import { checkpointAfterPromotion } from './promotion.ts'
 import { bootstrapStandbyLeader, chooseCloneSource, cloneAndFollow, copyOfRemote } from './recovery/clone.ts'
+import type { Bootstrapping } from './state/bootstrapping.ts'
 import { storeOutage } from './store-outage.ts'
 import { writeSync } from './sync/key.ts'
 import { setNames } from './sync/names.ts'
 import { reloadView } from './view-loading.ts'
 import { type Cycle, did, inStore, saw } from './world.ts'
-
-/** The beginning of a cluster, and of this member's data. Written here only. */
-export interface Bootstrapping {
-  /** This member initializes the cluster. */
-  readonly active: boolean
-  /** Of post_bootstrap; `null` until it has run. */
-  readonly result: boolean | null
-  /** Since when the store has no `initialize` key although this member knows a cluster that had one. */
-  readonly missingSince: Instant | null
-  /** Of the data directory, as it was last read. */
-  readonly systemIdentifier: string | null
-  /** A replica found no way to join: PostgreSQL is left as it is (spec ha.md 3.8 row 5). */
-  readonly joinAborted: boolean
-}
 
 export const NO_BOOTSTRAP: Bootstrapping = {
   active: false,

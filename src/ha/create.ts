@@ -3,8 +3,8 @@ import type { LongAction } from '../cluster/long-action.ts'
 import type { Timing } from '../cluster/settings.ts'
 import { Alarm } from './alarm.ts'
 import { type ActionStep, LongActions } from './long-action.ts'
-import { newMemory } from './memory.ts'
 import { Mutex } from './mutex.ts'
+import { newMemory } from './new-memory.ts'
 import { did, type Ha, type World } from './world.ts'
 
 /**

@@ -8,19 +8,8 @@ import type { PeerAddress } from '../ports/peers.ts'
 import { extendLease, guardLease, isLeader } from './lease.ts'
 import { type Look, observation, slotPositions } from './local-server.ts'
 import type { Memory } from './memory.ts'
+import type { Consent } from './state/consent.ts'
 import { type Cycle, did, type Ha, inStore } from './world.ts'
-
-/** What this member has promised a primary without a store, or has been promised as one. Written here only. */
-export interface Consent {
-  /** What was promised before this agent began, it does not know. */
-  readonly agentStartedAt: Instant
-  readonly at: Instant
-  /** The primary that was given the promise; `null`: this member is that primary. */
-  readonly leader: { readonly name: string; readonly connUrl: string; readonly apiUrl: string } | null
-  readonly slots: Readonly<Record<string, Lsn>> | null
-  /** The record as this member last wrote it, or tried to: the store may have it though no view has shown it yet. */
-  readonly written: Readonly<Record<string, string>> | null
-}
 
 export function noConsent(agentStartedAt: Instant): Consent {
   return { agentStartedAt, at: LONG_AGO, leader: null, slots: null, written: null }

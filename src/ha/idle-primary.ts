@@ -1,16 +1,11 @@
 import { isStarting } from '../cluster/instance.ts'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { elapsedMs } from '../cluster/time.ts'
 import { demote } from './demotion.ts'
 import { isFailoverPossible } from './leadership/successors.ts'
 import { observation } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
+import type { Idleness } from './state/idleness.ts'
 import type { Cycle } from './world.ts'
-
-/** Of a lock holder. Written here only. */
-export interface Idleness {
-  /** Since when its server is no primary; `null`: it is one. */
-  readonly since: Instant | null
-}
 
 export const NOT_IDLE: Idleness = { since: null }
 

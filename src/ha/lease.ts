@@ -1,15 +1,7 @@
 import { type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Memory } from './memory.ts'
+import type { OwnLease } from './state/own-lease.ts'
 import type { Ha } from './world.ts'
-
-/** Until when this member is the leader, by its own clock. Written here only. */
-export interface OwnLease {
-  readonly until: Instant
-  /** How long it holds after a renewal: `ttl`, or what the store grants of it. */
-  readonly termMs: number
-  /** This agent took the lock itself; else it only found its name in the store, as after a restart or a restored backup. */
-  readonly taken: boolean
-}
 
 export const NO_LEASE: OwnLease = { until: LONG_AGO, termMs: 0, taken: false }
 

@@ -4,16 +4,8 @@ import { slotName } from '../cluster/slot-name.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import type { Memory } from './memory.ts'
+import type { OwnPosition } from './state/own-position.ts'
 import type { Cycle, Ha } from './world.ts'
-
-/** How far this member is in the WAL, as it was last seen. Written here only. */
-export interface OwnPosition {
-  readonly lsn: Lsn | null
-  /** At the start of the previous cycle. */
-  readonly previousLsn: Lsn | null
-  /** Of a replica: what others are told. */
-  readonly timeline: Timeline | null
-}
 
 export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null }
 

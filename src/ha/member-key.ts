@@ -1,31 +1,17 @@
 import { isStarting } from '../cluster/instance.ts'
 import type { Json, JsonObject } from '../cluster/json.ts'
-import { type MemberProblem, problemsJson } from '../cluster/member-problem.ts'
+import { problemsJson } from '../cluster/member-problem.ts'
 import type { Tags } from '../cluster/tags.ts'
-import type { Instant } from '../cluster/time.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
-import { type ArchiveMemory, reportArchiving } from './archiving.ts'
+import { reportArchiving } from './archiving.ts'
 import { isLeftBehind, reportDeadTimeline } from './dead-timeline.ts'
 import { isLeader } from './lease.ts'
 import { correctTimeline, learnTimeline } from './local-server.ts'
 import type { Memory } from './memory.ts'
 import { reportNotStreaming } from './not-streaming.ts'
+import type { OwnReport } from './state/own-report.ts'
 import { type Ha, inStore, saw } from './world.ts'
-
-/** What this member has told of itself. Written here only. */
-export interface OwnReport {
-  /** As the journal last told them. */
-  readonly problems: readonly MemberProblem[]
-  /** Of a server that archives. */
-  readonly archive: ArchiveMemory | null
-  /** Of a replica: it has WAL of a timeline that the cluster had left before. */
-  readonly isLeftBehind: boolean
-  /** Of a replica that gets no WAL although it should. */
-  readonly withoutStreamSince: Instant | null
-  /** Writes of the member key that have failed in a row. */
-  readonly failedWrites: number
-}
 
 export const NO_REPORT: OwnReport = {
   problems: [],

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { newMemory } from './memory.ts'
+import { newMemory } from './new-memory.ts'
 
 test('1.5 each part of what an agent remembers is written by one file', () => {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter(
@@ -13,4 +14,14 @@ test('1.5 each part of what an agent remembers is written by one file', () => {
     const writers = sources.filter(({ text }) => writes.test(text)).map(({ file }) => file)
     assert.equal(writers.length, 1, `memory.${part} is written by ${writers.join(', ')}`)
   }
+})
+
+test('the types of the memory import none of the steps that use it', () => {
+  const reached = new Set(['src/ha/memory.ts'])
+  for (const file of reached) {
+    for (const [, path = ''] of readFileSync(file, 'utf8').matchAll(/from '(\.[^']+)'/g))
+      reached.add(join(dirname(file), path))
+  }
+  assert.ok(reached.has('src/ha/state/promotion.ts'))
+  assert.ok(!reached.has('src/ha/world.ts'), 'a part of the memory leads back to world.ts: an import cycle')
 })

@@ -8,25 +8,9 @@ import { beginOrBusy } from './long-action.ts'
 import type { Memory } from './memory.ts'
 import type { CycleResult } from './messages.ts'
 import { forgetDivergence, noteCheckpoint } from './recovery/divergence.ts'
+import type { Promotion, PromotionReplay } from './state/promotion.ts'
 import { asLastLeader } from './status.ts'
-import type { PromotionReplay } from './stuck-promotion.ts'
 import { type Cycle, did, inStore } from './world.ts'
-
-/** The way from the lock to a primary. Written here only. */
-export interface Promotion {
-  /** What the `pre_promote` script says about the lock that this member has now. */
-  readonly prePromote: 'none' | 'running' | 'cancelled' | 'passed' | 'failed'
-  /** The last promotion did not succeed. */
-  readonly failed: boolean
-  /** The number that this agent reserved for it: a view of the store may not show it yet, or not any more. */
-  readonly reserved: Timeline | null
-  /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
-  readonly begun: boolean
-  /** Of a promotion that outlasts the wait for it. */
-  readonly replay: PromotionReplay | null
-  /** When this member last gave up a stuck promotion. */
-  readonly handedOverAt: Instant | null
-}
 
 export const NO_PROMOTION: Promotion = {
   prePromote: 'none',

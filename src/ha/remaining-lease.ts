@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { withBudget } from '../ports/clock.ts'
-import type { OwnLease } from './lease.ts'
 import { renewLock } from './lock.ts'
+import type { OwnLease } from './state/own-lease.ts'
 import { freshCycle, type StoreReader } from './view-loading.ts'
 import { type Cycle, holdsLock } from './world.ts'
 

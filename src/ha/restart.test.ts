@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printJson } from '../cluster/json.ts'
 import { longAction } from '../cluster/long-action.ts'
-import { beginRestart, type RestartConditions, restartObstacle } from './restart.ts'
+import { beginRestart, restartObstacle } from './restart.ts'
+import type { RestartConditions } from './state/scheduled-restart.ts'
 import { Scene } from './testing/scene.ts'
 
 const ALWAYS: RestartConditions = { role: null, postgresVersion: null, restartPending: false }

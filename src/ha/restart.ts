@@ -10,17 +10,12 @@ import { stopStallLimitMs } from './handover.ts'
 import type { Begun } from './long-action.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
 import { noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
+import type { RestartConditions } from './state/scheduled-restart.ts'
 import { noteSteppingDown } from './sync/readiness.ts'
 import { loadView, type StoreReader } from './view-loading.ts'
 import { deadlineEvent } from './waiting.ts'
 import { whileClientsWait } from './waiting-clients.ts'
 import { did, type Ha } from './world.ts'
-
-export interface RestartConditions {
-  readonly role: string | null
-  readonly postgresVersion: string | null
-  readonly restartPending: boolean
-}
 
 /** Why a restart's conditions are not met; `null`: they are (spec ha.md 13.1). The last reason counts. */
 export function restartObstacle(

@@ -2,11 +2,8 @@ import { isObject } from '../cluster/json.ts'
 import { streams } from '../cluster/member.ts'
 import { slotName } from '../cluster/slot-name.ts'
 import { isNostream } from '../cluster/tags.ts'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { elapsedMs } from '../cluster/time.ts'
 import type { Cycle } from './world.ts'
-
-/** Slot name to the moment it was last seen on the leader. Written here only. */
-export type SlotsSeen = ReadonlyMap<string, Instant>
 
 /**
  * Slots of members that are away are kept for `member_slots_ttl`, also across a change of leader: the names travel in

@@ -1,19 +1,10 @@
-import type { JsonObject } from '../cluster/json.ts'
 import { observation } from './local-server.ts'
 import type { Memory } from './memory.ts'
 import { type CycleResult, result } from './messages.ts'
-import { beginRestart, type RestartConditions, type RestartScope, restartObstacle } from './restart.ts'
+import { beginRestart, type RestartScope, restartObstacle } from './restart.ts'
 import { whenDue } from './schedule.ts'
+import type { ScheduledRestart } from './state/scheduled-restart.ts'
 import type { Cycle } from './world.ts'
-
-/** A restart that an operator has planned (spec ha.md 13.2). */
-export interface ScheduledRestart extends RestartConditions {
-  readonly at: string
-  /** As it was asked for. */
-  readonly request: JsonObject
-  readonly timeoutMs: number | null
-  readonly postmasterStartTime: string | null
-}
 
 /** @param plan `null`: none any more */
 export function planRestart(memory: Pick<Memory, 'scheduledRestart'>, plan: ScheduledRestart | null): void {

@@ -1,6 +1,5 @@
-import type { Lsn } from '../cluster/lsn.ts'
 import { syncMode } from '../cluster/settings.ts'
-import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import { elapsedMs, later } from '../cluster/time.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { demote } from './demotion.ts'
 import { noteGivenBack } from './leadership/free-lock.ts'
@@ -11,15 +10,6 @@ import { noteHandover, noteReplay } from './promotion.ts'
 import { nameCaughtUpStandbys } from './sync/handover.ts'
 import type { SyncScope } from './sync/observe.ts'
 import { type Cycle, did, saw } from './world.ts'
-
-/** Replay on a server that was told to promote and is still in recovery. */
-export interface PromotionReplay {
-  readonly lsn: Lsn
-  /** When replay was first seen at this position. */
-  readonly since: Instant
-  /** The journal has a stall of this promotion. */
-  readonly isReported: boolean
-}
 
 /** No client can write meanwhile, so a query that blocks replay gets no longer than this. */
 const BLOCKED_MS = 1000

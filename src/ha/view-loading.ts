@@ -1,33 +1,14 @@
 import type { JsonObject } from '../cluster/json.ts'
 import { memberAddress } from '../cluster/member-rows.ts'
 import { adjustedTiming, clusterSettings, type Timing } from '../cluster/settings.ts'
-import type { Instant } from '../cluster/time.ts'
 import { LONG_AGO } from '../cluster/time.ts'
 import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import { withPromisedLeader } from './failsafe.ts'
-import { type DcsTrust, NO_TRUST, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
+import { NO_TRUST, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
 import { forgetLease } from './lease.ts'
 import type { Memory } from './memory.ts'
+import type { LastRead } from './state/last-read.ts'
 import { type Cycle, type Ha, inStore, type OneCycle, saw } from './world.ts'
-
-/** The cluster as the store showed it last, and what it is configured by. Written here only. */
-export interface LastRead {
-  /** What the REST server answers from; dropped by a failed read. */
-  readonly view: ClusterView | null
-  readonly viewAt: Instant
-  /** Seconds since 1970. */
-  readonly lastSeen: number
-  /** The last view that had a leader: members whose keys have expired since still take part in the race. */
-  readonly lockedView: ClusterView | null
-  /** The member that had the lock at the last read; `undefined` before the first. */
-  readonly owner: string | null | undefined
-  /** The last valid dynamic configuration. */
-  readonly dynamicConfig: JsonObject
-  readonly timing: Timing
-  /** The cluster was paused, and is not any more; no cycle has seen to that yet. */
-  readonly isResumed: boolean
-  readonly trust: DcsTrust
-}
 
 export function nothingRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
   const nothing = { view: null, viewAt: LONG_AGO, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }

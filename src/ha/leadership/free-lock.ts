@@ -1,26 +1,8 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { Memory } from '../memory.ts'
+import type { FreeLock, Suspect } from '../state/free-lock.ts'
 import type { Cycle } from '../world.ts'
-import type { Suspect } from './unattended-server.ts'
-
-/** What this member has noted while nobody had the lock, and why it gave it back itself. Written here only. */
-export interface FreeLock {
-  /** The first cycle that saw no leader. */
-  readonly since: Instant | null
-  /** Since when another member has been about to start its server; `null`: none is. */
-  readonly startSeenAt: Instant | null
-  /** A server that may be a primary without an agent. */
-  readonly suspect: Suspect | null
-  /** A standby with more WAL, which this member streams from before it races. */
-  readonly catchUpFrom: string | null
-  /** A member that answered, when a failover to us was ordered, that it still is a primary. */
-  readonly primarySeen: { readonly name: string; readonly at: Instant } | null
-  /** When this member gave the lock back because its pre-promote script or its promotion had failed. */
-  readonly promotionFailedAt: Instant | null
-  /** When it gave the lock back because the fence could not be activated. */
-  readonly fenceFailedAt: Instant | null
-}
 
 const NOBODY_LEADS = { since: null, startSeenAt: null, suspect: null, catchUpFrom: null } as const
 

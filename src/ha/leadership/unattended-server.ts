@@ -5,31 +5,18 @@ import { leaderMember } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import type { Upstream } from '../../ports/upstream.ts'
 import { isReceiving, observation } from '../local-server.ts'
+import type { Suspect } from '../state/free-lock.ts'
 import { serverAt } from '../upstream.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { FORMER_LEADER_MS } from './ask-members.ts'
-import type { SignOfPrimary, UnattendedServer } from './facts.ts'
+import type { UnattendedServer } from './facts.ts'
 import { noteSuspect } from './free-lock.ts'
 import { leaseOfLostSession, withLastLeader } from './last-leader.ts'
 
 /** How long a server that was left in pause may take to say what it is: its silence counts, so it is not cut short. */
 const LEFT_IN_PAUSE_MS = 3000
-
-export interface Suspect {
-  readonly name: string
-  readonly sign: SignOfPrimary
-  readonly server: Upstream
-  /** It has said or shown so since nobody has the lock. */
-  readonly isPrimary: boolean
-  /** When it last answered, or was first asked. */
-  readonly heardAt: Instant
-  readonly since: Instant
-  /** The latest end of its lease, where the DCS has ended its session early. */
-  readonly leaseUntil?: Instant
-}
 
 /**
  * A primary may have lost its agent, and with it its key, and go on taking writes: no guard stops it. Only the server itself can say

@@ -7,10 +7,11 @@ import { askMembers } from '../leadership/ask-members.ts'
 import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
 import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
+import type { FailoverPlan } from '../state/progress.ts'
 import { recordStallFailover } from '../status.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs } from './stalls.ts'
-import { type FailoverPlan, isDiskStalled, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
+import { isDiskStalled, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
 import { askWitnesses } from './witness.ts'
 
 /** If the next primary stalls as well, the cause is probably the load, and each further failover only loses commits. */

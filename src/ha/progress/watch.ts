@@ -1,38 +1,18 @@
 import { type InstanceState, isStarting } from '../../cluster/instance.ts'
 import { ZERO_LSN } from '../../cluster/lsn.ts'
-import { type FailoverBlocker, PROGRESSING, type ProgressVerdict } from '../../cluster/progress.ts'
+import { PROGRESSING, type ProgressVerdict } from '../../cluster/progress.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import type { ProbeReadings } from '../../ports/postgres-probes.ts'
 import { addressesOf } from '../leadership/known-members.ts'
 import { isLeader } from '../lease.ts'
 import type { Memory } from '../memory.ts'
+import type { FailoverPlan, Progress } from '../state/progress.ts'
 import { type Cycle, type Ha, saw } from '../world.ts'
-import { type Crashes, crashLoop, NO_CRASHES, seenDown, seenRunning } from './crashes.ts'
+import { crashLoop, NO_CRASHES, seenDown, seenRunning } from './crashes.ts'
 import { type Finding, findStalls, needsDiskProbe, needsPeers, withPeers } from './findings.ts'
-import { NO_SIGNALS, nextSignals, type Sample, type Signals, seenIn } from './signals.ts'
+import { NO_SIGNALS, nextSignals, type Sample, seenIn } from './signals.ts'
 import { nextStalls, type OpenStall } from './stalls.ts'
 import { askWitnesses } from './witness.ts'
-
-/** What the stall rule has decided so far. */
-export interface FailoverPlan {
-  readonly at: Instant | null
-  readonly blockedBy: FailoverBlocker | null
-  /** When the candidates were last found stalled as well. */
-  readonly sharedAt: Instant | null
-  /** What this member has written into the DCS for this stall: its own record does not bar a second attempt. */
-  readonly recordedAt: number | null
-}
-
-/** Whether the local server makes progress. Written here only. */
-export interface Progress {
-  /** Start of this cycle; `null`: it has taken its sample, or has no server to watch. */
-  readonly sampleDueSince: Instant | null
-  readonly sampledAt: Instant | null
-  readonly signals: Signals
-  readonly crashes: Crashes
-  readonly stalls: readonly OpenStall[]
-  readonly plan: FailoverPlan | null
-}
 
 export const NO_PROGRESS_SEEN: Progress = {
   sampleDueSince: null,

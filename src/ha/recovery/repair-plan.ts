@@ -1,6 +1,6 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
-import type { Divergence } from './divergence.ts'
+import type { Divergence } from '../state/divergence.ts'
 
 /** A member whose WAL is not all in the history of its leader, and what could be done about it. */
 export interface RepairFacts {

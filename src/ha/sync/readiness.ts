@@ -1,22 +1,7 @@
 import type { Lsn } from '../../cluster/lsn.ts'
 import type { Memory } from '../memory.ts'
+import type { SyncReadiness } from '../state/sync-readiness.ts'
 import type { ReplicationProgress } from './standby-progress.ts'
-
-/** What this member keeps of synchronous replication from cycle to cycle. Written here only. */
-export interface SyncReadiness {
-  /** The `synchronous_standby_names` under which the standbys below were ready. */
-  readonly names: string | null
-  /** Where the WAL was when the names last changed: every commit after that waits under the new ones. */
-  readonly changedAtLsn: Lsn | null
-  /** Standbys for which it is certain that commits wait, each with the process that sends to it: `b/4711`. */
-  readonly ready: ReadonlySet<string>
-  /** The log has said that there are too few standbys for strict mode. */
-  readonly strictWarned: boolean
-  /** How many restarts and shutdowns ask at this moment that this member is no synchronous standby. */
-  readonly steppingDown: number
-  /** The last sample of the standbys' positions, and which of them have stalled. */
-  readonly progress: ReplicationProgress | null
-}
 
 export const NO_READINESS: SyncReadiness = {
   names: null,

@@ -1,0 +1,44 @@
+import type { JsonObject } from '../cluster/json.ts'
+import type { Timing } from '../cluster/settings.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings.ts'
+import type { Instant } from '../cluster/time.ts'
+import { LONG_AGO } from '../cluster/time.ts'
+import { NO_BOOTSTRAP } from './bootstrap.ts'
+import { noConsent } from './failsafe.ts'
+import { NOT_IDLE } from './idle-primary.ts'
+import { NO_FREE_LOCK } from './leadership/free-lock.ts'
+import { NO_LEASE } from './lease.ts'
+import { NO_POSITION } from './local-server.ts'
+import { NO_REPORT } from './member-key.ts'
+import type { Memory } from './memory.ts'
+import { NO_PROGRESS_SEEN } from './progress/watch.ts'
+import { NO_PROMOTION } from './promotion.ts'
+import { NO_DIVERGENCE } from './recovery/divergence.ts'
+import { NO_START } from './recovery/start.ts'
+import { NO_READINESS } from './sync/readiness.ts'
+import { nothingRead } from './view-loading.ts'
+
+export function newMemory(
+  dynamicConfig: JsonObject,
+  timing: Timing = DEFAULT_TIMING,
+  startedAt: Instant = LONG_AGO,
+): Memory {
+  return {
+    store: nothingRead(dynamicConfig, timing),
+    settings: clusterSettings(dynamicConfig, timing),
+    lease: NO_LEASE,
+    idleness: NOT_IDLE,
+    progress: NO_PROGRESS_SEEN,
+    position: NO_POSITION,
+    report: NO_REPORT,
+    freeLock: NO_FREE_LOCK,
+    bootstrap: NO_BOOTSTRAP,
+    start: NO_START,
+    promotion: NO_PROMOTION,
+    divergence: NO_DIVERGENCE,
+    failsafe: noConsent(startedAt),
+    scheduledRestart: null,
+    sync: NO_READINESS,
+    slotsSeen: new Map(),
+  }
+}

@@ -1,0 +1,14 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { Instant } from '../../cluster/time.ts'
+
+/** What this member has promised a primary without a store, or has been promised as one. Written only by failsafe.ts. */
+export interface Consent {
+  /** What was promised before this agent began, it does not know. */
+  readonly agentStartedAt: Instant
+  readonly at: Instant
+  /** The primary that was given the promise; `null`: this member is that primary. */
+  readonly leader: { readonly name: string; readonly connUrl: string; readonly apiUrl: string } | null
+  readonly slots: Readonly<Record<string, Lsn>> | null
+  /** The record as this member last wrote it, or tried to: the store may have it though no view has shown it yet. */
+  readonly written: Readonly<Record<string, string>> | null
+}

@@ -1,0 +1,34 @@
+import type { Instant } from '../../cluster/time.ts'
+import type { Upstream } from '../../ports/upstream.ts'
+import type { SignOfPrimary } from '../leadership/facts.ts'
+
+/** What this member has noted while nobody had the lock, and why it gave it back itself. Written only by leadership/free-lock.ts. */
+export interface FreeLock {
+  /** The first cycle that saw no leader. */
+  readonly since: Instant | null
+  /** Since when another member has been about to start its server; `null`: none is. */
+  readonly startSeenAt: Instant | null
+  /** A server that may be a primary without an agent. */
+  readonly suspect: Suspect | null
+  /** A standby with more WAL, which this member streams from before it races. */
+  readonly catchUpFrom: string | null
+  /** A member that answered, when a failover to us was ordered, that it still is a primary. */
+  readonly primarySeen: { readonly name: string; readonly at: Instant } | null
+  /** When this member gave the lock back because its pre-promote script or its promotion had failed. */
+  readonly promotionFailedAt: Instant | null
+  /** When it gave the lock back because the fence could not be activated. */
+  readonly fenceFailedAt: Instant | null
+}
+
+export interface Suspect {
+  readonly name: string
+  readonly sign: SignOfPrimary
+  readonly server: Upstream
+  /** It has said or shown so since nobody has the lock. */
+  readonly isPrimary: boolean
+  /** When it last answered, or was first asked. */
+  readonly heardAt: Instant
+  readonly since: Instant
+  /** The latest end of its lease, where the DCS has ended its session early. */
+  readonly leaseUntil?: Instant
+}

@@ -1,0 +1,24 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import type { Timing } from '../../cluster/settings.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { ClusterView } from '../../cluster/view.ts'
+import type { DcsTrust } from '../leadership/dcs-trust.ts'
+
+/** The cluster as the store showed it last, and what it is configured by. Written only by view-loading.ts. */
+export interface LastRead {
+  /** What the REST server answers from; dropped by a failed read. */
+  readonly view: ClusterView | null
+  readonly viewAt: Instant
+  /** Seconds since 1970. */
+  readonly lastSeen: number
+  /** The last view that had a leader: members whose keys have expired since still take part in the race. */
+  readonly lockedView: ClusterView | null
+  /** The member that had the lock at the last read; `undefined` before the first. */
+  readonly owner: string | null | undefined
+  /** The last valid dynamic configuration. */
+  readonly dynamicConfig: JsonObject
+  readonly timing: Timing
+  /** The cluster was paused, and is not any more; no cycle has seen to that yet. */
+  readonly isResumed: boolean
+  readonly trust: DcsTrust
+}

@@ -1,0 +1,11 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
+
+/** How far this member is in the WAL, as it was last seen. Written only by local-server.ts. */
+export interface OwnPosition {
+  readonly lsn: Lsn | null
+  /** At the start of the previous cycle. */
+  readonly previousLsn: Lsn | null
+  /** Of a replica: what others are told. */
+  readonly timeline: Timeline | null
+}

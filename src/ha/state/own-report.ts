@@ -1,0 +1,27 @@
+import type { Archiving } from '../../cluster/archiving.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { MemberProblem } from '../../cluster/member-problem.ts'
+import type { Instant } from '../../cluster/time.ts'
+
+/** What this member has told of itself. Written only by member-key.ts. */
+export interface OwnReport {
+  /** As the journal last told them. */
+  readonly problems: readonly MemberProblem[]
+  /** Of a server that archives. */
+  readonly archive: ArchiveMemory | null
+  /** Of a replica: it has WAL of a timeline that the cluster had left before. */
+  readonly isLeftBehind: boolean
+  /** Of a replica that gets no WAL although it should. */
+  readonly withoutStreamSince: Instant | null
+  /** Writes of the member key that have failed in a row. */
+  readonly failedWrites: number
+}
+
+/** What is kept of a server that archives. */
+export interface ArchiveMemory {
+  readonly now: Archiving
+  /** At the last sign of progress: how many files had been archived, when that was seen, and where the server wrote then. */
+  readonly count: number
+  readonly at: Instant
+  readonly position: Lsn
+}

@@ -1,0 +1,26 @@
+import type { FailoverBlocker } from '../../cluster/progress.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { Crashes } from '../progress/crashes.ts'
+import type { Signals } from '../progress/signals.ts'
+import type { OpenStall } from '../progress/stalls.ts'
+
+/** Whether the local server makes progress. Written only by progress/watch.ts. */
+export interface Progress {
+  /** Start of this cycle; `null`: it has taken its sample, or has no server to watch. */
+  readonly sampleDueSince: Instant | null
+  readonly sampledAt: Instant | null
+  readonly signals: Signals
+  readonly crashes: Crashes
+  readonly stalls: readonly OpenStall[]
+  readonly plan: FailoverPlan | null
+}
+
+/** What the stall rule has decided so far. */
+export interface FailoverPlan {
+  readonly at: Instant | null
+  readonly blockedBy: FailoverBlocker | null
+  /** When the candidates were last found stalled as well. */
+  readonly sharedAt: Instant | null
+  /** What this member has written into the DCS for this stall: its own record does not bar a second attempt. */
+  readonly recordedAt: number | null
+}

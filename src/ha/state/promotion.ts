@@ -1,0 +1,28 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
+
+/** The way from the lock to a primary. Written only by promotion.ts. */
+export interface Promotion {
+  /** What the `pre_promote` script says about the lock that this member has now. */
+  readonly prePromote: 'none' | 'running' | 'cancelled' | 'passed' | 'failed'
+  /** The last promotion did not succeed. */
+  readonly failed: boolean
+  /** The number that this agent reserved for it: a view of the store may not show it yet, or not any more. */
+  readonly reserved: Timeline | null
+  /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
+  readonly begun: boolean
+  /** Of a promotion that outlasts the wait for it. */
+  readonly replay: PromotionReplay | null
+  /** When this member last gave up a stuck promotion. */
+  readonly handedOverAt: Instant | null
+}
+
+/** Replay on a server that was told to promote and is still in recovery. */
+export interface PromotionReplay {
+  readonly lsn: Lsn
+  /** When replay was first seen at this position. */
+  readonly since: Instant
+  /** The journal has a stall of this promotion. */
+  readonly isReported: boolean
+}

@@ -1,0 +1,16 @@
+import type { JsonObject } from '../../cluster/json.ts'
+
+/** A restart that an operator has planned (spec ha.md 13.2). */
+export interface ScheduledRestart extends RestartConditions {
+  readonly at: string
+  /** As it was asked for. */
+  readonly request: JsonObject
+  readonly timeoutMs: number | null
+  readonly postmasterStartTime: string | null
+}
+
+export interface RestartConditions {
+  readonly role: string | null
+  readonly postgresVersion: string | null
+  readonly restartPending: boolean
+}

@@ -1,0 +1,18 @@
+import type { Instant } from '../../cluster/time.ts'
+import type { WalOnDisk } from '../../ports/control.ts'
+
+/** The last start of PostgreSQL that this agent ordered, and what came of it. Written only by recovery/start.ts. */
+export interface ServerStart {
+  /** The next cycle looks whether it worked. */
+  readonly isUnverified: boolean
+  /** Of a restart by hand: how long it may take; `null`: as long as `primary_start_timeout` says. */
+  readonly limitMs: number | null
+  /** The server could not be started with its data as they are: a rewind may have broken off in them. */
+  readonly failed: boolean
+  /** A standby that could not start is not started again before that moment. */
+  readonly againAt: Instant
+  /** Single-user crash recovery was done since the last good start. */
+  readonly crashRecoveryDone: boolean
+  /** How far the WAL of a server goes that is about to be started; `null`: none is, or nobody knows. */
+  readonly walOnDisk: WalOnDisk | 'unread' | null
+}

@@ -1,0 +1,18 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { ReplicationProgress } from '../sync/standby-progress.ts'
+
+/** What this member keeps of synchronous replication from cycle to cycle. Written only by sync/readiness.ts. */
+export interface SyncReadiness {
+  /** The `synchronous_standby_names` under which the standbys below were ready. */
+  readonly names: string | null
+  /** Where the WAL was when the names last changed: every commit after that waits under the new ones. */
+  readonly changedAtLsn: Lsn | null
+  /** Standbys for which it is certain that commits wait, each with the process that sends to it: `b/4711`. */
+  readonly ready: ReadonlySet<string>
+  /** The log has said that there are too few standbys for strict mode. */
+  readonly strictWarned: boolean
+  /** How many restarts and shutdowns ask at this moment that this member is no synchronous standby. */
+  readonly steppingDown: number
+  /** The last sample of the standbys' positions, and which of them have stalled. */
+  readonly progress: ReplicationProgress | null
+}
