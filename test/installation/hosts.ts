@@ -80,10 +80,11 @@ function run(command: string, args: readonly string[], input: string | Buffer): 
     child.stdin.on('error', () => {})
     child.stdin.end(input)
     child.once('error', reject)
-    // Not `close`: a service that inherited the pipe may keep it open.
-    child.once('exit', (code) => {
-      setImmediate(() => resolve({ status: code ?? -1, output: Buffer.concat(parts).toString() }))
-    })
+    const finish = (code: number | null): void =>
+      resolve({ status: code ?? -1, output: Buffer.concat(parts).toString() })
+    child.once('close', finish)
+    // Output may still be unread at `exit`, and `close` never comes where a service has inherited the pipe.
+    child.once('exit', (code) => setTimeout(finish, 1000, code).unref())
   })
 }
 

@@ -54,13 +54,18 @@ before(async () => {
 
 after(() => containers?.close())
 
+const query = (sql: string): string => `psql -XAtc ${JSON.stringify(sql)} 2>&1 || true`
+
 async function leader(among: readonly DebianHost[], streaming: number): Promise<DebianHost> {
   try {
     return await until(`one leads and ${streaming} stream`, HEAL_MS, async () => {
       const list = await execute(among[0] as DebianHost, 'matriarchctl list')
       const name = /\| (\w+) +\| [\d.:]+ +\| Leader +\| running/.exec(list)?.[1]
       const isComplete = list.match(/\| streaming/g)?.length === streaming
-      return (isComplete && among.find((one) => one.name === name)) || null
+      const holder = among.find((one) => one.name === name)
+      if (!isComplete || !holder) return null
+      // `list` names the holder of the lock, also while it is still being promoted.
+      return (await execute(holder, query('SELECT pg_is_in_recovery()'))) === 'f\n' ? holder : null
     })
   } catch (error) {
     throw new Error((await Promise.all(among.map(log))).join('\n'), { cause: error })
@@ -75,10 +80,9 @@ test('containers that are given a few variables become a cluster, and one that i
     `# three containers are a cluster after ${Math.round((performance.now() - startedAt) / 1000)} s\n`,
   )
 
-  const query = (sql: string): string => `psql -XAtc ${JSON.stringify(sql)}`
   const about = `SELECT current_setting('work_mem'), current_setting('ssl'), count(*) FROM pg_extension WHERE extname ~ 'cron|statements'`
   assert.equal(await execute(primary, query(about)), '7MB|on|2\n')
-  await execute(primary, query('CREATE TABLE kept AS SELECT 1 AS id'))
+  assert.equal(await execute(primary, query('CREATE TABLE kept AS SELECT 1 AS id')), 'SELECT 1\n')
   // PostgreSQL, the agent and what they start inherit no password.
   const exposed = (await execute(primary, EXPOSED)).split('\n')
   assert.ok(
