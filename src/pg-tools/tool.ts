@@ -1,7 +1,8 @@
-import { spawn } from 'node:child_process'
 import { setPriority } from 'node:os'
-import { childEnvironment } from '../cluster/child-environment.ts'
+import { later } from '../cluster/time.ts'
 import { inOneLine } from '../cluster/values.ts'
+import { systemClock } from '../system/clock.ts'
+import { runProcess, type Started } from './process.ts'
 
 export type ToolOutcome =
   | { readonly kind: 'done'; readonly output: string }
@@ -21,67 +22,37 @@ export interface ToolOptions {
   readonly reasonAt?: RegExp
 }
 
-const OUTPUT_MAX = 32 * 1024 * 1024
-const ERRORS_MAX = 64 * 1024
-/** From SIGTERM to SIGKILL: pgBackRest ends the backup in the server meanwhile. */
-const GRACE_MS = 10_000
+const KEEP_BYTES = { stdout: 32 * 1024 * 1024, stderr: 64 * 1024 }
 const REASON_MAX = 240
 
-/** Runs a backup tool with all that it starts in a process group of its own. Never rejects; nobody waits for a process that cannot be killed. */
-export function runTool(argv: readonly string[], options: ToolOptions): Promise<ToolOutcome> {
-  const { limitMs, signal, env, input, inBackground } = options
-  const [program = '', ...args] = argv
-  return new Promise((resolve) => {
-    if (signal.aborted) return resolve({ kind: 'failed', reason: 'cancelled' })
-    const child = spawn(program, args, {
-      env: childEnvironment(process.env, env),
-      detached: true,
-    })
-    // A tool that ends without reading says why by itself.
-    child.stdin.on('error', () => {}).end(input)
-    let output = ''
-    let errors = ''
-    let kill: NodeJS.Timeout | null = null
-    const end = (outcome: ToolOutcome): void => {
-      clearTimeout(limit)
-      process.removeListener('exit', endToo)
-      signal.removeEventListener('abort', cancel)
-      resolve(outcome)
-    }
-    const stop = (reason: string): void => {
-      signalGroup(child.pid, 'SIGTERM')
-      kill ??= setTimeout(() => {
-        signalGroup(child.pid, 'SIGKILL')
-        end({ kind: 'failed', reason })
-      }, GRACE_MS)
-      stopped ??= reason
-    }
-    let stopped: string | null = null
-    const cancel = (): void => stop('cancelled')
-    const limit = setTimeout(() => stop(`no answer within ${Math.round(limitMs / 1000)} s`), limitMs)
-    signal.addEventListener('abort', cancel, { once: true })
-    // Ctrl-C ends matriarchctl at once: what it began must not fill the disk for hours.
-    const endToo = (): void => signalGroup(child.pid, 'SIGTERM')
-    process.prependOnceListener('exit', endToo)
-    child.once('spawn', () => {
-      if (inBackground && child.pid !== undefined) trySetPriority(child.pid)
-    })
-    child.stdout.setEncoding('utf8').on('data', (piece: string) => {
-      if (output.length < OUTPUT_MAX) output += piece
-    })
-    child.stderr.setEncoding('utf8').on('data', (piece: string) => {
-      errors = (errors + piece).slice(-ERRORS_MAX)
-    })
-    child.once('error', (error) => end({ kind: 'failed', reason: error.message }))
-    child.once('close', (code) => {
-      if (kill) clearTimeout(kill)
-      if (code === 0 && stopped === null) return end({ kind: 'done', output })
-      end({
-        kind: 'failed',
-        reason: stopped ?? reasonIn(errors || output, `${program} ended with ${code ?? 'a signal'}`, options.reasonAt),
-      })
-    })
-  })
+/** Runs a backup tool with all that it starts in a process group of its own. Never rejects, and does not wait for a process that cannot be killed. */
+export async function runTool(argv: readonly string[], options: ToolOptions): Promise<ToolOutcome> {
+  const { limitMs, env, input } = options
+  const limit = systemClock.deadline(later(systemClock.now(), limitMs), options.signal)
+  let group: number | undefined
+  const terminate = (): void => signalGroup(group, 'SIGTERM')
+  const started = (pid: number): Started => {
+    group = pid
+    if (options.inBackground) trySetPriority(pid)
+    return { terminate, kill: () => signalGroup(pid, 'SIGKILL') }
+  }
+  // Ctrl-C ends matriarchctl at once: what it began must not fill the disk for hours.
+  process.prependOnceListener('exit', terminate)
+  const { code, stdout, stderr, failure } = await runProcess(
+    argv,
+    { env, stdin: input, signal: limit.signal },
+    { clock: systemClock, keepBytes: KEEP_BYTES, ownGroup: true, started },
+  )
+  process.removeListener('exit', terminate)
+  limit.done()
+  if (failure === 'not-started') return { kind: 'failed', reason: stderr }
+  if (limit.signal.aborted) {
+    const cancelled = limit.signal.reason === options.signal.reason
+    return { kind: 'failed', reason: cancelled ? 'cancelled' : `no answer within ${Math.round(limitMs / 1000)} s` }
+  }
+  if (code === 0) return { kind: 'done', output: stdout }
+  const otherwise = `${argv[0]} ended with ${code ?? 'a signal'}`
+  return { kind: 'failed', reason: reasonIn(stderr || stdout, otherwise, options.reasonAt) }
 }
 
 function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {

@@ -18,7 +18,8 @@ const BORDER = ['cluster', 'ports', 'files', 'config', 'http', 'log']
  * simulator; adapters never see each other; only agent/ knows them all.
  */
 export const ROOMS: Readonly<Record<string, RoomRule>> = {
-  'src/cluster': { rooms: [], packages: [] },
+  // Of croner only the parser, which reads no clock.
+  'src/cluster': { rooms: [], packages: ['croner'] },
   'src/ports': { rooms: ['cluster'], packages: [] },
   'src/files': { rooms: [], packages: ['node:'] },
   'src/config': { rooms: [...PURE, 'files'], packages: ['node:', 'yaml'] },
@@ -34,7 +35,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/raft/replica': { rooms: [...PURE, 'raft/core', 'raft/kv'], packages: [] },
   'src/raft': { rooms: [...PURE, 'files', ...RAFT], packages: ['node:'] },
   'src/kubernetes': { rooms: BORDER, packages: ['node:'] },
-  'src/pg-tools': { rooms: PURE, packages: ['node:'] },
+  'src/pg-tools': { rooms: [...PURE, 'system'], packages: ['node:'] },
   'src/terminal': { rooms: PURE, packages: [] },
   'src/dcs/tree': { rooms: PURE, packages: [] },
   'src/dcs/zookeeper/wire': { rooms: [...PURE, 'http'], packages: ['node:'] },
@@ -43,7 +44,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     packages: ['node:'],
   },
   'src/pg-client': { rooms: ['cluster'], packages: ['node:', 'pg'] },
-  'src/postgres': { rooms: [...BORDER, 'pg-client'], packages: ['node:', 'pg'] },
+  'src/postgres': { rooms: [...BORDER, 'pg-client', 'pg-tools'], packages: ['node:', 'pg'] },
   'src/backup/core': { rooms: PURE, packages: [] },
   'src/backup': { rooms: [...PURE, 'pg-tools', 'backup/core'], packages: ['node:'] },
   'src/upgrade/core': { rooms: PURE, packages: [] },

@@ -1,0 +1,51 @@
+interface Collected {
+  text(): string
+  readonly done: Promise<void>
+}
+
+/** A line that does not end is handed over in pieces of this many characters. */
+const LINE_MAX = 64 * 1024
+
+/** Lines are handed over as they come; nothing is collected. */
+export function followLines(stream: NodeJS.ReadableStream | null, take: (line: string) => boolean): Collected {
+  if (!stream) return { text: () => '', done: Promise.resolve() }
+  let rest = ''
+  const hand = (line: string): void => {
+    if (!take(line)) process.stderr.write(`${line}\n`)
+  }
+  stream.setEncoding('utf8')
+  stream.on('data', (piece: string) => {
+    const lines = (rest + piece).split(/\r\n|\r(?!$)|\n/)
+    rest = lines.pop() ?? ''
+    for (const line of lines) hand(line)
+    if (rest.length < LINE_MAX) return
+    hand(rest)
+    rest = ''
+  })
+  const atEnd = (): void => {
+    if (rest !== '') hand(rest.replace(/\r$/, ''))
+    rest = ''
+  }
+  return { text: () => '', done: closed(stream).then(atEnd) }
+}
+
+/** An output that breaks is an output that has ended: the exit code tells the story. */
+function closed(stream: NodeJS.ReadableStream): Promise<void> {
+  return new Promise((resolve) => {
+    stream.on('close', resolve)
+    stream.on('error', () => resolve())
+  })
+}
+
+export function collect(stream: NodeJS.ReadableStream | null, keep: 'first' | 'last', bytes: number): Collected {
+  if (!stream) return { text: () => '', done: Promise.resolve() }
+  const chunks: Buffer[] = []
+  let size = 0
+  stream.on('data', (chunk: Buffer) => {
+    if (keep === 'first' && size >= bytes) return
+    chunks.push(chunk)
+    size += chunk.length
+    while (keep === 'last' && size - (chunks[0]?.length ?? 0) >= bytes) size -= chunks.shift()?.length ?? 0
+  })
+  return { text: () => Buffer.concat(chunks).toString('utf8'), done: closed(stream) }
+}

@@ -1,0 +1,129 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { childEnvironment } from '../cluster/child-environment.ts'
+import type { Clock } from '../ports/clock.ts'
+import { collect, followLines } from './process-output.ts'
+
+/** From SIGTERM to SIGKILL (spec postgres.md 1.13). pgBackRest ends the backup in the server meanwhile. */
+const TERMINATION_GRACE_MS = 10_000
+/** A daemon that the command leaves behind may hold its output open for ever; what came until then is the output. */
+const OUTPUT_GRACE_MS = 500
+
+/** How a child process ended. `code` is `null` where it could not be started, was killed or cancelled. */
+export interface RunResult {
+  readonly code: number | null
+  readonly stdout: string
+  readonly stderr: string
+  /** Why there is no code. */
+  readonly failure: 'not-started' | 'killed' | 'cancelled' | null
+}
+
+export interface RunOptions {
+  /** Added to the cleaned environment of the agent (no PATRONI_*, no secrets). */
+  readonly env?: Readonly<Record<string, string>> | undefined
+  readonly stdin?: string | undefined
+  /** Passed through to the agent's own output instead of being collected: long-running tools. */
+  readonly inheritOutput?: boolean
+  /** Given each line of its standard output, which is then not collected. */
+  readonly onOutputLine?: (line: string) => void
+  /** Given each line of its standard error; what it does not take (`false`) is passed through. */
+  readonly onErrorLine?: (line: string) => boolean
+  /** SIGTERM at abort, SIGKILL to all that it started after 10 s. */
+  readonly signal: AbortSignal
+}
+
+/** How a caller reaches a process and what it started. */
+export interface Started {
+  terminate(): void
+  kill(): void
+}
+
+export interface Supervision {
+  readonly clock: Pick<Clock, 'sleep'>
+  /** Of the standard output, the first bytes are kept; of the standard error, the last. */
+  readonly keepBytes: { readonly stdout: number; readonly stderr: number }
+  /**
+   * In a process group of its own, the run lasts until the whole group has closed its output, or until SIGKILL was
+   * sent. Otherwise it lasts until the child itself has exited, even one that hangs on a disk.
+   */
+  readonly ownGroup: boolean
+  /** Called once, before the pid can belong to another process. */
+  readonly started: (pid: number) => Started
+}
+
+/** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
+export async function runProcess(argv: readonly string[], options: RunOptions, by: Supervision): Promise<RunResult> {
+  const { signal, onOutputLine, onErrorLine } = options
+  if (signal.aborted) return { code: null, stdout: '', stderr: '', failure: 'cancelled' }
+  const child = start(argv, options, by.ownGroup)
+  if (typeof child === 'string') return notStarted(child)
+  const started = child.pid === undefined ? null : by.started(child.pid)
+  const takeOutput = (line: string): boolean => {
+    onOutputLine?.(line)
+    return true
+  }
+  const stdout = onOutputLine
+    ? followLines(child.stdout, takeOutput)
+    : collect(child.stdout, 'first', by.keepBytes.stdout)
+  const stderr = onErrorLine
+    ? followLines(child.stderr, onErrorLine)
+    : collect(child.stderr, 'last', by.keepBytes.stderr)
+  child.stdin?.on('error', () => {}) // It ended without reading all of it: its exit code says why.
+  child.stdin?.end(options.stdin)
+
+  const end = await ending(child, started, signal, by)
+  if ('error' in end) return notStarted(end.error)
+  const drained = new AbortController()
+  // A reader that counts lines needs the last ones too, however busy the host is.
+  if (onOutputLine) await Promise.race([stdout.done, by.clock.sleep(TERMINATION_GRACE_MS, signal)])
+  await Promise.race([Promise.all([stdout.done, stderr.done]), by.clock.sleep(OUTPUT_GRACE_MS, drained.signal)])
+  drained.abort()
+  child.stdout?.destroy()
+  child.stderr?.destroy()
+  const texts = { stdout: stdout.text(), stderr: stderr.text() }
+  if (signal.aborted && end.code !== 0) return { code: null, ...texts, failure: 'cancelled' }
+  return { code: end.code, ...texts, failure: end.code === null ? 'killed' : null }
+}
+
+function notStarted(reason: string): RunResult {
+  return { code: null, stdout: '', stderr: reason, failure: 'not-started' }
+}
+
+/** @returns the reason, where there is no process */
+function start([program, ...args]: readonly string[], options: RunOptions, detached: boolean): ChildProcess | string {
+  if (!program) return 'the command is empty'
+  const output = options.inheritOutput ? 'inherit' : 'pipe'
+  try {
+    return spawn(program, args, {
+      env: childEnvironment(process.env, options.env),
+      detached,
+      stdio: [options.stdin === undefined ? 'ignore' : 'pipe', output, options.onErrorLine ? 'pipe' : output],
+    })
+  } catch (error) {
+    // Arguments that no process can be given, such as text with a zero byte.
+    return (error as Error).message
+  }
+}
+
+type End = { readonly code: number | null } | { readonly error: string }
+
+function ending(child: ChildProcess, started: Started | null, signal: AbortSignal, by: Supervision): Promise<End> {
+  return new Promise((resolve) => {
+    const finished = new AbortController()
+    const finish = (end: End): void => {
+      signal.removeEventListener('abort', cancel)
+      finished.abort()
+      resolve(end)
+    }
+    const stop = async (): Promise<void> => {
+      started?.terminate()
+      await by.clock.sleep(TERMINATION_GRACE_MS, finished.signal)
+      if (finished.signal.aborted) return
+      started?.kill()
+      if (by.ownGroup) finish({ code: null })
+    }
+    const cancel = (): void => void stop()
+    signal.addEventListener('abort', cancel, { once: true })
+    child.once('error', (error) => finish({ error: error.message }))
+    child.once(by.ownGroup ? 'close' : 'exit', (code: number | null) => finish({ code }))
+  })
+}
