@@ -1,3 +1,4 @@
+import { CronPattern } from 'croner'
 import { utcTimestamp } from './timestamp.ts'
 
 export interface Cron {
@@ -16,25 +17,10 @@ const DAYS_MAX = 8 * 366
 /** Enough to list every value of every field. */
 const LENGTH_MAX = 1000
 const THURSDAY = 4
-const RANGES = [
-  [0, 59],
-  [0, 59],
-  [0, 23],
-  [1, 31],
-  [1, 12],
-  [0, 7],
-] as const
-/** By field: the words for its values, from the lowest on. */
-const NAMES = ['', '', '', '', 'jan feb mar apr may jun jul aug sep oct nov dec', 'sun mon tue wed thu fri sat']
-const SHORT_FORMS = new Map([
-  ['@hourly', '0 * * * *'],
-  ['@daily', '0 0 * * *'],
-  ['@midnight', '0 0 * * *'],
-  ['@weekly', '0 0 * * 0'],
-  ['@monthly', '0 0 1 * *'],
-  ['@yearly', '0 0 1 1 *'],
-  ['@annually', '0 0 1 1 *'],
-])
+/** How many values each field has, from the seconds to the weekdays. */
+const FIELD_SIZES = [60, 60, 24, 31, 12, 7]
+/** Numbers, names, lists, ranges and steps. The library's `L`, `W`, `#`, `?` and `+` are no part of cron. */
+const PLAIN_PART = /^(?:\*|(?:\d+|[a-z]{3})(?:-(?:\d+|[a-z]{3}))?)(?:\/\d+)?$/i
 
 /** The last due time up to `nowMs` (-1), or the first one after it (1); infinite for a day that never comes. */
 export function nearestMs(cron: Cron, nowMs: number, direction: 1 | -1): number {
@@ -52,54 +38,54 @@ export function nearestMs(cron: Cron, nowMs: number, direction: 1 | -1): number 
  * @returns `null`: it is no cron expression, or names a day that never comes
  */
 export function parseCron(text: string): Cron | null {
-  const cron = text.length > LENGTH_MAX ? null : parseFields(SHORT_FORMS.get(text.trim()) ?? text)
+  const cron = text.length > LENGTH_MAX ? null : parseFields(text.trim())
   return cron && Number.isFinite(nearestMs(cron, 0, 1)) ? cron : null
 }
 
 function parseFields(text: string): Cron | null {
-  const given = text.trim().split(/\s+/)
-  const fields = given.length === RANGES.length - 1 ? ['0', ...given] : given
-  if (fields.length !== RANGES.length) return null
-  const [seconds, minutes, hours, dates, months, weekdays] = RANGES.map(([min, max], at) =>
-    parseField(withNumbers(fields[at] ?? '', NAMES[at] ?? '', min), min, max),
-  )
-  if (seconds?.length !== 1 || !minutes || !hours || !dates || !months || !weekdays) return null
-  const [second = 0] = seconds
-  // The rule of cron: where both the date and the weekday are named, one of them is enough.
-  const needsBoth = [fields[3], fields[5]].some((field) => field?.startsWith('*'))
+  const given = text.split(/\s+/)
+  const fields = given.length === FIELD_SIZES.length - 1 ? ['0', ...given] : given
+  const isShortForm = /^@[a-z]+$/.test(text)
+  if (!isShortForm && !fields.flatMap((field) => field.split(',')).every((part) => PLAIN_PART.test(part))) return null
+  const pattern = patternOf(isShortForm ? text : fields.map(forLibrary).join(' '))
+  const [second, ...more] = pattern ? valuesOf(pattern.second, 0) : []
+  if (!pattern || second === undefined || more.length > 0) return null
+  const minutes = valuesOf(pattern.minute, 0)
   return {
-    timesMs: hours.flatMap((hour) => minutes.map((minute) => ((hour * 60 + minute) * 60 + second) * 1000)),
-    dates,
-    months,
-    weekdays,
-    needsBoth,
+    timesMs: valuesOf(pattern.hour, 0).flatMap((hour) =>
+      minutes.map((minute) => ((hour * 60 + minute) * 60 + second) * 1000),
+    ),
+    dates: valuesOf(pattern.day, 1),
+    months: valuesOf(pattern.month, 1),
+    weekdays: valuesOf(pattern.dayOfWeek, 0),
+    // The rule of cron: where both the date and the weekday are named, one of them is enough.
+    needsBoth: isShortForm || [fields[3], fields[5]].some((field) => field?.startsWith('*')),
   }
+}
+
+/** Released forms that the library refuses or reads otherwise: a step beyond its field; weekdays `1/2` (up to 7) and `0-sun` (Sunday only). */
+function forLibrary(field: string, index: number): string {
+  const size = FIELD_SIZES[index] ?? 1
+  const bounded = field.replace(/(?<=\/)\d+/g, (step) => String(Math.min(Number(step), size)))
+  return index === 5 ? bounded.replace(/(?<=^|,)(\w+)\//g, '$1-7/').replace(/\b0+-sun/gi, '0-0') : bounded
+}
+
+/** Only the library's parser: its scheduler reads the clock. */
+function patternOf(text: string): CronPattern | null {
+  try {
+    return new CronPattern(text, undefined, { mode: '5-or-6-parts', sloppyRanges: true })
+  } catch {
+    return null
+  }
+}
+
+function valuesOf(flags: readonly number[], lowest: number): readonly number[] {
+  return flags.flatMap((flag, index) => (flag ? [lowest + index] : []))
 }
 
 /** @param day since 1970 */
 function isDue({ dates, months, weekdays, needsBoth }: Cron, day: number): boolean {
   const at = utcTimestamp(day * DAY_MS)
-  const fits = [dates.includes(at.day), weekdays.some((weekday) => weekday % 7 === (day + THURSDAY) % 7)]
+  const fits = [dates.includes(at.day), weekdays.includes((day + THURSDAY) % 7)]
   return months.includes(at.month) && (needsBoth ? !fits.includes(false) : fits.includes(true))
-}
-
-function withNumbers(field: string, names: string, min: number): string {
-  return field.replace(/\w+/g, (word) => {
-    const index = names.split(' ').indexOf(word.toLowerCase())
-    return index < 0 ? word : String(min + index)
-  })
-}
-
-function parseField(field: string, min: number, max: number): readonly number[] | null {
-  const values = new Set<number>()
-  for (const part of field.split(',')) {
-    const found = /^(?:\*|(\d{1,2})(?:-(\d{1,2}))?)(?:\/([1-9]\d?))?$/.exec(part)
-    if (!found) return null
-    const [, first, last, step] = found
-    const from = Number(first ?? min)
-    const to = Number(last ?? (first === undefined || step !== undefined ? max : from))
-    if (from < min || to > max || from > to) return null
-    for (let value = from; value <= to; value += Number(step ?? 1)) values.add(value)
-  }
-  return [...values].sort((a, b) => a - b)
 }
