@@ -1,4 +1,5 @@
 import { applicationName } from './application-name.ts'
+import { quoteIdentifier } from './sql.ts'
 /**
  * The text of PostgreSQL's parameter synchronous_standby_names: reading what is live, printing what is wanted
  * (spec postgres.md 8.2 and 8.4).
@@ -111,5 +112,5 @@ export function printStandbyNames(wanted: WantedStandbyNames, version: number): 
 /** A bare word where PostgreSQL takes it as one, else in double quotes. */
 function quoteStandbyName(name: string): string {
   const bare = /^[A-Za-z_][A-Za-z_0-9$]*$/.test(name) && !['first', 'any'].includes(name.toLowerCase())
-  return bare ? name : `"${name.replaceAll('"', '""')}"`
+  return bare ? name : quoteIdentifier(name)
 }

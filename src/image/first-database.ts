@@ -1,7 +1,5 @@
+import { quoteIdentifier, quoteLiteral } from '../cluster/sql.ts'
 import type { Users } from './users.ts'
-
-const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`
-const literal = (text: string): string => ` E'${text.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`
 
 /**
  * Statements for psql in a new cluster: extensions, and the roles that the variables name.
@@ -15,7 +13,7 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
       ? []
       : [
           createRole(admin.username),
-          `ALTER ROLE ${identifier(admin.username)} LOGIN CREATEROLE CREATEDB PASSWORD${literal(admin.password)};`,
+          `ALTER ROLE ${quoteIdentifier(admin.username)} LOGIN CREATEROLE CREATEDB PASSWORD ${quoteLiteral(admin.password)};`,
         ]),
   ]
   return [
@@ -33,6 +31,6 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
 
 /** A clone has the roles of its source already. */
 function createRole(name: string): string {
-  const statement = literal(`CREATE ROLE ${identifier(name)}`)
-  return `SELECT${statement} WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname =${literal(name)}) \\gexec`
+  const statement = quoteLiteral(`CREATE ROLE ${quoteIdentifier(name)}`)
+  return `SELECT ${statement} WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = ${quoteLiteral(name)}) \\gexec`
 }

@@ -1,8 +1,9 @@
 import type { Client } from 'pg'
+import { quoteIdentifier, quoteLiteral } from '../cluster/sql.ts'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
 import { poolerLookup } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
-import { type Provision, quoted } from './core/databases/provision.ts'
+import { type Provision } from './core/databases/provision.ts'
 import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
 import { isLoginOf, likeUser, loginProvisions } from './core/databases/rotation.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
@@ -77,7 +78,7 @@ async function syncDatabases(
       // What the server stores, rather than the password: a statement may stand in its log.
       const secret = scramSecret(password)
       if (secret === null) throw new Error(`the Secret of ${step.user} has a password with characters outside of ASCII`)
-      await client.query(`ALTER ROLE ${quoted(login)} PASSWORD '${secret}'`)
+      await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(secret)}`)
       changed += 1
     }
     changed += await furnishDatabases(manifest, access, client)

@@ -75,8 +75,3 @@ export const SAME_TEXT = [
 export async function versionOf(server: Server): Promise<number> {
   return Number((await server.rows('postgres', 'SHOW server_version_num'))[0]?.[0])
 }
-
-export function literal(text: string): string {
-  const doubled = text.replaceAll("'", "''")
-  return text.includes('\\') ? `E'${doubled.replaceAll('\\', '\\\\')}'` : `'${doubled}'`
-}

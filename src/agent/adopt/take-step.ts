@@ -1,13 +1,14 @@
 import { cp, lstat, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { JsonObject } from '../../cluster/json.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { textForm } from '../../cluster/values.ts'
 import { printGenerated } from '../../config/generated.ts'
 import { validateConfiguration } from '../../config/validate.ts'
 import { withList } from '../../config/yaml-edit.ts'
 import { isPrivateFolder } from '../../files/own-folder.ts'
 import { putFile } from '../../files/put-file.ts'
-import { createOrAlter, QUIET_STATEMENTS, quoteLiteral } from '../../postgres/bootstrap/roles.ts'
+import { createOrAlter, QUIET_STATEMENTS } from '../../postgres/bootstrap/roles.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { sqlConnector } from '../../postgres/connection.ts'
 import { replaceFile } from '../../postgres/files.ts'
@@ -242,6 +243,6 @@ async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
     leader.close()
   }
   throw new Error(
-    `The slot ${slot} is still in use on ${host}. Drop it there when it is not: SELECT pg_drop_replication_slot('${slot}')`,
+    `The slot ${slot} is still in use on ${host}. Drop it there when it is not: SELECT pg_drop_replication_slot(${quoteLiteral(slot)})`,
   )
 }

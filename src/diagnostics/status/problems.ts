@@ -1,5 +1,6 @@
 import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
 import { type SyncMode, syncMode } from '../../cluster/settings.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { commandLine } from './command-line.ts'
@@ -256,7 +257,7 @@ function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Foun
       severity: 'error',
       text: `slot ${name} has lost WAL that it needs`,
       todo: 'Who uses it has to begin anew. Drop the slot.',
-      command: `SELECT pg_drop_replication_slot('${name.replaceAll("'", "''")}')`,
+      command: `SELECT pg_drop_replication_slot(${quoteLiteral(name)})`,
     }
   if (isActive || (heldBytes ?? 0) < SLOT_HELD_MOST) return null
   return {

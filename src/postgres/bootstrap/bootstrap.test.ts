@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import type { BootstrapConfig, Config, PgUser } from '../../config/types.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
-import { quoteLiteral, replicaUserStatements, superuserStatements } from './roles.ts'
+import { replicaUserStatements, superuserStatements } from './roles.ts'
 import { knownSecret, scramSecret } from './scram.ts'
 
 const user = (username: string | null, password: string | null = null): PgUser => ({ username, password, options: {} })

@@ -1,3 +1,4 @@
+import { dollarQuoted, quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
 import type { Config, PgUser } from '../../config/types.ts'
 import { isSameUser } from '../credentials.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
@@ -69,22 +70,5 @@ export function createOrAlter(user: PgUser, options: readonly string[], secret: 
     CREATE ROLE ${quoteIdentifier(role)} WITH ${clause};
   END IF;
 END;`
-  return { role, statements: [`DO ${dollarQuoted(body)}`] }
-}
-
-export function quoteIdentifier(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`
-}
-
-/** Right whatever standard_conforming_strings says. */
-export function quoteLiteral(text: string): string {
-  const quoted = `'${text.replaceAll("'", "''").replaceAll('\\', '\\\\')}'`
-  return text.includes('\\') ? ` E${quoted}` : quoted
-}
-
-/** Quotes with a tag that does not occur in the text: a password may hold any characters. */
-function dollarQuoted(body: string): string {
-  let tag = 'role'
-  while (body.includes(`$${tag}$`)) tag += 'x'
-  return `$${tag}$${body}$${tag}$`
+  return { role, statements: [`DO ${dollarQuoted(body, 'role')}`] }
 }

@@ -1,4 +1,5 @@
 import { lookup } from 'node:dns/promises'
+import { quoteIdentifier } from '../../cluster/sql.ts'
 import type { Reader } from '../core/readers.ts'
 import type { Console } from './console.ts'
 
@@ -20,7 +21,7 @@ export async function cutReaders(
   const clients = (await console.ask('SHOW CLIENTS')).filter(({ ptr }) => links.has(ptr))
   const databases = new Set<string>()
   for (const { id, database } of clients) {
-    if (id === undefined || id === null) databases.add(`"${String(database).replaceAll('"', '""')}"`)
+    if (id === undefined || id === null) databases.add(quoteIdentifier(String(database)))
     else await console.tell(`KILL_CLIENT ${Number(id)}`)
   }
   // Before 1.24 only a whole database can be disconnected, and KILL leaves it paused.

@@ -1,4 +1,4 @@
-import { literal } from '../server.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
 // Each query gives a line for each object. A line with SQL that the server has printed comes with these pieces of SQL, and with a
@@ -168,7 +168,7 @@ function rightLines(agents: readonly string[]): string {
       LATERAL (SELECT 'granted to' AS change, * FROM (${items('rights')} EXCEPT ${items('usual')}) AS more
         UNION ALL SELECT 'revoked from', * FROM (${items('usual')} EXCEPT ${items('rights')}) AS fewer) AS changes
     WHERE privilege_type <> 'MAINTAIN' AND (home IS NULL OR home IN (TABLE schemas) OR home = 'pg_catalog'::regnamespace
-      AND grantee >= ${FIRST_USER_OID} AND pg_get_userbyid(grantee) NOT IN (${agents.map(literal).join(', ')}))
+      AND grantee >= ${FIRST_USER_OID} AND pg_get_userbyid(grantee) NOT IN (${agents.map(quoteLiteral).join(', ')}))
     GROUP BY type, identity, change, grantee`
 }
 
@@ -198,7 +198,7 @@ export function clusterDefinitions(agents: readonly string[], version: number): 
   return `SELECT format('role %I (%s, password %s)', rolname,
       (SELECT string_agg(concat_ws(' ', substr(key, 4), nullif(value, 'true')), ', ' ORDER BY key COLLATE "C")
         FROM jsonb_each_text(to_jsonb(own) - 'oid' - 'rolname' - 'rolpassword') WHERE value NOT IN ('false', '-1')),
-      CASE WHEN rolname IN (${agents.map(literal).join(', ')}) THEN 'of agents' ELSE left(md5(coalesce(rolpassword, '')), 6) END)
+      CASE WHEN rolname IN (${agents.map(quoteLiteral).join(', ')}) THEN 'of agents' ELSE left(md5(coalesce(rolpassword, '')), 6) END)
     FROM pg_authid AS own WHERE rolname !~ '^pg_' AND rolname <> '${UPGRADE_ROLE}'
   UNION ALL
   -- Before 16 a membership has no options of its own for INHERIT and SET.

@@ -1,7 +1,8 @@
 import { memberAddress } from '../../cluster/member-rows.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { literal, type Server } from '../server.ts'
+import { type Server } from '../server.ts'
 import { GUARD, NO_GUARD } from './guard.ts'
 import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE, unlessOver } from './side.ts'
 
@@ -103,7 +104,7 @@ END $exempt$`
 }
 
 export async function setPassword(server: Server, password: string): Promise<void> {
-  await server.rows(MAINTENANCE_DATABASE, `ALTER ROLE ${NAME} PASSWORD '${password}'`)
+  await server.rows(MAINTENANCE_DATABASE, `ALTER ROLE ${NAME} PASSWORD ${quoteLiteral(password)}`)
 }
 
 /** @returns the databases that have no subscription yet */
@@ -117,7 +118,7 @@ export async function unsubscribed(server: Server, slots: Slots): Promise<readon
 export async function subscribe(server: Server, slots: Slots, from: Hosts): Promise<void> {
   const missing = await unsubscribed(server, slots)
   for (const [database, slot] of Object.entries(slots)) {
-    const connection = literal(connectionString(database, from))
+    const connection = quoteLiteral(connectionString(database, from))
     const change = missing.includes(database)
       ? `CREATE SUBSCRIPTION ${NAME} CONNECTION ${connection} PUBLICATION ${NAME}
          WITH (create_slot = false, slot_name = '${slot}', copy_data = false, enabled = false)`
@@ -168,16 +169,16 @@ export async function setHosts(server: Server, slots: Slots, hosts: Hosts['hosts
   const body = `DECLARE known text; wanted text; BEGIN
   SELECT subconninfo INTO known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
     WHERE subname = '${NAME}' AND datname = current_database();
-  wanted := ${literal(keywords(addressWords(hosts)))} || substring(known FROM ' dbname=.*');
+  wanted := ${quoteLiteral(keywords(addressWords(hosts)))} || substring(known FROM ' dbname=.*');
   IF wanted <> known THEN EXECUTE format('ALTER SUBSCRIPTION ${NAME} CONNECTION %L', wanted); END IF;
 END`
-  for (const database of Object.keys(slots)) await server.rows(database, `DO ${literal(body)}`)
+  for (const database of Object.keys(slots)) await server.rows(database, `DO ${quoteLiteral(body)}`)
 }
 
 /** @returns the followers and standbys that do not have all up to that position; `null`: none */
 export async function laggards(server: Server, slots: Slots, position: string): Promise<string | null> {
   const sql = `SELECT string_agg(name, ', ') FROM (
-    SELECT name FROM unnest(ARRAY[${Object.values(slots).map(literal).join(', ')}]) AS name
+    SELECT name FROM unnest(ARRAY[${Object.values(slots).map(quoteLiteral).join(', ')}]) AS name
       WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots WHERE slot_name = name AND confirmed_flush_lsn >= '${position}')
     UNION ALL SELECT application_name FROM pg_catalog.pg_stat_replication WHERE state = 'streaming' AND flush_lsn < '${position}') AS behind`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)

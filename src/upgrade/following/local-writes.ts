@@ -1,5 +1,6 @@
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { LIFT_TIMEOUTS, literal, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
+import { LIFT_TIMEOUTS, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, note, notedLsn, SIDE_COMMENT, UPGRADE_ROLE } from './side.ts'
 
 // A superuser can write to the closed side, and no subscription carries that. The slots for the way back show it: such a transaction has
@@ -33,7 +34,7 @@ export async function skipOwnWal(server: Server, slots: Slots, step: number): Pr
       await note(
         server,
         'local_writes',
-        `(SELECT jsonb_object_agg(key, value) FROM (SELECT * FROM jsonb_each_text(${NOTED} || ${literal(JSON.stringify(writes))}::jsonb)
+        `(SELECT jsonb_object_agg(key, value) FROM (SELECT * FROM jsonb_each_text(${NOTED} || ${quoteLiteral(JSON.stringify(writes))}::jsonb)
           ORDER BY value::pg_lsn DESC LIMIT ${TABLES_MAX}) AS latest)`,
       )
     await inTurn(
@@ -64,7 +65,7 @@ export async function localWrites(server: Server, slots: Slots, step: number): P
 
 /** Both sides had the same rows after that position of this one. @throws {ServerRefused} */
 export async function clearLocalWrites(server: Server, position: string): Promise<void> {
-  await note(server, 'verified_lsn', literal(position))
+  await note(server, 'verified_lsn', quoteLiteral(position))
 }
 
 async function slotsBehind(

@@ -1,4 +1,5 @@
-import { literal, SAME_TEXT, type Server } from '../server.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
+import { SAME_TEXT, type Server } from '../server.ts'
 
 /** Each statement is a subtransaction, and more than 64 of them in one transaction slow the standbys down. */
 const PAIRS_AT_ONCE = 25
@@ -19,7 +20,7 @@ export async function defineTheSame(
   for (let at = 0; at < pairs.length; at += PAIRS_AT_ONCE) {
     const statements = pairs.slice(at, at + PAIRS_AT_ONCE).flat()
     const body = `DECLARE statement text; printed text; digests text[]; BEGIN
-  FOREACH statement IN ARRAY ARRAY[${statements.map(literal).join(', ')}] LOOP
+  FOREACH statement IN ARRAY ARRAY[${statements.map(quoteLiteral).join(', ')}] LOOP
     printed := NULL;
     BEGIN
       EXECUTE statement;
@@ -33,7 +34,7 @@ export async function defineTheSame(
 END`
     const rows = await server.rows(
       database,
-      `${SAME_TEXT}; SET LOCAL check_function_bodies = off; SET LOCAL synchronous_commit = off; DO ${literal(body)};
+      `${SAME_TEXT}; SET LOCAL check_function_bodies = off; SET LOCAL synchronous_commit = off; DO ${quoteLiteral(body)};
       SELECT unnest(current_setting('matriarch_upgrade.digests')::text[])`,
     )
     const digests = rows.map(([digest]) => digest)

@@ -1,3 +1,4 @@
+import { quoteLiteral } from '../../cluster/sql.ts'
 import type { Server } from '../server.ts'
 import { unlessOver } from './side.ts'
 
@@ -17,7 +18,7 @@ export async function readSequences(server: Server, database: string): Promise<S
   // The view has no value after setval(..., false) or RESTART, until the next number is drawn.
   const others = rows.flatMap(([name, value]) =>
     name && !value
-      ? [`SELECT '${name.replaceAll("'", "''")}' AS name, last_value || ', ' || is_called AS value FROM ${name}`]
+      ? [`SELECT ${quoteLiteral(name)} AS name, last_value || ', ' || is_called AS value FROM ${name}`]
       : [],
   )
   for (let at = 0; at < others.length; at += UNION_MAX)
@@ -28,7 +29,7 @@ export async function readSequences(server: Server, database: string): Promise<S
 
 /** @throws {ServerRefused} also when that step is over: clients may have drawn later numbers */
 export async function setSequences(server: Server, database: string, values: Sequences, step: number): Promise<void> {
-  const calls = [...values].map(([name, value]) => `pg_catalog.setval('${name.replaceAll("'", "''")}', ${value})`)
+  const calls = [...values].map(([name, value]) => `pg_catalog.setval(${quoteLiteral(name)}, ${value})`)
   for (let at = 0; at < calls.length; at += AT_ONCE)
     await server.rows(database, `${unlessOver(step)}; SELECT ${calls.slice(at, at + AT_ONCE).join(', ')}`)
 }

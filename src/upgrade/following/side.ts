@@ -1,6 +1,7 @@
 import { isObject, parseJson } from '../../cluster/json.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { literal, type Server } from '../server.ts'
+import { type Server } from '../server.ts'
 
 /** Role of the subscriptions on both sides. What its comment says about the side is in every standby too, and no subscription carries it. */
 export const UPGRADE_ROLE = 'matriarch_upgrade'
@@ -65,7 +66,7 @@ export async function note(server: Server, key: string, value: string): Promise<
 }
 
 function noteSql(key: string, value: string): string {
-  return `DO ${literal(`BEGIN
+  return `DO ${quoteLiteral(`BEGIN
   PERFORM ${SIDE_LOCK};
   EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', ${SIDE_COMMENT}::jsonb || jsonb_build_object('${key}', ${value}));
 END`)}`
@@ -105,7 +106,7 @@ export async function carryRights(open: Server, closed: Server): Promise<void> {
   const [row] = await open.rows(MAINTENANCE_DATABASE, sql)
   if (!row?.[0]) return
   await note(closed, 'rights', `convert_from(decode('${row[0]}', 'hex'), 'UTF8')::jsonb`)
-  await note(closed, 'read_only', `${literal(row[1] ?? '[]')}::jsonb`)
+  await note(closed, 'read_only', `${quoteLiteral(row[1] ?? '[]')}::jsonb`)
 }
 
 /** Tells upgrades of one cluster apart: each makes the role anew, and pg_upgrade keeps its number. @throws {ServerRefused} */

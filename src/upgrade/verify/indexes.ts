@@ -1,6 +1,7 @@
+import { quoteLiteral } from '../../cluster/sql.ts'
 import type { Verdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { literal, SAME_TEXT, type Server, ServerRefused } from '../server.ts'
+import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 
 export interface Index {
   readonly name: string
@@ -41,7 +42,7 @@ export async function loadAmcheck(server: Server, database: string): Promise<str
 /** Whether the index is in order and has every row of its table. Writers do not wait. */
 export async function checkIndex(server: Server, database: string, { name }: Index): Promise<Verdict> {
   try {
-    await server.rows(database, `SELECT pg_temp.bt_index_check(${literal(name)}, true)`)
+    await server.rows(database, `SELECT pg_temp.bt_index_check(${quoteLiteral(name)}, true)`)
     return { kind: 'intact' }
   } catch (error) {
     if (!(error instanceof ServerRefused)) throw error

@@ -1,9 +1,10 @@
 import { parseJson } from '../../cluster/json.ts'
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { parseVerification, type Verification } from '../core/verification.ts'
 import { clearLocalWrites } from '../following/local-writes.ts'
 import { note, SIDE_COMMENT, TIMELINE, UPGRADE_ROLE } from '../following/side.ts'
-import { literal, type Server } from '../server.ts'
+import { type Server } from '../server.ts'
 
 /** Where a side was when the comparison began. */
 export interface Start {
@@ -15,7 +16,7 @@ export interface Start {
 /** On both sides, so that it outlasts the loss of one. It ends with the role of the upgrade. @throws {ServerRefused} */
 export async function saveVerification(servers: readonly Server[], verification: Verification): Promise<void> {
   await Promise.all(
-    servers.map((server) => note(server, 'verification', `${literal(JSON.stringify(verification))}::jsonb`)),
+    servers.map((server) => note(server, 'verification', `${quoteLiteral(JSON.stringify(verification))}::jsonb`)),
   )
 }
 

@@ -1,7 +1,8 @@
+import { quoteLiteral } from '../../cluster/sql.ts'
 import { addTo, areEqual, BUCKETS, type Bucket, type Checksum, extraHashes, rowCount } from '../core/checksums.ts'
 import type { Verdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { literal, SAME_TEXT, type Server, ServerRefused } from '../server.ts'
+import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 import { beginConsistentSnapshots, beginSnapshots, type DatabasePair, endSnapshots } from './snapshots.ts'
 
 export interface Table {
@@ -94,7 +95,7 @@ async function checksumOf(
   onProgress: RowReport['onProgress'],
 ): Promise<Checksum> {
   // Before 14 each range of pages would read the whole table.
-  const size = `SELECT pg_relation_size(${literal(table.quoted)}) / current_setting('block_size')::int WHERE current_setting('server_version_num')::int >= 140000`
+  const size = `SELECT pg_relation_size(${quoteLiteral(table.quoted)}) / current_setting('block_size')::int WHERE current_setting('server_version_num')::int >= 140000`
   const pages = Number((await server.rows(database, size))[0]?.[0] ?? 0)
   const parts = Math.max(1, Math.ceil(pages / PAGES_AT_ONCE))
   const checksum = new Map<number, Bucket>()

@@ -1,5 +1,6 @@
+import { quoteIdentifier } from '../../../cluster/sql.ts'
 import type { PoolerSpec } from '../manifest/manifest.ts'
-import { type Provision, quoted, roleOid } from './provision.ts'
+import { type Provision, roleOid } from './provision.ts'
 
 /**
  * The right by which PgBouncer learns the password of a client. It is needed in every database: before version 1.19 PgBouncer asks in
@@ -8,6 +9,6 @@ import { type Provision, quoted, roleOid } from './provision.ts'
 export function poolerLookup({ user }: Pick<PoolerSpec, 'user'>): Provision {
   return {
     isThere: `SELECT WHERE has_table_privilege(${roleOid(user)}, 'pg_shadow', 'SELECT')`,
-    make: `GRANT SELECT ON pg_shadow TO ${quoted(user)}`,
+    make: `GRANT SELECT ON pg_shadow TO ${quoteIdentifier(user)}`,
   }
 }

@@ -1,5 +1,6 @@
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
 import { type PreparedDatabase, type PreparedRole, preparedRoles } from './prepared.ts'
-import { type Provision, quoted, roleOid } from './provision.ts'
+import { type Provision, roleOid } from './provision.ts'
 
 /** What is done inside of a prepared database, once it and its roles exist. Nothing is dropped. */
 export function preparedProvisions(database: PreparedDatabase): readonly Provision[] {
@@ -23,8 +24,8 @@ export function preparedProvisions(database: PreparedDatabase): readonly Provisi
     ...ofDatabase.map((creator) => privileges(creator, name, null)),
     ...inSchemas,
     ...Object.entries(extensions).map(([extension, schema]) => ({
-      isThere: `SELECT FROM pg_extension WHERE extname = '${extension}'`,
-      make: `CREATE EXTENSION ${quoted(extension)} SCHEMA ${quoted(schema)}`,
+      isThere: `SELECT FROM pg_extension WHERE extname = ${quoteLiteral(extension)}`,
+      make: `CREATE EXTENSION ${quoteIdentifier(extension)} SCHEMA ${quoteIdentifier(schema)}`,
     })),
   ]
 }
@@ -34,34 +35,34 @@ function ofRole({ name, memberOf, searchPath }: PreparedRole): readonly Provisio
   return [
     ...memberOf.map((group) => ({
       isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(name)} AND roleid = ${roleOid(group)}`,
-      make: `GRANT ${quoted(group)} TO ${quoted(name)}`,
+      make: `GRANT ${quoteIdentifier(group)} TO ${quoteIdentifier(name)}`,
     })),
     {
       isThere: `SELECT FROM pg_roles, unnest(rolconfig) setting
-        WHERE rolname = '${name}' AND replace(setting, '"', '') = 'search_path=${path.join(', ')}'`,
-      make: `ALTER ROLE ${quoted(name)} SET search_path = ${path.map(quoted).join(', ')}`,
+        WHERE rolname = ${quoteLiteral(name)} AND replace(setting, '"', '') = 'search_path=${path.join(', ')}'`,
+      make: `ALTER ROLE ${quoteIdentifier(name)} SET search_path = ${path.map(quoteIdentifier).join(', ')}`,
     },
   ]
 }
 
 function schemaOf(name: string, owner: string): Provision {
   return {
-    isThere: `SELECT FROM pg_namespace WHERE nspname = '${name}'`,
-    make: `CREATE SCHEMA ${quoted(name)} AUTHORIZATION ${quoted(owner)}`,
+    isThere: `SELECT FROM pg_namespace WHERE nspname = ${quoteLiteral(name)}`,
+    make: `CREATE SCHEMA ${quoteIdentifier(name)} AUTHORIZATION ${quoteIdentifier(owner)}`,
   }
 }
 
 /** The reader and the writer of a family may use what `creator` makes from now on. @param schema `null`: anywhere */
 function privileges(creator: string, family: string, schema: string | null): Provision {
-  const [reader, writer] = [quoted(`${family}_reader`), quoted(`${family}_writer`)]
-  const grant = `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoted(creator)} ${schema === null ? '' : `IN SCHEMA ${quoted(schema)}`} GRANT`
+  const [reader, writer] = [quoteIdentifier(`${family}_reader`), quoteIdentifier(`${family}_writer`)]
+  const grant = `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoteIdentifier(creator)} ${schema === null ? '' : `IN SCHEMA ${quoteIdentifier(schema)}`} GRANT`
   return {
     isThere: `SELECT FROM pg_default_acl, aclexplode(defaclacl) WHERE defaclrole = ${roleOid(creator)}
-      AND defaclnamespace = ${schema === null ? '0' : `'${quoted(schema)}'::regnamespace`} AND grantee = ${roleOid(`${family}_writer`)}`,
+      AND defaclnamespace = ${schema === null ? '0' : `${quoteLiteral(quoteIdentifier(schema))}::regnamespace`} AND grantee = ${roleOid(`${family}_writer`)}`,
     make: [
       schema === null
         ? `${grant} USAGE ON SCHEMAS TO ${reader}`
-        : `GRANT USAGE ON SCHEMA ${quoted(schema)} TO ${reader}`,
+        : `GRANT USAGE ON SCHEMA ${quoteIdentifier(schema)} TO ${reader}`,
       ...['SELECT ON TABLES', 'SELECT ON SEQUENCES', 'EXECUTE ON FUNCTIONS', 'USAGE ON TYPES'].map(
         (what) => `${grant} ${what} TO ${reader}`,
       ),

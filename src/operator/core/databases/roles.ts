@@ -1,6 +1,6 @@
+import { quoteIdentifier } from '../../../cluster/sql.ts'
 import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
 import { preparedRoles } from './prepared.ts'
-import { quoted } from './provision.ts'
 
 /** What a server has. Roles without rights to log in count as well. */
 export interface ServerFacts {
@@ -36,17 +36,20 @@ export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts):
     const role = facts.roles.get(user)
     const missing = flags.filter((flag) => !role?.flags.has(flag))
     const options = missing.map((flag) => flag.toUpperCase()).join(' ')
-    if (!role) steps.push({ kind: 'sql', text: `CREATE ROLE ${quoted(user)} ${options}`.trim() })
-    else if (missing.length > 0) steps.push({ kind: 'sql', text: `ALTER ROLE ${quoted(user)} ${options}` })
+    if (!role) steps.push({ kind: 'sql', text: `CREATE ROLE ${quoteIdentifier(user)} ${options}`.trim() })
+    else if (missing.length > 0) steps.push({ kind: 'sql', text: `ALTER ROLE ${quoteIdentifier(user)} ${options}` })
     if (flags.includes('login')) steps.push({ kind: 'password', user })
   }
   const prepared = spec.prepared.map(({ name }) => [name, `${name}_owner`] as const)
   for (const [database, owner] of new Map([...prepared, ...spec.databases])) {
     const current = facts.databases.get(database)
     if (current === undefined)
-      steps.push({ kind: 'sql', text: `CREATE DATABASE ${quoted(database)} OWNER ${quoted(owner)}` })
+      steps.push({ kind: 'sql', text: `CREATE DATABASE ${quoteIdentifier(database)} OWNER ${quoteIdentifier(owner)}` })
     else if (current !== owner) {
-      steps.push({ kind: 'sql', text: `ALTER DATABASE ${quoted(database)} OWNER TO ${quoted(owner)}` })
+      steps.push({
+        kind: 'sql',
+        text: `ALTER DATABASE ${quoteIdentifier(database)} OWNER TO ${quoteIdentifier(owner)}`,
+      })
     }
   }
   return steps

@@ -1,6 +1,7 @@
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
-import { type Provision, quoted, roleOid } from './provision.ts'
+import { type Provision, roleOid } from './provision.ts'
 
 /** `new login`: a role with the day in its name, while the one before goes on working. `in place`: the old password ends at once. */
 export type RotationWay = 'new login' | 'in place' | 'never'
@@ -44,17 +45,17 @@ export function rotationOf(
 export function loginProvisions(user: string, login: string, settings: Settings, nowMs: number): readonly Provision[] {
   const keptDays = Math.max(settings.password_rotation_user_retention, 2 * intervalDays(settings))
   const expired = `SELECT rolname FROM pg_roles r JOIN pg_auth_members ON member = r.oid
-    WHERE roleid = ${roleOid(user)} AND rolcanlogin AND rolname <> '${login}' AND left(rolname, -6) = '${user}'
+    WHERE roleid = ${roleOid(user)} AND rolcanlogin AND rolname <> ${quoteLiteral(login)} AND left(rolname, -6) = ${quoteLiteral(user)}
       AND rolname ~ '[0-9]{6}$' AND right(rolname, 6) < '${dayOf(nowMs - keptDays * DAY_MS)}'`
   return [
     {
-      isThere: `SELECT FROM pg_roles WHERE rolname = '${login}'`,
-      make: `CREATE ROLE ${quoted(login)} LOGIN IN ROLE ${quoted(user)}; ALTER ROLE ${quoted(login)} SET role = ${quoted(user)}`,
+      isThere: `SELECT FROM pg_roles WHERE rolname = ${quoteLiteral(login)}`,
+      make: `CREATE ROLE ${quoteIdentifier(login)} LOGIN IN ROLE ${quoteIdentifier(user)}; ALTER ROLE ${quoteIdentifier(login)} SET role = ${quoteIdentifier(user)}`,
     },
     ...likeUser(user, login),
     {
       isThere: `SELECT WHERE NOT EXISTS (${expired})`,
-      make: `ALTER ROLE ${quoted(user)} PASSWORD NULL;
+      make: `ALTER ROLE ${quoteIdentifier(user)} PASSWORD NULL;
         DO $do$ DECLARE expired name; BEGIN
           FOR expired IN ${expired} LOOP EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', expired); END LOOP;
         END $do$`,
@@ -68,8 +69,8 @@ export function likeUser(user: string, login: string): readonly Provision[] {
     `SELECT setdatabase, setting FROM pg_db_role_setting, unnest(setconfig) setting WHERE setrole = ${roleOid(role)} AND setting !~ '^role='`
   return [
     {
-      isThere: `SELECT FROM pg_roles WHERE (rolname, rolreplication) IN (('${user}', false), ('${login}', true))`,
-      make: `ALTER ROLE ${quoted(login)} REPLICATION`,
+      isThere: `SELECT FROM pg_roles WHERE (rolname, rolreplication) IN ((${quoteLiteral(user)}, false), (${quoteLiteral(login)}, true))`,
+      make: `ALTER ROLE ${quoteIdentifier(login)} REPLICATION`,
     },
     {
       isThere: `SELECT WHERE NOT EXISTS (${settingsOf(user)} EXCEPT ${settingsOf(login)})`,
@@ -77,7 +78,7 @@ export function likeUser(user: string, login: string): readonly Provision[] {
       make: `DELETE FROM pg_db_role_setting WHERE setrole = ${roleOid(login)};
         INSERT INTO pg_db_role_setting (setdatabase, setrole, setconfig)
           SELECT setdatabase, ${roleOid(login)}, setconfig FROM pg_db_role_setting WHERE setrole = ${roleOid(user)};
-        ALTER ROLE ${quoted(login)} SET role = ${quoted(user)}`,
+        ALTER ROLE ${quoteIdentifier(login)} SET role = ${quoteIdentifier(user)}`,
     },
   ]
 }
