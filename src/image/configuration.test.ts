@@ -61,6 +61,13 @@ test('a few variables make a configuration in which the agent knows every key', 
   assert.equal(at(document, 'bootstrap.dcs.postgresql.parameters.max_connections'), 266)
 })
 
+test('the output plugins that the image ships are allowed', () => {
+  const allowed = (libraries: readonly string[]): Json | undefined =>
+    at(made({}, { libraries: { 17: libraries } }).document, 'postgresql.parameters.output_plugin_libraries')
+  assert.equal(allowed(['pg_cron', 'pglogical_output', 'wal2json']), 'pgoutput,test_decoding,wal2json,pglogical_output')
+  assert.equal(allowed(['pg_cron']), undefined)
+})
+
 test('each variable that cannot be used is named, with what it has to be, and no secret is shown', () => {
   const wrong = {
     PGPASSWORD_SUPERUSER: '',

@@ -10,6 +10,10 @@ const binDir = (major: string): string => `/usr/lib/postgresql/${major}/bin`
 /** Loaded where the image has them: databases that use them need them from the first moment. */
 const PRELOADED = ['pg_stat_statements', 'pg_cron', 'pg_stat_kcache', 'pgextwlist', 'set_user', 'timescaledb']
 
+/** Current minor releases refuse every output plugin that is not listed, and list only PostgreSQL's own. */
+const OWN_PLUGINS = ['pgoutput', 'test_decoding']
+const ADDED_PLUGINS = ['wal2json', 'pglogical', 'pglogical_output', 'decoderbufs']
+
 /** @returns the version that runs: that of the data always wins, for no other can open them */
 export function chosenMajor(variables: Variables, facts: ImageFacts, user: JsonObject): string {
   const [newest = ''] = facts.majors
@@ -56,6 +60,7 @@ export function serverSection(
   const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
   const isInKubernetes = variables.text('KUBERNETES_SERVICE_HOST') !== null
   const libraries = PRELOADED.filter((name) => facts.libraries[major]?.includes(name))
+  const plugins = ADDED_PLUGINS.filter((name) => facts.libraries[major]?.includes(name))
   const { authority, revoked } = certificates
   return {
     listen: `*:${port}`,
@@ -88,6 +93,7 @@ export function serverSection(
       ...(authority ? { ssl_ca_file: authority } : {}),
       ...(revoked ? { ssl_crl_file: revoked } : {}),
       shared_preload_libraries: libraries.join(','),
+      ...(plugins.length > 0 ? { output_plugin_libraries: [...OWN_PLUGINS, ...plugins].join(',') } : {}),
       'pg_stat_statements.track_utility': 'off',
       ...(libraries.includes('pg_cron') ? { 'cron.database_name': 'postgres' } : {}),
     },
