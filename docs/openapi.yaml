@@ -3153,6 +3153,7 @@ components:
         failsafe_mode_is_active: {const: true}
         dcs_last_seen: {type: integer}
         tags: {$ref: '#/components/schemas/Tags'}
+        site: {type: string}
         database_system_identifier: {type: string, pattern: '^[0-9]+$'}
         pending_restart: {const: true}
         pending_restart_reason: {$ref: '#/components/schemas/PendingRestartReason'}
@@ -3246,6 +3247,7 @@ components:
         pending_restart_reason: {$ref: '#/components/schemas/PendingRestartReason'}
         scheduled_restart: {$ref: '#/components/schemas/ScheduledRestart'}
         tags: {$ref: '#/components/schemas/Tags'}
+        site: {type: string}
         problems: {$ref: '#/components/schemas/Problems'}
         receive_lag:
           oneOf:
@@ -3647,6 +3649,9 @@ components:
         scheduled_at:
           type: [string, 'null']
           description: Time stamp with zone; empty means now
+        site:
+          type: [string, 'null']
+          description: The site of the next leader; ignored with a candidate
         gentle:
           type: boolean
           description: "`true`: refused rather than that a transaction of a client is ended; needs routers"

@@ -415,6 +415,7 @@ export class Agent {
       connUrl: connUrl(postgresql.connectAddress ?? server.ports.sql.clientAddress, postgresql.database),
       apiUrl: `${restapi.certfile === null ? 'http' : 'https'}://${restapi.connectAddress}/patroni`,
       proxyUrl: postgresql.proxyAddress === null ? null : connUrl(postgresql.proxyAddress, postgresql.database),
+      ...(config.site === null ? {} : { site: config.site }),
       version: VERSION,
       tags: { ...publishedTags(config.tags), ...this.#inPlace.tags },
     }

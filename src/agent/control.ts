@@ -134,6 +134,7 @@ function memberStatus({
   return {
     name,
     scope,
+    site: ha.identity().site,
     version,
     role: postgres.role,
     state: postgres.state,

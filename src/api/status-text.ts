@@ -6,6 +6,7 @@ import { spacedJson } from './spaced-json.ts'
 const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   name: true,
   scope: true,
+  site: true,
   version: true,
   role: true,
   state: true,

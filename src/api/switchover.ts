@@ -9,6 +9,7 @@ import {
   rawRequest,
   requestProgress,
   statusUnknown,
+  unknownSite,
 } from '../cluster/switchover-check.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import { printTimestamp } from '../cluster/timestamp.ts'
@@ -47,7 +48,9 @@ async function manual(asked: ManualAction, requestBody: Body, call: Call): Promi
   if (request.action !== asked)
     call.log.warning('received failover request with leader specified - performing switchover instead')
 
-  const refusal = request.scheduledAt ? null : await obstacle(view, settings, request, call)
+  const refusal = request.scheduledAt
+    ? (unknownSite(view, request)?.text ?? null)
+    : await obstacle(view, settings, request, call)
   if (refusal !== null) return text(412, refusal)
   return write(view, request, call)
 }
@@ -66,9 +69,9 @@ async function obstacle(
   )
 }
 
-function keyOf({ leader, candidate, scheduledAt, gentle }: ManualRequest): Omit<FailoverRequest, 'version'> {
+function keyOf({ leader, candidate, scheduledAt, gentle, site }: ManualRequest): Omit<FailoverRequest, 'version'> {
   const at = scheduledAt && printTimestamp(scheduledAt)
-  return { leader, candidate, scheduledAt: at, ...(gentle ? { gentle } : {}) }
+  return { leader, candidate, scheduledAt: at, ...(gentle ? { gentle } : {}), ...(site ? { site } : {}) }
 }
 
 async function write(before: ClusterView, request: ManualRequest, call: Call): Promise<ApiResponse> {

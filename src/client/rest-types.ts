@@ -89,6 +89,7 @@ export interface MemberStatus {
   readonly failsafe_mode_is_active?: true
   readonly dcs_last_seen: number
   readonly tags?: Tags
+  readonly site?: string
   readonly database_system_identifier?: string
   readonly pending_restart?: true
   readonly pending_restart_reason?: PendingRestartReason
@@ -156,6 +157,7 @@ export interface TopologyMember {
   readonly pending_restart_reason?: PendingRestartReason
   readonly scheduled_restart?: ScheduledRestart
   readonly tags?: Tags
+  readonly site?: string
   readonly problems?: Problems
   readonly receive_lag?: number | 'unknown'
   readonly receive_lsn?: string
@@ -489,6 +491,8 @@ export interface SwitchoverRequest {
   readonly member?: string | null
   /** Time stamp with zone; empty means now */
   readonly scheduled_at?: string | null
+  /** The site of the next leader; ignored with a candidate */
+  readonly site?: string | null
   /** `true`: refused rather than that a transaction of a client is ended; needs routers */
   readonly gentle?: boolean
 }

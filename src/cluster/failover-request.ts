@@ -10,6 +10,8 @@ export interface FailoverRequest {
   /** Present: a switchover away from this member. */
   readonly leader: string | null
   readonly candidate: string | null
+  /** Of a switchover without a candidate: the site of the next leader. */
+  readonly site?: string
   /** As written; ISO 8601 with an offset when it is right. */
   readonly scheduledAt: string | null
   /** Only if no client notices it. Patroni ignores the key. */
@@ -31,10 +33,12 @@ export function parseFailoverRequest(stored: StoredValue | undefined): FailoverR
     return typeof value === 'string' && value !== '' ? value : null
   }
   const refusal = text('refusal')
+  const site = text('member') === null ? text('site') : null
   return {
     version: stored.version,
     leader: text('leader'),
     candidate: text('member'),
+    ...(site === null ? {} : { site }),
     scheduledAt: text('scheduled_at'),
     ...(document['gentle'] === true ? { gentle: true } : {}),
     ...(refusal === null ? {} : { refusal: inOneLine(refusal, REFUSAL_MAX) }),
@@ -45,6 +49,7 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
   return {
     ...(request.leader ? { leader: request.leader } : {}),
     ...(request.candidate ? { member: request.candidate } : {}),
+    ...(request.site ? { site: request.site } : {}),
     ...(request.scheduledAt ? { scheduled_at: request.scheduledAt } : {}),
     ...(request.gentle ? { gentle: true } : {}),
     ...(request.refusal ? { refusal: request.refusal } : {}),

@@ -177,6 +177,7 @@ export type Verdict =
   | 'behind'
   | 'equal'
   | 'equal-with-priority'
+  | 'equal-in-preferred-site'
   | 'not-allowed'
   | 'watchdog-failed'
   | 'not-synchronous'

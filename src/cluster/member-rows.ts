@@ -40,7 +40,14 @@ export interface MemberRow {
   readonly positions: RowPositions | null
 }
 
-const COPIED_KEYS = ['timeline', 'pending_restart', 'pending_restart_reason', 'scheduled_restart', 'tags'] as const
+const COPIED_KEYS = [
+  'timeline',
+  'pending_restart',
+  'pending_restart_reason',
+  'scheduled_restart',
+  'tags',
+  'site',
+] as const
 
 /** The rows of a cluster, sorted by name (spec ctl.md 4.1, rest-api.md 7.2). */
 export function memberRows(view: ClusterView, settings: ClusterSettings): MemberRow[] {
@@ -147,7 +154,8 @@ export function scheduledSwitchover(view: ClusterView): ScheduledSwitchover | nu
   const request = view.failover
   if (!request?.scheduledAt) return null
   const moment = parseTimestamp(request.scheduledAt)
-  return { at: moment ? printTimestamp(moment) : request.scheduledAt, from: request.leader, to: request.candidate }
+  const to = request.site === undefined ? request.candidate : `site ${request.site}`
+  return { at: moment ? printTimestamp(moment) : request.scheduledAt, from: request.leader, to }
 }
 
 /** The answer of `GET /cluster` (spec rest-api.md 7.2). */

@@ -22,6 +22,7 @@ export interface MemberData {
   readonly connUrl: string | null
   readonly apiUrl: string | null
   readonly proxyUrl: string | null
+  readonly site: string | null
   readonly state: InstanceState | null
   readonly role: Role | null
   readonly agentVersion: string | null
@@ -70,6 +71,7 @@ export function memberDataFrom(raw: JsonObject): MemberData {
     connUrl: text('conn_url'),
     apiUrl: text('api_url'),
     proxyUrl: text('proxy_url'),
+    site: text('site'),
     state: (INSTANCE_STATES as readonly (string | null)[]).includes(state) ? (state as InstanceState) : null,
     role: parseRole(raw['role']),
     agentVersion: text('version'),

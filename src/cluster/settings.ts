@@ -1,6 +1,7 @@
 import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { peerLeaseMs } from './peer-lease.ts'
+import { type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, textForm, textItems } from './values.ts'
 
 export type SyncMode = 'off' | 'on' | 'quorum'
@@ -38,6 +39,7 @@ export interface ClusterSettings {
   readonly synchronousMode: SyncMode
   readonly synchronousModeStrict: boolean
   readonly synchronousNodeCount: number
+  readonly synchronousCrossSite: CrossSiteMode
   readonly failsafeMode: boolean
   /** The length of the peer lease; `null`: fast failover is off. */
   readonly peerLeaseMs: number | null
@@ -159,6 +161,7 @@ export function clusterSettings(
     synchronousMode: parseSyncMode(document['synchronous_mode']),
     synchronousModeStrict: flag('synchronous_mode_strict'),
     synchronousNodeCount: integer('synchronous_node_count', 1),
+    synchronousCrossSite: parseCrossSiteMode(document['synchronous_cross_site']) ?? 'any',
     failsafeMode: flag('failsafe_mode'),
     peerLeaseMs: peerLeaseMs(document),
     maxTimelinesHistory: integer('max_timelines_history', 0),

@@ -12,6 +12,8 @@ export interface Status {
   readonly slots: Readonly<Record<string, Lsn>> | null
   /** Names of slots to keep for members that are away, sorted. */
   readonly retainSlots: readonly string[]
+  /** The site of the last leader. */
+  readonly currentSite?: string
   /**
    * The highest timeline that any leader has begun or was about to begin: written before each promotion, so that no two
    * promotions take the same number. Ours alone: others neither write nor read it.
@@ -54,6 +56,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
   const lastLsn = parseLsn(parsed['optime']) ?? ZERO_LSN
   const timeline = parseTimeline(parsed['timeline'])
   const leader = parseLastLeader(parsed['last_leader'])
+  const site = parsed['current_site']
   return {
     version,
     lastLsn,
@@ -61,6 +64,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     ...(parseLsn(parsed['shutdown_lsn']) === lastLsn ? { shutdownLsn: lastLsn } : {}),
     slots: parseSlots(parsed['slots']),
     retainSlots: parseNames(parsed['retain_slots']),
+    ...(typeof site === 'string' && site !== '' ? { currentSite: site } : {}),
     ...(timeline === null ? {} : { timeline }),
     ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
     ...(leader === null ? {} : { leader }),
@@ -125,6 +129,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.shutdownLsn === undefined ? {} : { shutdown_lsn: status.shutdownLsn }),
     ...(status.slots && Object.keys(status.slots).length > 0 ? { slots: status.slots } : {}),
     ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
+    ...(status.currentSite === undefined ? {} : { current_site: status.currentSite }),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
     ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
     ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),

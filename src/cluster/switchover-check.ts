@@ -14,6 +14,8 @@ export interface ManualRequest {
   readonly action: ManualAction
   readonly leader: string | null
   readonly candidate: string | null
+  /** Of a switchover without a candidate. */
+  readonly site?: string
   /** `null`: now. */
   readonly scheduledAt: Timestamp | null
   /** Only if no client notices it. */
@@ -34,12 +36,19 @@ export interface RawRequest {
   readonly candidate: Json | undefined
   readonly scheduledAt: Json | undefined
   readonly gentle: Json | undefined
+  readonly site?: Json
 }
 
 /** Reads the body of `POST /switchover` and `/failover`; `member` is the old name of `candidate`. */
 export function rawRequest(body: JsonObject): RawRequest {
-  const { leader, candidate, member, scheduled_at, gentle } = body
-  return { leader, candidate: isTruthy(candidate) ? candidate : member, scheduledAt: scheduled_at, gentle }
+  const { leader, candidate, member, scheduled_at, gentle, site } = body
+  return {
+    leader,
+    candidate: isTruthy(candidate) ? candidate : member,
+    scheduledAt: scheduled_at,
+    gentle,
+    ...(site === undefined ? {} : { site }),
+  }
 }
 
 /**
@@ -60,6 +69,8 @@ export function checkRequest(
     return refused(400, 'Switchover could be performed only from a specific leader')
   if (!['undefined', 'boolean'].includes(typeof raw.gentle)) return refused(400, 'gentle: expected true or false')
   if (raw.gentle === true && leader === null) return refused(400, 'Only a switchover can be gentle')
+  const site = candidate === null && isTruthy(raw.site) ? raw.site : undefined
+  if (site !== undefined && typeof site !== 'string') return refused(400, 'site: expected the name of a site')
   if (action === 'failover' && schedule !== null) return refused(400, "Failover can't be scheduled")
   if (schedule !== null && now.paused) return refused(400, "Can't schedule switchover in the paused state")
   const due = schedule === null ? null : checkSchedule(schedule, 'switchover', now.wallMs)
@@ -71,6 +82,7 @@ export function checkRequest(
     action: leader === null ? 'failover' : 'switchover',
     leader,
     candidate,
+    ...(site === undefined ? {} : { site }),
     scheduledAt: due?.at ?? null,
     ...(raw.gentle === true ? { gentle: true } : {}),
   }
@@ -87,9 +99,9 @@ export type PossibilityCheck = { readonly kind: 'ask'; readonly members: readonl
 export function checkPossibility(
   view: ClusterView,
   settings: ClusterSettings,
-  request: Pick<ManualRequest, 'action' | 'leader' | 'candidate'>,
+  request: Pick<ManualRequest, 'action' | 'leader' | 'candidate' | 'site'>,
 ): PossibilityCheck {
-  const { action, leader, candidate } = request
+  const { action, leader, candidate, site } = request
   const owner = lockOwner(view)
   const prioritySync = syncMode(settings) === 'on'
   if (leader !== null && leader !== owner) return refused(412, 'leader name does not match')
@@ -99,17 +111,27 @@ export function checkPossibility(
     const member = memberNamed(view, candidate)
     return member ? { kind: 'ask', members: [member] } : refused(412, 'candidate does not exists')
   }
+  const unknown = unknownSite(view, request)
+  if (unknown) return unknown
+  const members = view.members.filter(({ data }) => site === undefined || data.site === site)
   if (prioritySync) {
-    const standbys = view.members.filter((member) => isVoter(view.sync, member.name))
+    const standbys = members.filter((member) => isVoter(view.sync, member.name))
     return standbys.length > 0
       ? { kind: 'ask', members: standbys }
       : refused(412, `${action} is not possible: can not find sync_standby`)
   }
-  const others =
-    owner === null ? view.members : view.members.filter((one) => one.name !== owner && one.data.apiUrl !== null)
+  const others = owner === null ? members : members.filter((one) => one.name !== owner && one.data.apiUrl !== null)
   return others.length > 0
     ? { kind: 'ask', members: others }
     : refused(412, `${action} is not possible: cluster does not have members except leader`)
+}
+
+export function unknownSite(
+  view: ClusterView,
+  { action, site }: Pick<ManualRequest, 'action' | 'site'>,
+): Refusal | null {
+  if (site === undefined || view.members.some(({ data }) => data.site === site)) return null
+  return refused(412, `${action} is not possible: can not find members in site ${site}`)
 }
 
 /** None of the members asked can take over: unreachable, not allowed to, or without their watchdog. */

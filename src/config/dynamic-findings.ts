@@ -16,6 +16,7 @@ import {
   parseStallTimeout,
   TIMING_KEYS,
 } from '../cluster/settings.ts'
+import { CROSS_SITE_MODES, parseCrossSiteMode } from '../cluster/sites.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, shortForm, textForm } from '../cluster/values.ts'
 import { LOCAL_ONLY } from './dynamic-keys.ts'
 import { parametersMapping } from './enforced-parameters.ts'
@@ -75,6 +76,11 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   synchronous_mode_strict: BOOLEAN,
   synchronous_node_count: NUMBER,
+  synchronous_cross_site: {
+    fits: (value) => parseCrossSiteMode(value) !== undefined,
+    expected: `one of ${CROSS_SITE_MODES.join(', ')}`,
+    instead: DEFAULT,
+  },
   failsafe_mode: BOOLEAN,
   fast_failover: BOOLEAN,
   fast_failover_timeout: {

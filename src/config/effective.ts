@@ -157,6 +157,7 @@ function typed(
     unusable: [],
     name,
     scope,
+    site: root.text('site') || null,
     namespace,
     storePrefix: storePrefix(namespace, scope, citus?.group ?? null),
     citus,

@@ -42,7 +42,7 @@ const LIBPQ_KEYS =
 
 /** Variables with a meaning of their own (spec configuration.md 4.2), without the prefix. */
 const NAMED: ReadonlyMap<string, Variable> = new Map([
-  ...variables([], 'text', 'name namespace scope'),
+  ...variables([], 'text', 'name namespace scope site'),
   ...variables([], 'number or text', 'thread_pool_size thread_stack_size'),
   ...variables(['log'], 'text', 'type level traceback_level dateformat dir'),
   ...variables(['log'], 'format', 'format'),

@@ -6,6 +6,7 @@ import type { YamlDocument } from './yaml.ts'
 const TEXT_KEYS = new Set([
   'name',
   'scope',
+  'site',
   'namespace',
   'username',
   'password',

@@ -20,6 +20,7 @@ export interface Config {
   readonly unusable: readonly Problem[]
   readonly name: string
   readonly scope: string
+  readonly site: string | null
   readonly namespace: string
   /** `/<namespace>/<scope>/`, group included where there is one. */
   readonly storePrefix: string

@@ -8,6 +8,7 @@ import { leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import { answerText, callMember } from './calls.ts'
 import { CtlError, messageOf } from './errors.ts'
 import { follow, isInService, isLeading } from './follow.ts'
+import { requireKnownSite } from './known-site.ts'
 import { readSnapshot, tryStore } from './reading.ts'
 import type { MemberAnswer, Session } from './session.ts'
 import { allTargets, type Group, loopWaitSeconds, promotionCandidates, type Snapshot } from './snapshot.ts'
@@ -23,6 +24,7 @@ export interface ManualOptions {
   readonly group: number | null
   readonly leader: string | null
   readonly candidate: string | null
+  readonly site?: string | null
   readonly scheduled: string | null
   readonly force: boolean
   /** Not before every member follows the new leader is it over. */
@@ -37,6 +39,8 @@ interface Order {
   readonly leader: string | null
   /** Empty when the operator was asked and named nobody. */
   readonly candidate: string | null
+  /** Of a switchover without a candidate. */
+  readonly site: string | null
   readonly at: Timestamp | null
   readonly isGentle: boolean
 }
@@ -46,10 +50,12 @@ export async function manualFailover(session: Session, options: ManualOptions): 
   const { terminal } = session
   const { action, cluster } = options
   if (options.wait && options.scheduled) throw new CtlError('--wait and --scheduled are mutually exclusive options')
+  if (options.candidate && options.site) throw new CtlError('--candidate and --site are mutually exclusive options')
   const shown = await readSnapshot(session, cluster, options.group)
   terminal.write(`Current cluster topology\n${await memberTable(shown)}`)
   const snapshot = await oneGroup(session, shown, options)
   const [group] = snapshot.groups
+  requireKnownSite(options.site, [snapshot])
   const order = await settle(session, group, options)
   const answer = await send(session, group, order)
   if (answer.kind === 'not sent') {
@@ -82,8 +88,9 @@ async function settle(session: Session, group: Group, options: ManualOptions): P
   const candidate = await chooseCandidate(session, group, options)
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
-  const order = { action, leader, candidate, at, isGentle: options.gentle === true }
-  if (!force) await confirmOrder(session, order, options.cluster)
+  const site = candidate ? null : (options.site ?? null)
+  const order = { action, leader, candidate, site, at, isGentle: options.gentle === true }
+  if (!force) await confirmOrder(session, order, options.cluster, siteChange(group, order))
   return order
 }
 
@@ -99,20 +106,22 @@ async function checkLeader(session: Session, group: Group, options: ManualOption
 }
 
 async function chooseCandidate(session: Session, group: Group, options: ManualOptions): Promise<string | null> {
-  const { action, cluster } = options
+  const { action, cluster, site } = options
   const leader = lockOwner(group.view)
-  const candidates = promotionCandidates(group)
+  const isInSite = (name: string): boolean => !site || memberNamed(group.view, name)?.data.site === site
+  const candidates = promotionCandidates(group).filter(isInSite)
   if (candidates.length === 0) {
-    const forbidden = group.view.members.map(({ name }) => name).filter((name) => name !== leader)
+    const forbidden = group.view.members.map(({ name }) => name).filter((name) => name !== leader && isInSite(name))
     if (forbidden.length > 0) session.log.warning(`Tagged as nofailover: ${forbidden.join(', ')}`)
-    throw new CtlError(`No candidates found to ${action} to`)
+    throw new CtlError(`No candidates found to ${action} to${site ? ` in site ${site}` : ''}`)
   }
   const question = `Candidate ${printNames(candidates)}`
   const named = options.candidate ?? (options.force ? null : await askText(session.terminal, question, ''))
   if (action === 'failover' && !named) throw new CtlError('Failover could be performed only to a specific candidate')
   if (!named || candidates.includes(named)) return named
   if (named === leader) throw new CtlError(`Member ${named} is already the leader of cluster ${cluster}`)
-  throw new CtlError(`Member ${named} does not exist in cluster ${cluster} or is tagged as nofailover`)
+  const place = site ? `site ${site} of cluster ${cluster}` : `cluster ${cluster}`
+  throw new CtlError(`Member ${named} does not exist in ${place} or is tagged as nofailover`)
 }
 
 /** An asynchronous node may lack transactions that clients were told are safe. */
@@ -136,11 +145,23 @@ async function schedule(
   return at
 }
 
-async function confirmOrder(session: Session, { action, leader, at }: Order, cluster: string): Promise<void> {
+/** Empty unless the leader leaves its site. */
+function siteChange({ view }: Group, { candidate, site }: Order): string {
+  const from = view.status.currentSite
+  const to = site ?? memberNamed(view, candidate)?.data.site
+  return from && to && from !== to ? `, moving from site ${from} to site ${to}` : ''
+}
+
+async function confirmOrder(
+  session: Session,
+  { action, leader, at }: Order,
+  cluster: string,
+  moving: string,
+): Promise<void> {
   const demoting = leader === null ? '' : `, demoting current leader ${leader}`
   const question = at
-    ? `Are you sure you want to schedule ${action} of cluster ${cluster} at ${printTimestamp(at)}${demoting}?`
-    : `Are you sure you want to ${action} cluster ${cluster}${demoting}?`
+    ? `Are you sure you want to schedule ${action} of cluster ${cluster} at ${printTimestamp(at)}${demoting}${moving}?`
+    : `Are you sure you want to ${action} cluster ${cluster}${demoting}${moving}?`
   if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborting ${at ? 'scheduled ' : ''}${action}`)
 }
 
@@ -154,6 +175,7 @@ async function send(session: Session, group: Group, order: Order): Promise<Membe
   const body: JsonObject = {
     candidate: order.candidate,
     ...(order.action === 'switchover' ? { leader: order.leader } : {}),
+    ...(order.site ? { site: order.site } : {}),
     ...(order.at ? { scheduled_at: printTimestamp(order.at) } : {}),
     ...(order.isGentle ? { gentle: true } : {}),
   }
@@ -203,7 +225,7 @@ async function followNewLeader(session: Session, after: Snapshot): Promise<void>
  */
 async function fallBack(session: Session, snapshot: Snapshot, order: Order, reason: string): Promise<void> {
   const { terminal, clock, log, stores } = session
-  const { action, leader, candidate, at, isGentle } = order
+  const { action, leader, candidate, site, at, isGentle } = order
   const [{ number, view }] = snapshot.groups
   log.warning(reason)
   log.warning('Failing over to DCS')
@@ -211,6 +233,7 @@ async function fallBack(session: Session, snapshot: Snapshot, order: Order, reas
   const request = {
     leader: action === 'switchover' ? leader : null,
     candidate: candidate === '' ? null : candidate,
+    ...(site ? { site } : {}),
     scheduledAt: at ? printTimestamp(at) : null,
     ...(isGentle ? { gentle: true as const } : {}),
   }

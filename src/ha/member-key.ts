@@ -46,6 +46,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   data['role'] = postgres.role
   data['version'] = identity.version
   if (identity.proxyUrl !== null) data['proxy_url'] = identity.proxyUrl
+  if (identity.site !== undefined) data['site'] = identity.site
   if (Object.keys(tags).length > 0) data['tags'] = tags
   if (Object.keys(pending).length > 0) {
     data['pending_restart'] = true

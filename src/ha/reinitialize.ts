@@ -41,7 +41,7 @@ type CopyPlan =
   | { readonly kind: 'refused'; readonly answer: RequestAnswer }
 
 async function planCopy(
-  ha: StoreReader & Pick<Ha, 'copies' | 'random'>,
+  ha: StoreReader & Pick<Ha, 'copies' | 'random' | 'identity'>,
   { fromLeader }: ReinitializeRequest,
   signal: AbortSignal,
 ): Promise<CopyPlan> {

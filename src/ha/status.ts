@@ -38,6 +38,8 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...usedTimelines(c, c.view.status, seen.timeline),
     ...lastStallFailover(c.view.status),
+    // Who fails before its promotion ends has not moved the cluster to its site.
+    ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
     ...lastLeader(c, !seen.inRecovery || c.postgres.role === 'promoted'),
   }
 }
@@ -108,11 +110,16 @@ export async function writeLastLsn(
     retainSlots: known?.retainSlots ?? [],
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
     ...lastStallFailover(known ?? NO_STATUS),
+    ...currentSite(known?.currentSite),
     ...(known?.leader ? { leader: known.leader } : {}),
   }
   const outcome = await inStore(ha, (budget) => ha.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to publish the last WAL position: ${outcome.reason}`)
   return outcome.kind === 'done'
+}
+
+function currentSite(site: string | undefined): Pick<Status, 'currentSite'> {
+  return site === undefined ? {} : { currentSite: site }
 }
 
 function lastStallFailover({ stallFailoverAt }: Status): Pick<Status, 'stallFailoverAt'> {

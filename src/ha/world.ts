@@ -44,6 +44,7 @@ export interface Identity {
   readonly connUrl: string
   readonly apiUrl: string
   readonly proxyUrl: string | null
+  readonly site?: string
   readonly version: string
   /** Tags as published (spec configuration.md 12). */
   readonly tags: Tags

@@ -41,6 +41,7 @@ export interface MemberStatus {
   readonly name: string
   readonly scope: string
   /** Dotted integers, 4.1 or later: members decide by it. */
+  readonly site?: string | undefined
   readonly version: string
   readonly role: Role
   readonly state: InstanceState

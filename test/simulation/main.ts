@@ -15,6 +15,7 @@ const USAGE = `Runs clusters of the real decision code in a virtual world with f
       --pardon NAMES    do not look at these invariants
       --store NAME      the clusters have this store: ${Object.keys(REAL_STORES).join(', ')}
       --fast-failover   the clusters have fast_failover on
+      --sites           the members are spread over sites
       --lines N         lines of log to show of a failure (60)
       --no-shrink       do not look for a smaller failure
       --keep-going      do not stop at the first seed that fails
@@ -39,6 +40,7 @@ async function main(): Promise<number> {
       'no-shrink': { type: 'boolean', default: false },
       'keep-going': { type: 'boolean', default: false },
       'fast-failover': { type: 'boolean', default: false },
+      sites: { type: 'boolean', default: false },
       coverage: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
@@ -74,6 +76,7 @@ async function main(): Promise<number> {
       pardoned,
       store,
       fastFailover: values['fast-failover'],
+      hasSites: values.sites,
     }
     const result = await runSeed(request)
     total.add(result)
@@ -115,7 +118,7 @@ async function explain(
   const option = smaller.without.size > 0 ? ` --without ${[...smaller.without].join(',')}` : ''
   const store = request.store === null ? '' : ` --store ${request.store}`
   say(
-    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${option}`,
+    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasSites ? ' --sites' : ''}${option}`,
   )
 }
 

@@ -5,6 +5,7 @@ import { Rng } from './engine/random.ts'
 import { putRight, sayWhichCopyCounts } from './faults/aftermath.ts'
 import { CATALOGUE } from './faults/catalogue.ts'
 import type { PlannedFault } from './faults/fault.ts'
+import { withSites } from './faults/sites.ts'
 import { planFaults, swarm, traitsOf } from './faults/swarm.ts'
 import type { RealStore } from './store/styles.ts'
 import { World } from './world/world.ts'
@@ -21,6 +22,8 @@ export interface RunRequest {
   readonly store: RealStore | null
   /** All clusters have `fast_failover` on. Their heartbeats make the run several times slower. */
   readonly fastFailover?: boolean
+  /** The members are spread over sites. */
+  readonly hasSites?: boolean
 }
 
 export interface RunResult {
@@ -51,7 +54,8 @@ export function healingBoundMs(ttlSeconds: number): number {
 /** One history: faults for ten minutes, then everything heals and must become whole, and again. */
 export async function runSeed(request: RunRequest): Promise<RunResult> {
   const rng = new Rng(`swarm/${request.seed}`)
-  const { options, kinds } = swarm(rng, request.seed, request)
+  const { options: drawn, kinds } = swarm(rng, request.seed, request)
+  const options = request.hasSites ? withSites(drawn) : drawn
   const world = new World(
     request.fastFailover ? { ...options, dynamicConfig: { ...options.dynamicConfig, fast_failover: true } } : options,
   )
@@ -83,7 +87,7 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
     trace: world.trace.lines(),
     traits: traitsOf(options),
     coverage: world.coverage,
-    configuration: `${options.members.join(',')} ${JSON.stringify(options.tags)} ${JSON.stringify(options.dynamicConfig)} ${JSON.stringify(options.store)}`,
+    configuration: `${options.members.join(',')} ${JSON.stringify(options.tags)}${options.sites ? ` ${JSON.stringify(options.sites)}` : ''} ${JSON.stringify(options.dynamicConfig)} ${JSON.stringify(options.store)}`,
   }
   world.close()
   return result

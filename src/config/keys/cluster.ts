@@ -1,5 +1,6 @@
 import { SCHEDULE_FORMS } from '../../cluster/backup-plan.ts'
 import type { JsonObject } from '../../cluster/json.ts'
+import { CROSS_SITE_MODES } from '../../cluster/sites.ts'
 import { ENFORCED_PARAMETERS, enforcedDefault } from '../enforced-parameters.ts'
 import { type Key, section } from './key.ts'
 
@@ -61,6 +62,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
     ],
     synchronous_mode_strict: ['Commits block while no synchronous standby is available.', { default: false }],
     synchronous_node_count: ['Number of synchronous standbys.', { default: 1 }],
+    synchronous_cross_site: [`The sites of synchronous standbys: ${CROSS_SITE_MODES.join(', ')}.`, { default: 'any' }],
     failsafe_mode: [
       'During a DCS outage the primary keeps running while all members consent.',
       { default: false, type: 'boolean' },

@@ -11,6 +11,9 @@ export const MEMBER_KEYS = [
     thread_pool_size: ['Accepted and without effect: there are no threads.', { default: 5 }],
     thread_stack_size: ['Accepted and without effect.', { default: 524288, type: 'integer' }],
   }),
+  ...section('', 'reload', {
+    site: 'Data center or availability zone of this member.',
+  }),
   ...section('log', 'reload', {
     type: ['Lines of text, or one JSON object for each line.', { default: 'plain' }],
     level: ['The least severe messages that are logged.', { default: 'INFO' }],

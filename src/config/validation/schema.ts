@@ -1,5 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { CROSS_SITE_MODES, parseCrossSiteMode } from '../../cluster/sites.ts'
 import { KEYS } from '../keys/all.ts'
 import { RESERVED_NAME } from '../local.ts'
 import { STORE_KINDS } from '../section-store.ts'
@@ -103,6 +104,9 @@ const bootstrap = mapping({
       synchronous_node_count: whole(1),
       synchronous_mode: booleanLike('invalid value for synchronous_mode', 'quorum'),
       synchronous_mode_strict: boolean,
+      synchronous_cross_site: text((mode) =>
+        parseCrossSiteMode(mode) ? null : `expected one of ${CROSS_SITE_MODES.join(', ')}`,
+      ),
       postgresql: mapping({
         parameters: mapping({
           max_connections: whole(1, 262143),
@@ -242,6 +246,7 @@ const tags = both(
 const beforeStores = mapping({
   name: needed(text((name) => (name === RESERVED_NAME ? 'Wrong value' : null))),
   scope: needed(string),
+  site: text((site) => (site === '' ? 'expected the name of a site, not an empty text' : null)),
   thread_pool_size: whole(5, M, { strict: true }),
   thread_stack_size: (value) => {
     if (!Number.isInteger(value)) return [issue(value, 'is not an integer', 'type')]

@@ -1,7 +1,9 @@
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, variadic, withDefault } from '../cli/options.ts'
+import { choice, flag, integer, text, variadic, withDefault } from '../cli/options.ts'
+import { requireKnownSite } from '../known-site.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
 import { silentMembers } from '../silent-members.ts'
+import type { Snapshot } from '../snapshot.ts'
 import { FORMATS } from '../table/format.ts'
 import { memberTable } from '../table/member-table.ts'
 import { printSeconds } from '../time-text.ts'
@@ -13,6 +15,7 @@ export default defineCommand({
   arguments: { clusters: variadic('CLUSTER_NAMES') },
   options: {
     group: integer('--group', 'Citus group'),
+    site: text('--site', 'Only the members of this site'),
     extended: flag('-e, --extended', 'Show some extra information'),
     timestamp: flag('-t, --timestamp', 'Print timestamp'),
     format: withDefault(choice('-f, --format', FORMATS, 'Output format'), 'pretty'),
@@ -22,14 +25,17 @@ export default defineCommand({
     const { clock } = session
     const names = args.clusters.length > 0 ? args.clusters : [clusterName(session, null)]
     const render = async (): Promise<string> => {
-      let text = options.timestamp ? `${printSeconds(clock.wallMs())}\n` : ''
+      const snapshots: Snapshot[] = []
+      let output = options.timestamp ? `${printSeconds(clock.wallMs())}\n` : ''
       for (const name of names) {
         const snapshot = await readSnapshot(session, name, options.group)
+        snapshots.push(snapshot)
         const silent = options.format === 'pretty' ? silentMembers(session, snapshot) : ''
-        text += await memberTable(snapshot, { ...options, width: session.terminal.width })
-        text += await silent
+        output += await memberTable(snapshot, { ...options, width: session.terminal.width })
+        output += await silent
       }
-      return text
+      requireKnownSite(options.site, snapshots)
+      return output
     }
     await watched(session, options, render, { clears: true })
   },

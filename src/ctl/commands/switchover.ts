@@ -11,6 +11,7 @@ export default defineCommand({
     group: integer('--group', 'Citus group'),
     leader: text('--leader, --primary', 'The name of the current leader'),
     candidate: text('--candidate', 'The name of the candidate'),
+    site: text('--site', 'The site of the next leader, in place of a candidate'),
     scheduled: text('--scheduled', 'Timestamp of a scheduled switchover in unambiguous format (e.g. ISO 8601)'),
     gentle: flag('--gentle', 'Refuse rather than end a transaction of a client; needs matriarch router at the poolers'),
     wait: flag('--wait', 'Wait until every member follows the new leader'),

@@ -9,6 +9,7 @@ export type Cell = string | number | JsonObject
 
 export type ColumnName =
   | 'Cluster'
+  | 'Site'
   | 'Group'
   | 'Member'
   | 'Host'
@@ -54,6 +55,7 @@ export function memberColumns(snapshot: Snapshot, records: readonly MemberRecord
     extended || records.some(({ row, cells }) => row.host !== null && cells[column] !== '')
   return [
     'Cluster',
+    ...(new Set(records.map(({ cells }) => cells.Site)).size > 1 ? (['Site'] as const) : []),
     ...(snapshot.extent === 'cluster' ? [] : (['Group'] as const)),
     'Member',
     'Host',
@@ -71,8 +73,10 @@ export function memberColumns(snapshot: Snapshot, records: readonly MemberRecord
 function cellsOf(row: MemberRow, cluster: string, group: number | null, showPort: boolean): MemberCells {
   const timeline = row.published['timeline']
   const tags = row.published['tags']
+  const site = row.published['site']
   return {
     Cluster: cluster,
+    Site: typeof site === 'string' ? site : '',
     Group: group ?? '',
     Member: row.name,
     Host: row.host === null ? '' : showPort && row.port !== null ? `${row.host}:${row.port}` : row.host,

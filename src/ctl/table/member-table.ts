@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { inOneLine } from '../../cluster/values.ts'
 import { type PrettyColumn, prettyTable } from '../../terminal/pretty.ts'
 import { displayWidth } from '../../terminal/width.ts'
 import type { Snapshot } from '../snapshot.ts'
@@ -16,9 +17,14 @@ import { replicationTree } from './tree.ts'
 
 const RIGHT_ALIGNED: readonly ColumnName[] = ['Group', 'TL', 'Receive LSN', 'Receive Lag', 'Replay LSN', 'Replay Lag']
 
+/** Characters of a site in the title. */
+const SITE_SHOWN = 63
+
 export interface TableOptions {
   readonly format?: Format
   readonly extended?: boolean
+  /** Only the members of this site. */
+  readonly site?: string | null
   /** Members as a tree of who replicates from whom; `pretty` only. */
   readonly tree?: boolean
   /** Columns of the terminal: what does not fit is left out, and said to be. */
@@ -28,8 +34,9 @@ export interface TableOptions {
 /** The members of a cluster in the form asked for, with what stands below the table (spec ctl.md 4). */
 export async function memberTable(snapshot: Snapshot, options: TableOptions = {}): Promise<string> {
   const { format = 'pretty', extended = false, tree = false } = options
-  const records = memberRecords(snapshot)
-  const columns = memberColumns(snapshot, records, extended)
+  const all = memberRecords(snapshot)
+  const columns = memberColumns(snapshot, all, extended)
+  const records = options.site ? all.filter(({ cells }) => cells.Site === options.site) : all
   if (format === 'pretty') return fittedMembers(snapshot, records, columns, { tree, width: options.width })
   if (format === 'tsv') {
     const rows = records.map(({ cells }) => columns.map((column) => plainCell(cells[column])))
@@ -104,7 +111,7 @@ async function prettyMembers(
   const rows = await Promise.all(
     lines.map(({ record, label }) => Promise.all(shown.map((column) => texts(record, label, column)))),
   )
-  return prettyTable(shown.map(prettyColumn), rows, title(snapshot)) + footer(snapshot)
+  return prettyTable(shown.map(prettyColumn), rows, commonSite(records, columns) + title(snapshot)) + footer(snapshot)
 }
 
 function asTree(records: readonly MemberRecord[]): { readonly record: MemberRecord; readonly label: string }[] {
@@ -123,6 +130,14 @@ function prettyColumn(column: ColumnName): PrettyColumn {
     header: column === 'Receive Lag' || column === 'Replay Lag' ? 'Lag' : column,
     align: RIGHT_ALIGNED.includes(column) ? 'right' : 'left',
   }
+}
+
+/** A site that all members share stands in the title, in place of a column. */
+function commonSite(records: readonly MemberRecord[], columns: readonly ColumnName[]): string {
+  const site = records[0]?.cells.Site
+  return typeof site === 'string' && site !== '' && !columns.includes('Site')
+    ? ` Site: ${inOneLine(site, SITE_SHOWN)},`
+    : ''
 }
 
 /** Spec ctl.md 4.4. */

@@ -85,7 +85,7 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
       }
       break
     case 'failover':
-      put(KEYS.failover, document(annotations, ['leader', 'member', 'scheduled_at', 'gentle', 'refusal']))
+      put(KEYS.failover, document(annotations, ['leader', 'member', 'site', 'scheduled_at', 'gentle', 'refusal']))
       break
     case 'sync':
       // A blank one is as good as none: deleted means without annotations.
@@ -103,9 +103,18 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
     Object.fromEntries(names.map((name) => [name, annotationText(fields[name])]))
   switch (key) {
     case KEYS.status:
-      return chosen(['optime', 'shutdown_lsn', 'slots', 'retain_slots', 'timeline', 'stall_failover_at', 'last_leader'])
+      return chosen([
+        'optime',
+        'shutdown_lsn',
+        'slots',
+        'retain_slots',
+        'current_site',
+        'timeline',
+        'stall_failover_at',
+        'last_leader',
+      ])
     case KEYS.failover:
-      return chosen(['leader', 'member', 'scheduled_at', 'gentle', 'refusal'])
+      return chosen(['leader', 'member', 'site', 'scheduled_at', 'gentle', 'refusal'])
     case KEYS.sync:
       return chosen(['leader', 'sync_standby', 'quorum'])
     default:
@@ -136,6 +145,7 @@ function statusText(annotations: Annotations): string | undefined {
     slots,
     retain_slots: retained,
     stall_failover_at: stalledAt,
+    current_site: site,
     timeline,
     last_leader: leader,
   } = annotations
@@ -146,6 +156,7 @@ function statusText(annotations: Annotations): string | undefined {
     ...(shutdown === undefined ? {} : { shutdown_lsn: parseInteger(shutdown) ?? shutdown }),
     ...(slots === undefined ? {} : { slots: parseJson(slots) ?? slots }),
     ...(retained === undefined ? {} : { retain_slots: parseJson(retained) ?? retained }),
+    ...(site === undefined ? {} : { current_site: site }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
     ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
     ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),

@@ -219,6 +219,7 @@ const VERDICTS: Readonly<Record<Verdict, (bytes: number | null, timeline: number
   behind: (bytes) => (bytes === null || bytes === 0 ? 'is behind' : `is ${bytes} bytes behind`),
   equal: () => 'has as much WAL, and no higher priority',
   'equal-with-priority': () => 'has as much WAL and a higher priority',
+  'equal-in-preferred-site': () => 'has as much WAL and is in the preferred site',
   'not-allowed': () => 'must not be promoted (nofailover)',
   'watchdog-failed': () => 'has a watchdog that does not work',
   'not-synchronous': () => 'is no synchronous standby',

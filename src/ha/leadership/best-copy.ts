@@ -8,6 +8,7 @@ import { barredByFailsafe, isLeftOut } from './failsafe-members.ts'
 import { type KnownMember, otherMembers, withEveryCommit } from './known-members.ts'
 import type { RaceRule } from './race-rules.ts'
 import type { Considered, Ruling } from './rule.ts'
+import { siteRanks } from './site-preference.ts'
 
 export const bestCopy: RaceRule = {
   name: 'the member with the best copy leads',
@@ -74,6 +75,7 @@ export function comparison(
     syncLeader,
     formerLeader: syncLeader ?? former,
     barred: barredByFailsafe(facts, name, facts.answers),
+    siteRanks: siteRanks(facts),
   }
   const considered = answers.map((peer): Considered => {
     const detail = peer.kind === 'unreachable' ? {} : { lsn: peer.lsn, timeline: peer.timeline, ownLsn: position.lsn }

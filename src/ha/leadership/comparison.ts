@@ -4,6 +4,7 @@ import { failoverPriority } from '../../cluster/tags.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { inability } from './member-rules.ts'
+import { type SiteRanks, siteAdvantage } from './site-preference.ts'
 
 /** What a member compares the answers of the others with. */
 export interface Ballot {
@@ -21,6 +22,8 @@ export interface Ballot {
   readonly reserved: Timeline | null
   /** Members that will not take over themselves: this one does not stand back for their priority. */
   readonly barred?: readonly string[]
+  /** Between equal positions the site counts before the priority. */
+  readonly siteRanks?: SiteRanks
 }
 
 /** How another member stands against this one. The names are those of the journal. */
@@ -34,6 +37,7 @@ export type Standing =
   | 'behind'
   | 'equal'
   | 'equal-with-priority'
+  | 'equal-in-preferred-site'
 
 export interface Note {
   readonly level: 'info' | 'warning'
@@ -126,16 +130,22 @@ function weighEqualOrBehind(
 ): Weighed {
   const priority = failoverPriority(peer.tags)
   const isLevel = peer.lsn === own.lsn && peer.timeline === own.timeline
-  const levelStanding = own.priority < priority ? 'equal-with-priority' : 'equal'
+  const advantage = siteAdvantage(own.siteRanks, peer.name, own.name)
+  const isPreferred = advantage === 0 ? own.priority < priority : advantage > 0 && !isAhead(own, peer)
+  const preferredStanding = advantage === 0 ? 'equal-with-priority' : 'equal-in-preferred-site'
+  const levelStanding = isPreferred ? preferredStanding : 'equal'
   const found = isLevel ? levelStanding : 'behind'
   if (peer.lsn === 0) return weighed(found)
   const notes: Note[] = []
-  if (peer.lsn === own.lsn && own.priority < priority) {
+  if (peer.lsn === own.lsn && isPreferred) {
     if (peer.name === own.formerLeader) {
       const text = `Ignoring former leader ${peer.name} having priority ${priority} higher than this nodes ${own.priority} priority`
-      notes.push({ level: 'info', text })
+      if (advantage === 0) notes.push({ level: 'info', text })
     } else if (!own.barred?.includes(peer.name) && (!own.quorum || isSyncMember(own.quorum, peer.name))) {
-      const text = `${peer.name} has equally tolerable WAL position and priority ${priority}, while this node has priority ${own.priority}`
+      const text =
+        advantage > 0
+          ? `${peer.name} has the same WAL position and is in the preferred site`
+          : `${peer.name} has equally tolerable WAL position and priority ${priority}, while this node has priority ${own.priority}`
       return weighed(found, 'blocks', { level: 'info', text })
     }
   }

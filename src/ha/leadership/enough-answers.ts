@@ -6,6 +6,7 @@ import { asksFailsafeRecord, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
 import { lostBytesIfPromoted } from './lost-bytes.ts'
 import { leaveToCandidate } from './request-rules.ts'
+import { siteAdvantage, siteRanks } from './site-preference.ts'
 
 /**
  * Whether the answers that are there decide a switchover, whatever the others would say. Nobody is primary meanwhile: one member
@@ -36,8 +37,14 @@ function hasVotes(facts: RaceFacts): boolean {
   return found !== null && found.result.won && found.result.votes >= view.sync.quorum
 }
 
-/** A member with a higher priority has not answered yet. */
-function mayBeOutranked({ view, tags, answers }: RaceFacts): boolean {
+/** A member with a higher priority, or in a preferred site, has not answered yet. */
+function mayBeOutranked(facts: RaceFacts): boolean {
+  const { view, tags, answers } = facts
+  const ranks = siteRanks(facts)
   const heard = new Set(answers.map(({ name }) => name))
-  return view.members.some(({ name, data }) => !heard.has(name) && failoverPriority(data.tags) > failoverPriority(tags))
+  return view.members.some(
+    ({ name, data }) =>
+      !heard.has(name) &&
+      (siteAdvantage(ranks, name, facts.name) || failoverPriority(data.tags) - failoverPriority(tags)) > 0,
+  )
 }

@@ -3,6 +3,7 @@ import type { Lsn } from '../../cluster/lsn.ts'
 import { mayBePromoted } from '../../cluster/member.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { isVoter } from '../../cluster/sync-state.ts'
+import { memberNamed } from '../../cluster/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import type { Note } from './comparison.ts'
@@ -20,6 +21,8 @@ export interface SuccessionQuestion extends ClusterFacts {
   readonly requiredLsn?: Lsn
   /** Any member but the candidate of the request. */
   readonly excludeCandidate?: boolean
+  /** A successor has to be in this site. Members elsewhere still count for a quorum. */
+  readonly site?: string
 }
 
 export interface Succession {
@@ -63,6 +66,15 @@ export function judgeSuccession(question: SuccessionQuestion, heard: readonly Pe
   if (isQuorumActive({ view, settings }) && candidate === null && fit - 1 < view.sync.quorum) {
     notes.push({ level: 'info', text: `Quorum requirement ${view.sync.quorum} can not be reached` })
     return { possible: false, notes, considered }
+  }
+  const { site } = question
+  const isFitInSite = judged.some(
+    ({ member, objection }) => !objection && memberNamed(view, member.name)?.data.site === site,
+  )
+  if (site !== undefined && !isFitInSite) {
+    notes.push({ level: 'info', text: `No member in site ${site} can take over` })
+    const inSite = considered.filter(({ member }) => memberNamed(view, member)?.data.site === site)
+    return { possible: false, notes, considered: inSite }
   }
   return { possible: fit >= 1, notes, considered }
 }

@@ -2,6 +2,7 @@ import type { Lsn } from '../../cluster/lsn.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { type Cycle, considered } from '../world.ts'
 import { askMembers, askMembersUntil } from './ask-members.ts'
+import { requestInForce } from './operator-request.ts'
 import { judgeSuccession, type Succession, type SuccessionQuestion, successorsToAsk } from './succession.ts'
 
 /** What finding out who could take over takes. */
@@ -15,7 +16,7 @@ export type SuccessorSearch = Pick<
  * log says which cannot, and why.
  */
 export async function isSwitchoverPossible(c: SuccessorSearch): Promise<boolean> {
-  const question = questionOf(c)
+  const question = { ...questionOf(c), ...requestedSite(c) }
   return told(c, judgeSuccession(question, await askMembers(c, successorsToAsk(question))))
 }
 
@@ -31,7 +32,7 @@ export async function successorHas(c: SuccessorSearch, requiredLsn: Lsn): Promis
 
 /** Which successors have received `requiredLsn`. Asked repeatedly, so only the answer that ends the wait is logged. */
 export async function successionAt(c: SuccessorSearch, requiredLsn: Lsn): Promise<Succession> {
-  const succession = await firstSuccessor(c, questionOf(c, requiredLsn))
+  const succession = await firstSuccessor(c, { ...questionOf(c, requiredLsn), ...requestedSite(c) })
   if (succession.possible) told(c, { ...succession, notes: [] })
   return succession
 }
@@ -46,6 +47,11 @@ function questionOf(
   requiredLsn?: Lsn,
 ): SuccessionQuestion {
   return { view, settings, name, ...(requiredLsn === undefined ? {} : { requiredLsn }) }
+}
+
+function requestedSite(c: Pick<Cycle, 'view' | 'settings' | 'clock'>): Pick<SuccessionQuestion, 'site'> {
+  const site = requestInForce(c)?.site
+  return site === undefined ? {} : { site }
 }
 
 function told(c: Pick<Cycle, 'journal' | 'log'>, succession: Succession): boolean {

@@ -107,3 +107,19 @@ test('4.1 in a standby cluster that nobody is left of, a member that lost its da
   assert.equal(await alone(() => {}, { standby_cluster: { restore_command: 'cp' } }), waits)
   assert.equal(await alone(() => {}, {}), 'waiting for leader to bootstrap')
 })
+
+test('a member with a site copies from a replica there, then from a leader there, and only then from another site', async () => {
+  const source = async (leaderSite: string, replicaSite: string): Promise<string> => {
+    const { s } = empty()
+    s.member('b', { site: leaderSite })
+      .member('c', { ...OFFERS, site: 'north' })
+      .member('d', { ...OFFERS, site: replicaSite })
+    const identity = { ...s.ha.identity(), site: 'east' }
+    Object.assign(s.ha, { identity: () => identity })
+    Object.assign(s.ha.random, { next: () => 0 })
+    return (await s.cycle()).text
+  }
+  assert.equal(await source('east', 'east'), "trying to bootstrap from replica 'd'")
+  assert.equal(await source('east', 'west'), "trying to bootstrap from leader 'b'")
+  assert.equal(await source('west', 'west'), "trying to bootstrap from replica 'c'")
+})

@@ -13,13 +13,18 @@ export interface CloneSource {
   readonly text: string
 }
 
-/** Where an empty member copies from: any running member that offers itself, else the leader (spec ha.md 4.1). */
-export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random'>): CloneSource | null {
+/** Where an empty member copies from: any running member that offers itself, else the leader (spec ha.md 4.1). Its own site goes first. */
+export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random' | 'identity'>): CloneSource | null {
   const leader = leaderMember(c.view)
   const offered = c.view.members.filter(
     (member) => member.name !== c.name && member.name !== leader?.name && isCloneSource(member),
   )
-  const replica = offered[Math.floor(c.random.next() * offered.length)]
+  const { site } = c.identity()
+  const local = offered.filter(({ data }) => data.site === site)
+  const isLeaderLocal =
+    leader !== null && leader.data.site === site && leader.name !== c.name && leader.data.connUrl !== null
+  const choice = local.length > 0 || isLeaderLocal ? local : offered
+  const replica = choice[Math.floor(c.random.next() * choice.length)]
   const member = replica ?? leader
   if (!member || member.data.connUrl === null || member.name === c.name) return null
   return { source: { kind: 'member', member }, text: `from ${replica ? 'replica' : 'leader'} '${member.name}'` }

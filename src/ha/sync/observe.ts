@@ -8,6 +8,7 @@ import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { type Look, observation, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
+import { orderBySite, type SitedStandby, type SitePolicy, votersBySite } from './by-site.ts'
 import { memberNames, noteNamesChanged } from './names.ts'
 import { noteReady } from './readiness.ts'
 import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
@@ -26,7 +27,7 @@ export interface SyncObservation {
 
 /** What the steps of synchronous replication see and change. */
 export type SyncScope = Look &
-  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration'>
+  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration' | 'identity'>
 
 interface Candidate {
   readonly member: Member
@@ -36,7 +37,7 @@ interface Candidate {
 }
 
 export async function observeSync(
-  c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'signal' | 'log' | 'postgres' | 'sql'>,
+  c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'signal' | 'log' | 'postgres' | 'sql' | 'identity'>,
 ): Promise<SyncObservation | null> {
   await noteNamesChanged(c)
   const seen = await observation(c)
@@ -45,8 +46,10 @@ export async function observeSync(
   if (!parsed) c.log.warning(`Unable to parse synchronous_standby_names: ${seen.synchronousStandbyNames}`)
   const live = parsed ? { ...parsed, members: parsed.members.map(memberNames(c)) } : NO_STANDBY_NAMES
   const usable = eligible(c, seen).filter(({ condition }) => condition.kind !== 'removed')
-  const candidates = withinLag(c, seen, usable)
-  const chosen = isQuorumMode(c) ? forQuorum(c, candidates) : candidates.slice(0, wantedSync(c.settings))
+  const policy = sitePolicy(c)
+  const wanted = wantedSync(c.settings)
+  const candidates = orderBySite(policy, withinLag(c, seen, usable).map(withSite))
+  const chosen = isQuorumMode(c) ? forQuorum(c, votersBySite(policy, candidates, wanted)) : candidates.slice(0, wanted)
   const confirmed = chosen.filter((candidate) => isConfirmed(c, live, candidate))
   return {
     live,
@@ -55,6 +58,15 @@ export async function observeSync(
     active: new NameSet(chosen.map(({ member }) => member.name)),
     confirmed: new NameSet(confirmed.map(({ member }) => member.name)),
   }
+}
+
+export function sitePolicy(c: Pick<Cycle, 'settings' | 'identity'>): SitePolicy {
+  return { mode: c.settings.synchronousCrossSite, primarySite: c.identity().site ?? null }
+}
+
+function withSite(candidate: Candidate): Candidate & SitedStandby {
+  const { member, condition } = candidate
+  return { ...candidate, site: member.data.site, isDoubtful: isStalled(condition) || condition.kind === 'probation' }
 }
 
 export function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {

@@ -1,9 +1,11 @@
+import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync } from '../../cluster/settings.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
-import { knownSync, votersOf } from './key.ts'
+import { isSiteExcluded } from './by-site.ts'
+import { knownSync, votersOf, writeSync } from './key.ts'
 import { assignNames, setNames } from './names.ts'
-import type { SyncObservation, SyncScope } from './observe.ts'
+import { type SyncObservation, type SyncScope, sitePolicy } from './observe.ts'
 import { noteTooFewStandbys } from './readiness.ts'
 
 /**
@@ -12,6 +14,7 @@ import { noteTooFewStandbys } from './readiness.ts'
  */
 export async function holdInStrictMode(c: SyncScope, observed: SyncObservation): Promise<boolean> {
   const minimum = minimumSync(c.settings)
+  if (observed.active.size < minimum && !(await dropExcludedVoters(c))) return true
   const voters = votersOf(knownSync(c))
   if (observed.active.size >= minimum) {
     noteTooFewStandbys(c.memory, false)
@@ -26,6 +29,17 @@ export async function holdInStrictMode(c: SyncScope, observed: SyncObservation):
   warnOnce(c, same && voters.size > 0 ? observed.liveText : null)
   if (!same) await assignNames(c, { kind, count, names: voters })
   return true
+}
+
+/** A voter in a site that `synchronous_cross_site` excludes would go on acknowledging commits. @returns false: the key was not written */
+async function dropExcludedVoters(c: SyncScope): Promise<boolean> {
+  const voters = votersOf(knownSync(c))
+  const policy = sitePolicy(c)
+  const excluded = c.view.members.filter(({ name, data }) => voters.has(name) && isSiteExcluded(policy, data.site))
+  if (excluded.length === 0) return true
+  // Of a quorum, the rest may lack commits that only the excluded voters have.
+  const kept = isQuorumMode(c) ? new NameSet() : voters.without(excluded.map(({ name }) => name))
+  return (await writeSync(c, c.name, kept, 0)) === 'done'
 }
 
 function warnOnce(c: Pick<Cycle, 'memory' | 'log'>, kept: string | null): void {

@@ -14,8 +14,11 @@ function inAgent(host: Host, run: () => Promise<unknown>): void {
 }
 
 export function requestSwitchover(world: World, from: Host, to: Host | null): void {
-  world.trace.add(from.name, `!!! switchover to ${to?.name ?? 'anybody'}`)
-  const request = { leader: from.name, candidate: to?.name ?? null, scheduledAt: null }
+  // Where there are sites, "anybody" is somebody in another site.
+  const { sites = {} } = world.options
+  const site = to ? undefined : Object.values(sites).find((one) => one !== sites[from.name])
+  world.trace.add(from.name, `!!! switchover to ${to?.name ?? site ?? 'anybody'}`)
+  const request = { leader: from.name, candidate: to?.name ?? null, scheduledAt: null, ...(site ? { site } : {}) }
   world.store.tree.put(KEYS.failover, printJson(printFailoverRequest(request)), null, null)
   from.agent?.wake()
 }

@@ -15,6 +15,7 @@ import { Haste } from '../checks/haste.ts'
 import { watchPlannedStops } from '../checks/planned-stops.ts'
 import { ProcessClock } from '../engine/clock.ts'
 import { Process } from '../engine/process.ts'
+import { siteOf } from '../faults/sites.ts'
 import { type SimPostgres, simPostgres } from '../pg/adapter.ts'
 import { createSimDcs } from '../store/dcs.ts'
 import { NO_FENCE, SimFence } from './guard.ts'
@@ -88,6 +89,7 @@ export class Agent {
           connUrl: connUrlOf(host.name),
           apiUrl: apiUrlOf(host.name),
           proxyUrl: null,
+          ...siteOf(world.options, host.name),
           version: '5.0.0',
           tags: host.tags,
         }),

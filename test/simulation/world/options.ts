@@ -11,6 +11,8 @@ export interface WorldOptions {
   readonly seed: string
   readonly members: readonly string[]
   readonly tags: Readonly<Record<string, Tags>>
+  /** Member name to site. */
+  readonly sites?: Readonly<Record<string, string>>
   /** The dynamic configuration with which the cluster is bootstrapped. */
   readonly dynamicConfig: JsonObject
   readonly store: StoreStyle

@@ -1,0 +1,29 @@
+import { elapsedMs } from '../../cluster/time.ts'
+import type { OwnFacts } from './facts.ts'
+
+/** Member name to rank; the higher rank wins between members with the same WAL. A missing name has rank 0. */
+export type SiteRanks = ReadonlyMap<string, number>
+
+/**
+ * A failover prefers the site of the last leader. A switchover to a site prefers that site, then any but the one it leaves.
+ * All ranks, the own one too, come from member keys, so that members agree on them.
+ *
+ * The preference ends before `ttl`: a preferred member that cannot promote must not keep the cluster without a primary.
+ */
+export function siteRanks(facts: Pick<OwnFacts, 'view' | 'settings' | 'request' | 'freeSince' | 'now'>): SiteRanks {
+  const { view, settings, request, freeSince, now } = facts
+  const { currentSite } = view.status
+  const limitMs = Math.max(0, settings.primaryRaceBackoffMs) + settings.loopWaitMs + settings.retryTimeoutMs
+  if (elapsedMs(freeSince, now) >= limitMs) return new Map()
+  const rank = (site: string | null): number => {
+    if (request?.site === undefined) return site === currentSite ? 1 : 0
+    if (site === request.site) return 2
+    return site === currentSite ? 0 : 1
+  }
+  return new Map(view.members.map(({ name, data }) => [name, rank(data.site)]))
+}
+
+/** Positive: `rival` is in a better site than `own`. Negative: in a worse one. */
+export function siteAdvantage(ranks: SiteRanks | undefined, rival: string, own: string): number {
+  return (ranks?.get(rival) ?? 0) - (ranks?.get(own) ?? 0)
+}

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { CrossSiteMode } from '../../cluster/sites.ts'
+import { orderBySite, votersBySite } from './by-site.ts'
+
+/** `a1` is in site `a`, `-1` in none; `!` marks a standby that has stalled. The primary is in site `a`. */
+function chosen(mode: CrossSiteMode, names: string, quorumOf?: number, primarySite: string | null = 'a'): string {
+  const standbys = names
+    .split(' ')
+    .map((name) => ({ name, site: name.startsWith('-') ? null : name.charAt(0), isDoubtful: name.endsWith('!') }))
+  const policy = { mode, primarySite }
+  const ordered = orderBySite(policy, standbys)
+  return (quorumOf === undefined ? ordered : votersBySite(policy, ordered, quorumOf)).map(({ name }) => name).join(' ')
+}
+
+const ALL = '-1 a1 b1 b2 a2 c1'
+
+test('each mode orders the standbys by site, and keeps their order within a site', () => {
+  assert.equal(chosen('any', ALL), ALL)
+  assert.equal(chosen('local_only', ALL), 'a1 a2')
+  assert.equal(chosen('remote_only', ALL), 'b1 b2 c1')
+  assert.equal(chosen('prefer_local', ALL), 'a1 a2 -1 b1 b2 c1')
+  assert.equal(chosen('prefer_remote', ALL), 'b1 b2 c1 -1 a1 a2')
+  assert.equal(chosen('balanced', ALL), 'b1 c1 a1 b2 a2 -1')
+})
+
+test('a primary without a site ignores the mode', () => {
+  assert.equal(chosen('remote_only', ALL, undefined, null), ALL)
+  assert.equal(chosen('prefer_local', ALL, 1, null), ALL)
+})
+
+test('a stalled standby in the preferred site comes after healthy ones elsewhere', () => {
+  assert.equal(chosen('prefer_remote', 'a1 b1!'), 'a1 b1!')
+  assert.equal(chosen('balanced', 'a1 b1!'), 'a1 b1!')
+  assert.equal(chosen('remote_only', 'a1 b1!'), 'b1!')
+})
+
+test('a quorum has voters of other sites only while the preferred ones are too few', () => {
+  assert.equal(chosen('prefer_remote', ALL, 1), 'b1 b2 c1')
+  assert.equal(chosen('prefer_local', ALL, 3), 'a1 a2 -1')
+  assert.equal(chosen('prefer_remote', 'a1 a2 b1!', 1), 'a1 b1!')
+})
