@@ -2,8 +2,9 @@ import { cutReplication, divergenceReport } from '../test/harness/divergence.ts'
 import type { ConfigDocument } from '../test/harness/member.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
+import type { Bench } from './bench.ts'
 import { type Figures, HEAL_MS } from './probe.ts'
-import type { Bench, Scenario } from './scenarios.ts'
+import type { Scenario } from './scenarios.ts'
 
 /** The wall clock against the monotonic one, and commit times cut to milliseconds. */
 const CLOCK_SLACK_MS = 20

@@ -3,8 +3,9 @@ import { longestGap } from '../test/harness/ledger.ts'
 import { type LinkFault, ReplicationLinks } from '../test/harness/replication-links.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
+import type { Bench } from './bench.ts'
 import { type Figures, HEAL_MS } from './probe.ts'
-import type { Bench, Scenario } from './scenarios.ts'
+import type { Scenario } from './scenarios.ts'
 
 const links = new ReplicationLinks()
 
@@ -12,6 +13,7 @@ const links = new ReplicationLinks()
 export const FAULTY_SWITCHOVER: Scenario = {
   name: 'faulty-switchover',
   repeats: true,
+  isLossless: true,
   prepare: (cluster) => links.install(cluster),
   run,
 }

@@ -5,9 +5,22 @@ const INTERRUPTED = 130
 
 /** On Ctrl-C or a signal to end: kills every program that this one has started, removes the cluster, and exits. */
 export function destroyOnInterrupt(cluster: Cluster): void {
+  destroyAllOnInterrupt(
+    () => [cluster.folder],
+    cluster.ended,
+    () => cluster.destroy(),
+  )
+}
+
+/** The same for the clusters in these folders, until `over`. */
+export function destroyAllOnInterrupt(
+  folders: () => readonly string[],
+  over: AbortSignal,
+  destroy: () => Promise<void>,
+): void {
   let isEnding = false
   const killAll = (): void =>
-    signalAll([...processTree(process.pid).slice(1), ...serversBelow(cluster.folder)], 'SIGKILL')
+    signalAll([...processTree(process.pid).slice(1), ...folders().flatMap(serversBelow)], 'SIGKILL')
   const end = (): void => {
     // npm passes the terminal's signal on, so it comes twice.
     if (isEnding) return
@@ -15,10 +28,10 @@ export function destroyOnInterrupt(cluster: Cluster): void {
     killAll()
     // The measurement goes on meanwhile, and may start more.
     process.once('exit', killAll)
-    void cluster.destroy().finally(() => process.exit(INTERRUPTED))
+    void destroy().finally(() => process.exit(INTERRUPTED))
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, end)
-    cluster.ended.addEventListener('abort', () => isEnding || process.off(signal, end))
+    over.addEventListener('abort', () => isEnding || process.off(signal, end))
   }
 }

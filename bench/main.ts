@@ -3,148 +3,214 @@ import { cpus, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../src/system/exit.ts'
-import { Cluster } from '../test/harness/cluster.ts'
-import { armedPrimary } from '../test/harness/fast-failover.ts'
+import { Network } from '../test/harness/network.ts'
+import { postgresBin } from '../test/harness/programs.ts'
 import { STORE_KINDS } from '../test/harness/store.ts'
+import { Bench, type BenchOptions } from './bench.ts'
+import { type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
 import { DIVERGED_COMMITS } from './diverged-commits.ts'
 import { FAULTY_SWITCHOVER } from './faulty-switchover.ts'
-import { destroyOnInterrupt } from './interrupt.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
-import { type Result, save, table } from './results.ts'
-import { type Bench, bootstrap, SCENARIOS } from './scenarios.ts'
+import { destroyAllOnInterrupt } from './interrupt.ts'
+import { tables } from './page.ts'
+import { type Run, record, writePage } from './results.ts'
+import { EVENTS, OF_AGENTS, type Scenario } from './scenarios.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
-const USUAL = [...SCENARIOS, ...STORE_TRAPS]
-const ALL = [...USUAL, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
-/** Those whose figures depend on the store. */
-const OF_STORES = ['switchover', 'host-lost', 'agent-killed', 'agent-frozen', ...STORE_TRAPS.map(({ name }) => name)]
+/** Their relays and helpers listen on loopback. */
+const ON_LOOPBACK = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
+const ALL = [...OF_AGENTS, ...EVENTS, ...ON_LOOPBACK]
+const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)
 
 const USAGE = `usage: npm run bench -- [options]
 
-Measures three members from the outside, as a client sees them.
+Measures three members as a client sees them. Each agent gets one cluster, and their runs alternate.
+Each run is added to failover.jsonl, from which failover.md and failover.svg are written.
 
-  --label NAME           name of the column and of the file in bench/results (default: matriarch)
-  --dcs NAME             the store: ${STORE_KINDS.join(', ')} (default etcd3)
-  --agent-cmd "WORDS"    another agent than ours; {cfg} stands for its configuration file
-  --scenario NAME        may be given several times; default: all (${USUAL.map((scenario) => scenario.name).join(', ')})
-                         "store" stands for those that depend on the store; a trap runs only on the stores that have it
-                         faulty-switchover runs only when named: replication is cut, stalled or late at random
-                         diverged-commits too: the commits reported as lost in a failover against the writer's account
-  --repeat N             runs of each scenario that can be repeated (default 5)
+  --agent NAME        may be repeated; default: matriarch and patroni
+                      matriarch (with fast_failover), matriarch-default, patroni, or a commit of this repository
+  --load NAME         may be repeated; default: idle and busy. large is ten times the data and WAL, and needs 50 GB
+  --scenario NAME     may be repeated; default: rest and the events
+                      events: ${names(EVENTS).join(', ')}
+                      idle only: ${names(OF_AGENTS).join(', ')}
+                      on loopback: ${names(ON_LOOPBACK).join(', ')}
+  --repeat N          runs of each scenario (default 5)
+  --dcs NAME          ${STORE_KINDS.join(', ')} (default etcd3)
+  --dcs-leader        etcd or Raft runs on the members' hosts, and the lost host leads it
+  --router            one more client writes through PgBouncer and matriarch router
+  --loopback          no network namespaces, and so no root; a silent host is suspended instead
+  --patroni VERSION   default: the latest on PyPI
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
-  --fast-failover        with fast_failover: true
-  --rest-seconds N       how long the agents are watched at rest (default 60)
-  --results FOLDER       default: bench/results; 'none' keeps nothing
+  --rest-seconds N    how long the agents are watched at rest (default 60)
+  --results DIR       default: bench/results; 'none' keeps nothing
+  --page-only         measure nothing, and write the page again
 Servers run as MATRIARCH_SERVER_USER (default postgres) when started as root.
 `
 
+const OPTIONS = {
+  agent: { type: 'string', multiple: true },
+  load: { type: 'string', multiple: true },
+  scenario: { type: 'string', multiple: true },
+  repeat: { type: 'string', default: '5' },
+  dcs: { type: 'string', default: 'etcd3' },
+  'dcs-leader': { type: 'boolean', default: false },
+  router: { type: 'boolean', default: false },
+  loopback: { type: 'boolean', default: false },
+  patroni: { type: 'string' },
+  ttl: { type: 'string', default: String(DEFAULT_TIMING.ttl) },
+  'loop-wait': { type: 'string', default: String(DEFAULT_TIMING.loopWait) },
+  'retry-timeout': { type: 'string', default: String(DEFAULT_TIMING.retryTimeout) },
+  'rest-seconds': { type: 'string', default: '60' },
+  results: { type: 'string', default: 'bench/results' },
+  'page-only': { type: 'boolean', default: false },
+  help: { type: 'boolean', default: false },
+} as const
+
 async function main(): Promise<number> {
-  const { values: options } = parseArgs({
-    options: {
-      label: { type: 'string', default: 'matriarch' },
-      dcs: { type: 'string', default: 'etcd3' },
-      'agent-cmd': { type: 'string' },
-      scenario: { type: 'string', multiple: true, default: USUAL.map((scenario) => scenario.name) },
-      repeat: { type: 'string', default: '5' },
-      ttl: { type: 'string', default: '30' },
-      'loop-wait': { type: 'string', default: '10' },
-      'retry-timeout': { type: 'string', default: '10' },
-      'rest-seconds': { type: 'string', default: '60' },
-      'fast-failover': { type: 'boolean', default: false },
-      results: { type: 'string', default: 'bench/results' },
-      help: { type: 'boolean', default: false },
-    },
-  })
-  if (options.help) {
-    process.stdout.write(USAGE)
-    return 0
-  }
-  const wanted = options.scenario.flatMap((name) => (name === 'store' ? OF_STORES : [name]))
-  const unknown = wanted.filter((name) => ALL.every((scenario) => scenario.name !== name))
-  if (unknown.length > 0) throw new Error(`no scenario ${unknown.join(', ')}; see --help`)
-  const store = STORE_KINDS.find((kind) => kind === options.dcs)
-  if (!store) throw new Error(`no store ${options.dcs}; see --help`)
-  const chosen = ALL.filter(({ name, stores }) => wanted.includes(name) && (stores?.includes(store) ?? true))
+  const { values: options } = parseArgs({ options: OPTIONS })
+  if (options.help) process.stdout.write(USAGE)
+  else if (options['page-only']) writePage(options.results)
+  if (options.help || options['page-only']) return 0
 
+  const dcs = oneOf('--dcs', options.dcs, STORE_KINDS)
+  const wanted = (options.scenario ?? ['rest', ...names(EVENTS)]).map((name) => oneOf('--scenario', name, names(ALL)))
+  const chosen = ALL.filter(({ name }) => wanted.includes(name))
+  for (const { name, stores } of chosen) if (stores) oneOf(`--dcs for ${name}`, dcs, stores)
+  const loads = (options.load ?? ['idle', 'busy']).map((name) => oneOf('--load', name, LOADS))
+  const loopback = options.loopback || chosen.some((scenario) => ON_LOOPBACK.includes(scenario))
+  const dcsLeader = options['dcs-leader']
+  if (dcsLeader) oneOf('--dcs with --dcs-leader', dcs, loopback ? ['raft'] : ['etcd3', 'etcd', 'raft'])
+  if (!loopback && process.getuid?.() !== 0) throw new Error('network namespaces need root; or use --loopback')
   const timing = {
-    ttl: number(options.ttl),
-    loopWait: number(options['loop-wait']),
-    retryTimeout: number(options['retry-timeout']),
+    ttl: positive('--ttl', options.ttl),
+    loopWait: positive('--loop-wait', options['loop-wait']),
+    retryTimeout: positive('--retry-timeout', options['retry-timeout']),
   }
-  const cluster = await Cluster.create({
-    checkout: process.cwd(),
-    scope: 'bench',
-    members: ['n0', 'n1', 'n2'],
-    timing,
-    store,
-    purpose: 'bench',
-    ...(options['fast-failover'] ? { dcs: { fast_failover: true } } : {}),
-    ...(options['agent-cmd'] === undefined ? {} : { agentCommand: options['agent-cmd'].split(/\s+/) }),
-  })
-  destroyOnInterrupt(cluster)
+  const repeat = positive('--repeat', options.repeat)
+  const restMs = positive('--rest-seconds', options['rest-seconds']) * 1000
+  const agents = options.agent ?? ['matriarch', 'patroni']
+  const patroniVersion = agents.includes('patroni') ? installPatroni(options.patroni) : ''
 
-  const load = Math.round((loadavg()[0] ?? 0) * 10) / 10
-  const scenarios: Record<string, Figures[]> = {}
-  const failures: Record<string, string[]> = {}
-  const measure = async (name: string, run: () => Promise<Figures>): Promise<void> => {
-    try {
-      const figures = await run()
-      scenarios[name] = [...(scenarios[name] ?? []), figures]
-      process.stdout.write(`${JSON.stringify({ label: options.label, scenario: name, ...figures })}\n`)
-    } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error)
-      failures[name] = [...(failures[name] ?? []), reason]
-      process.stdout.write(`${JSON.stringify({ label: options.label, scenario: name, failed: reason })}\n`)
-    }
+  const runs: Run[] = []
+  const keep = (run: Run): void => {
+    runs.push(run)
+    const { agent, scenario, conditions, figures, failure } = run
+    process.stdout.write(`${agent} ${conditions.load} ${scenario}: ${failure ?? JSON.stringify(figures)}\n`)
+    if (options.results !== 'none') record(options.results, run)
   }
-  try {
-    for (const { prepare } of chosen) await prepare?.(cluster)
-    await measure('bootstrap', () => bootstrap(cluster))
-    const ready = async (): Promise<unknown> => options['fast-failover'] && armedPrimary(cluster, HEAL_MS)
-    const bench: Bench = { cluster, timing, restMs: number(options['rest-seconds']) * 1000 }
-    for (const { name, repeats, run } of chosen) {
-      for (let i = 0; i < (repeats ? number(options.repeat) : 1); i += 1)
-        await measure(name, () => ready().then(() => run(bench)))
-    }
-    const { postgresBin, etcd } = cluster.programs
-    const result: Result = {
-      label: options.label,
-      date: new Date().toISOString(),
-      machine: {
-        processors: cpus().length,
-        node: process.versions.node,
-        postgres: version(join(postgresBin, 'postgres')),
-        store: store === 'raft' ? 'its own Raft' : store.startsWith('etcd') ? `etcd ${version(etcd)}` : store,
-        load,
-      },
-      timing,
-      scenarios,
-      failures,
-    }
-    if (options.results !== 'none') save(options.results, result)
-    process.stdout.write(`\n${table([result])}`)
-  } finally {
-    await cluster.destroy()
+  for (const load of loads) {
+    const conditions: Conditions = { load, dcs, dcsLeader, loopback, timing }
+    const each = agents.map((agent) => ({ agent, conditions, patroniVersion, restMs, withRouter: options.router }))
+    const scenarios = chosen.filter((scenario) => load === 'idle' || EVENTS.includes(scenario))
+    if (scenarios.length > 0) await compare(each, scenarios, repeat, keep)
   }
-  const hadTwoWriters = Object.values(scenarios).some((runs) => runs.some((run) => (run['dualWriteMs'] ?? 0) > 0))
-  const wasUnsafe = scenarios[FAULTY_SWITCHOVER.name]?.some((run) => run['lost'] !== 0 || run['wrongAnswers'] !== 0)
-  return Object.keys(failures).length === 0 && !wasUnsafe && !hadTwoWriters ? 0 : 1
+  if (options.results !== 'none') writePage(options.results)
+  process.stdout.write(`\n${tables(runs)}`)
+  return runs.some(isBad) ? 1 : 0
 }
 
-function number(text: string): number {
+async function compare(
+  each: readonly BenchOptions[],
+  scenarios: readonly Scenario[],
+  repeat: number,
+  keep: (run: Run) => void,
+): Promise<void> {
+  const network = each.some(({ conditions }) => conditions.loopback) ? null : await Network.open()
+  const benches: Bench[] = []
+  const close = async (): Promise<void> => {
+    for (const bench of benches) await bench.close()
+    await network?.close()
+  }
+  const over = new AbortController()
+  let isInterrupted = false
+  const folders = (): readonly string[] => benches.map(({ cluster }) => cluster.folder)
+  destroyAllOnInterrupt(folders, over.signal, () => {
+    isInterrupted = true
+    return close()
+  })
+  try {
+    for (const [i, options] of each.entries()) {
+      const bench = await Bench.create(options, network, String.fromCharCode(97 + i))
+      benches.push(bench)
+      for (const { prepare } of scenarios) await prepare?.(bench.cluster)
+      await bench.start()
+    }
+    for (const scenario of scenarios)
+      for (let i = 0; i < (scenario.repeats ? repeat : 1); i += 1)
+        for (const bench of benches) {
+          const run = await measure(bench, scenario)
+          if (!isInterrupted) keep(run)
+        }
+  } finally {
+    over.abort()
+    await close()
+  }
+}
+
+async function measure(bench: Bench, { name, settings = {}, run }: Scenario): Promise<Run> {
+  const outcome = await bench
+    .ready(settings)
+    .then(() => run(bench))
+    .then(
+      (figures) => ({ figures }),
+      (error: unknown) => ({ figures: {}, failure: messageOf(error) }),
+    )
+  const { agent, conditions } = bench.options
+  return {
+    scenario: name,
+    agent,
+    version: bench.version,
+    conditions,
+    date: `${new Date().toISOString().slice(0, 19)}Z`,
+    machine: `${cpus().length} CPUs, PostgreSQL ${versionOf(join(postgresBin(), 'postgres'))}, etcd ${versionOf(bench.cluster.programs.etcd)}, Node.js ${process.versions.node}`,
+    loadAverage: Math.round((loadavg()[0] ?? 0) * 10) / 10,
+    ...outcome,
+  }
+}
+
+/** What another agent does wrong is a result, not a failure of this command. */
+function isBad({ agent, scenario, figures, failure }: Run): boolean {
+  const isLossless = ALL.some(({ name, isLossless }) => name === scenario && isLossless)
+  const mustBeZero = ['dualWriteMs', 'wrongAnswers', ...(isLossless ? ['lost'] : [])]
+  return failure !== undefined || (agent.startsWith('matriarch') && mustBeZero.some((name) => (figures[name] ?? 0) > 0))
+}
+
+/** @returns the version that is installed now */
+function installPatroni(version: string | undefined): string {
+  const script = `import { findPatroni, latestPatroni } from './scripts/patroni.mjs'
+    const version = process.argv[1] ?? latestPatroni()
+    const { missing } = findPatroni(version)
+    console.log(missing ?? version)
+    process.exitCode = missing ? 1 : 0`
+  const words = ['--input-type=module', '-e', script, ...(version === undefined ? [] : ['--', version])]
+  const { status, stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8', timeout: 600_000 })
+  if (status !== 0) throw new Error(`cannot install Patroni: ${(stdout + stderr).trim()}`)
+  return stdout.trim()
+}
+
+function oneOf<T extends string>(option: string, text: string, allowed: readonly T[]): T {
+  const found = allowed.find((one) => one === text)
+  if (found === undefined) throw new Error(`${option} is "${text}", expected one of ${allowed.join(', ')}`)
+  return found
+}
+
+function positive(option: string, text: string): number {
   const value = Number(text)
-  if (!(value > 0)) throw new Error(`not a positive number: ${text}`)
+  if (!(value > 0)) throw new Error(`${option} is "${text}", expected a positive number`)
   return value
 }
 
-function version(program: string): string {
+function versionOf(program: string): string {
   return /\d+(\.\d+)+/.exec(spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout)?.[0] ?? 'unknown'
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
 }
 
 main().then(
   (code) => exitAfterOutput(code),
   (error: unknown) => {
-    process.stderr.write(`bench: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`bench: ${messageOf(error)}\n`)
     exitAfterOutput(1)
   },
 )

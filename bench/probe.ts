@@ -1,60 +1,76 @@
-import type { Cluster } from '../test/harness/cluster.ts'
+import { randomInt } from 'node:crypto'
 import { dualWriteMs, longestGap } from '../test/harness/ledger.ts'
 import type { Member } from '../test/harness/member.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
+import type { Bench } from './bench.ts'
+import { startLoad } from './load.ts'
+import { RoutedWriter } from './routed-writer.ts'
 
 /** What one run of a scenario measured; the unit ends the name. */
 export type Figures = Readonly<Record<string, number>>
 
-export const HEAL_MS = 180_000
+export const HEAL_MS = 600_000
+const OUTAGE_LIMIT_MS = 180_000
+/** The sessions of a killed postmaster end within this time. */
+const AFTERMATH_MS = 100
 
 export interface Probe {
   readonly before?: (old: Member) => Promise<void>
+  /** The outage depends on the moment of the event between two renewals of the lease, so that moment is drawn. */
+  readonly waitsForLease?: boolean
   readonly act: (old: Member) => Promise<void>
-  /** The same member is expected to come back. */
+  /** The same member may be the primary afterwards. */
   readonly inPlace?: boolean
   /** How long to go on writing after writes were possible again. */
   readonly watchMs?: number
   readonly after?: (old: Member) => Promise<void>
 }
 
-interface Measured {
-  readonly figures: Figures
-  /** When the first write after the event was acknowledged. */
-  readonly firstWriteAt: number
-}
-
-/** Writes to every member while something happens to the primary. */
+/** Writes to every member while something happens to the cluster. */
 export async function probe(
-  cluster: Cluster,
-  { before, act, inPlace = false, watchMs = 1000, after }: Probe,
-): Promise<Measured> {
+  { cluster, pooler, timing, hasFastFailover, options }: Bench,
+  { before, waitsForLease = false, act, inPlace = false, watchMs = 1000, after }: Probe,
+): Promise<Figures> {
   const old = await cluster.healthy(HEAL_MS)
   await before?.(old)
-  const writer = await Writer.start(cluster)
-  await sleep(1500)
-  const since = performance.now()
-  await act(old)
-  const first = await until('writes go on', HEAL_MS, () => {
-    if (!inPlace) return writer.acknowledged.find((row) => row.sentAt > since && row.node !== old.name)
-    const gap = longestGap(writer.acknowledged, since)
-    // A restart in place takes hardly more than 100 ms; between two writes there are some 10.
-    return gap.ms > 60 && writer.firstWrite(old.name, gap.from)
-  })
-  await sleep(watchMs)
-  await after?.(old)
-  await writer.stop()
-  const healing = performance.now()
-  for (const member of cluster.members) if (!member.isRunning) await member.start()
-  await cluster.healthy(HEAL_MS)
-  const account = await writer.account()
-  const figures = {
-    gapMs: Math.round(longestGap(writer.acknowledged, since).ms),
-    dualWriteMs: Math.round(dualWriteMs(writer.acknowledged, old.name, first.node, since)),
-    healedMs: Math.round(performance.now() - healing),
-    acknowledged: account.acknowledged,
-    lost: account.lost.length,
+  if (waitsForLease) await sleep(randomInt(hasFastFailover ? 250 : timing.loopWait * 1000))
+  const load = await startLoad(old, options.conditions.load)
+  let writer: Writer | undefined
+  let routed: RoutedWriter | undefined
+  try {
+    const direct = await Writer.start(cluster)
+    writer = direct
+    routed = pooler ? await RoutedWriter.start(pooler.address) : undefined
+    await sleep(1500)
+    const since = performance.now()
+    await act(old)
+    const first = await until('writes go on', OUTAGE_LIMIT_MS, () =>
+      direct.acknowledged.find((row) =>
+        inPlace ? row.sentAt > since + AFTERMATH_MS : row.sentAt > since && row.node !== old.name,
+      ),
+    )
+    await routed?.writesAfter(first.at, OUTAGE_LIMIT_MS)
+    await sleep(watchMs)
+    await load.stop()
+    await routed?.stop()
+    await after?.(old)
+    await direct.stop()
+    const healing = performance.now()
+    await cluster.revive()
+    await until('the cluster heals', HEAL_MS, () => sleep(200).then(() => cluster.healthy(0)))
+    const account = await direct.account()
+    return {
+      gapMs: Math.ceil(longestGap(direct.acknowledged, since).ms),
+      ...(routed ? { routerGapMs: Math.ceil(longestGap(routed.acknowledged, since).ms) } : {}),
+      dualWriteMs: Math.round(dualWriteMs(direct.acknowledged, old.name, first.node, since)),
+      moved: Number(first.node !== old.name),
+      healedMs: Math.round(performance.now() - healing),
+      acknowledged: account.acknowledged,
+      lost: account.lost.length,
+      ...load.figures,
+    }
+  } finally {
+    await Promise.all([load.stop(), writer?.stop(), routed?.stop()])
   }
-  return { figures, firstWriteAt: first.at }
 }

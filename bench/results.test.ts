@@ -1,6 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { median, type Result, table } from './results.ts'
+import { chart } from './chart.ts'
+import { DEFAULT_TIMING } from './conditions.ts'
+import { tables } from './page.ts'
+import type { Figures } from './probe.ts'
+import type { Run } from './results.ts'
+import { median, outageRows } from './rows.ts'
+
+function run(figures: Figures, changes: Partial<Run> = {}): Run {
+  return {
+    scenario: 'switchover',
+    agent: 'matriarch',
+    version: 'a',
+    conditions: { load: 'busy', dcs: 'etcd3', dcsLeader: false, loopback: false, timing: DEFAULT_TIMING },
+    date: '2026-01-01T00:00:00Z',
+    machine: '2 CPUs',
+    loadAverage: 0.5,
+    figures,
+    ...changes,
+  }
+}
 
 test('the median of an even number of runs lies between the two in the middle', () => {
   assert.equal(median([5, 1, 3]), 3)
@@ -8,28 +27,21 @@ test('the median of an even number of runs lies between the two in the middle', 
   assert.ok(Number.isNaN(median([])))
 })
 
-test('the table has a column for each agent, and says where a scenario failed', () => {
-  const result = (label: string, gaps: readonly number[]): Result => ({
-    label,
-    date: '2026-01-01T00:00:00Z',
-    machine: { processors: 2, node: '20', postgres: '15', store: 'etcd 3.4', load: 0.5 },
-    timing: { ttl: 30, loopWait: 10, retryTimeout: 10 },
-    scenarios: gaps.length > 0 ? { switchover: gaps.map((gapMs) => ({ gapMs })) } : {},
-    failures: gaps.length > 0 ? {} : { switchover: ['not within 60 s'] },
-  })
-  const once = { 'agent-killed': [0, 4, 0].map((dualWriteMs) => ({ dualWriteMs })) }
-  assert.match(table([{ ...result('a', [1]), scenarios: once }]), /accept writes for +\| 0\.004 s/, 'the worst run')
-  const text = table([result('a', [700, 500, 900]), result('b', [])])
-  assert.match(text, /what a client sees +\| a \(ttl 30, loop_wait 10\) \| b/)
-  assert.match(text, /writes stop during a switchover +\| 0\.70 s +\| failed +\|/)
-  assert.equal(
-    new Set(
-      text
-        .trim()
-        .split('\n')
-        .map((line) => line.length),
-    ).size,
-    1,
-    'laid out as the formatter wants it',
-  )
+test('a row counts the version measured last, names failed runs, and does not round a miss away', () => {
+  const runs = [
+    run({ gapMs: 100 }, { version: 'earlier' }),
+    run({ gapMs: 3000 }, { agent: 'patroni', version: '4.1.5' }),
+    ...[300, 401, 900].map((gapMs) => run({ gapMs })),
+    run({}, { failure: 'not within 60 s' }),
+  ]
+  const [ours, theirs] = tables(runs).split('\n').slice(4)
+  assert.match(ours ?? '', /switchover, busy .* 3, and 1 failed \| 0\.41 \| 0\.30 to 0\.90 \| 0\.40 \*\*missed/)
+  assert.match(theirs ?? '', /Patroni 4\.1\.5 \| 1 \| 3\.00 \|/)
+  const widths = [...chart(outageRows(runs)).matchAll(/width="(\d+)"[^\n]*>\d+\.\d\d</g)].map(([, width]) => width)
+  assert.deepEqual(widths, ['59', '440'])
+})
+
+test('of two members that accept writes, the worst run is shown', () => {
+  const runs = [0, 4, 0].map((dualWriteMs) => run({ dualWriteMs }, { scenario: 'agent-killed' }))
+  assert.match(tables(runs), /accept writes for 4 ms/)
 })

@@ -1,17 +1,12 @@
 import { spawnSync } from 'node:child_process'
 import type { Cluster } from '../test/harness/cluster.ts'
-import type { Timing } from '../test/harness/member.ts'
+import type { ConfigDocument, Member } from '../test/harness/member.ts'
 import { processTitle, processTree, resourceUse } from '../test/harness/processes.ts'
 import type { StoreKind } from '../test/harness/store.ts'
-import { sleep, until } from '../test/harness/wait.ts'
-import { type Figures, HEAL_MS, type Probe, probe } from './probe.ts'
-
-export interface Bench {
-  readonly cluster: Cluster
-  readonly timing: Timing
-  /** How long the agents are watched at rest. */
-  readonly restMs: number
-}
+import { sleep } from '../test/harness/wait.ts'
+import type { Bench } from './bench.ts'
+import type { Loss } from './hosts.ts'
+import { type Figures, HEAL_MS, probe } from './probe.ts'
 
 export interface Scenario {
   readonly name: string
@@ -19,30 +14,40 @@ export interface Scenario {
   readonly repeats: boolean
   /** On which it can run; default: all. */
   readonly stores?: readonly StoreKind[]
+  /** Dynamic settings while it runs. */
+  readonly settings?: ConfigDocument
+  /** A lost row is a failure. */
+  readonly isLossless?: boolean
   /** Before the members start. */
   readonly prepare?: (cluster: Cluster) => Promise<void>
   readonly run: (bench: Bench) => Promise<Figures>
 }
 
-export const SCENARIOS: readonly Scenario[] = [
+const SYNCHRONOUS = { settings: { synchronous_mode: true }, isLossless: true }
+
+/** What interrupts writes; idle and busy. */
+export const EVENTS: readonly Scenario[] = [
+  { name: 'switchover', repeats: true, isLossless: true, run: switchover },
+  { name: 'host-lost', repeats: true, run: (bench) => losePrimary(bench, 'killed') },
+  { name: 'host-silent', repeats: true, run: (bench) => losePrimary(bench, 'silent') },
+  { name: 'crash', repeats: true, run: crash },
+  { name: 'crash-failover', repeats: true, settings: { primary_start_timeout: 0 }, run: crash },
+  { name: 'crash-sync', repeats: true, ...SYNCHRONOUS, run: crash },
+  { name: 'standby-lost', repeats: true, ...SYNCHRONOUS, run: (bench) => loseStandby(bench, 'killed') },
+  { name: 'standby-silent', repeats: true, ...SYNCHRONOUS, run: (bench) => loseStandby(bench, 'silent') },
+]
+
+/** Measured on an idle cluster only. */
+export const OF_AGENTS: readonly Scenario[] = [
+  { name: 'bootstrap', repeats: false, run: async ({ bootstrap }) => bootstrap ?? {} },
   { name: 'rest', repeats: false, run: rest },
   { name: 'health-checks', repeats: false, run: healthChecks },
-  { name: 'switchover', repeats: true, run: switchover },
-  { name: 'crash-restart', repeats: true, run: crashRestart },
-  { name: 'crash-failover', repeats: true, run: crashFailover },
-  { name: 'host-lost', repeats: true, run: hostLost },
-  { name: 'host-silent', repeats: true, run: hostSilent },
   { name: 'agent-killed', repeats: true, run: agentKilled },
   { name: 'agent-frozen', repeats: true, run: agentFrozen },
 ]
 
-export async function bootstrap(cluster: Cluster): Promise<Figures> {
-  const { writableMs, streamingMs } = await cluster.bootstrap(HEAL_MS)
-  return { firstWritableMs: Math.round(writableMs), allStreamingMs: Math.round(streamingMs) }
-}
-
 /** Agents with nothing to do: memory, processor, requests to the store. */
-async function rest({ cluster, restMs }: Bench): Promise<Figures> {
+async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
   await sleep(5000)
   const agents = cluster.members.flatMap((member) => (member.agentPid === null ? [] : [member.agentPid]))
   const own = agents.map((pid) => processTree(pid).filter((each) => !processTitle(each).includes('postgres')))
@@ -83,77 +88,70 @@ async function healthChecks({ cluster }: Bench): Promise<Figures> {
   return { perSecond: Math.round(perSecond), p99Ms: tenths(Number(amount) * scale) }
 }
 
-async function switchover({ cluster }: Bench): Promise<Figures> {
-  const { figures } = await probe(cluster, {
+function switchover(bench: Bench): Promise<Figures> {
+  return probe(bench, {
     act: async (old) => {
-      const to = cluster.members.find((member) => member !== old)
-      const answer = await old.rest('POST', '/switchover', { leader: old.name, candidate: to?.name }, 60_000)
-      if (answer?.status !== 200) throw new Error(`switchover: ${answer?.status} ${answer?.text}`)
+      const to = bench.cluster.members.find((member) => member !== old)
+      const answer = await old.rest('POST', '/switchover', { leader: old.name, candidate: to?.name }, 120_000)
+      // 503: the request outlasted its answer, and goes on.
+      if (answer?.status !== 200 && !answer?.text.includes('status unknown'))
+        throw new Error(`switchover: ${answer?.status} ${answer?.text}`)
     },
   })
-  return figures
 }
 
-async function crashRestart({ cluster }: Bench): Promise<Figures> {
-  return (await probe(cluster, { act: async (old) => old.killPostmaster(), inPlace: true })).figures
+function crash(bench: Bench): Promise<Figures> {
+  return probe(bench, { waitsForLease: true, act: async (old) => old.killPostmaster(), inPlace: true })
 }
 
-async function crashFailover({ cluster, timing }: Bench): Promise<Figures> {
-  const leader = await cluster.healthy(HEAL_MS)
-  await leader.rest('PATCH', '/config', { primary_start_timeout: 0 })
-  await sleep((timing.loopWait + 2) * 1000)
+function losePrimary(bench: Bench, loss: Loss): Promise<Figures> {
+  return loseHost(bench, loss, null)
+}
+
+async function loseStandby(bench: Bench, loss: Loss): Promise<Figures> {
+  return loseHost(bench, loss, bench.cluster.member(await bench.synchronousStandby()))
+}
+
+/** @param standby `null`: the primary's host is lost */
+async function loseHost(bench: Bench, loss: Loss, standby: Member | null): Promise<Figures> {
+  const { cluster, hosts } = bench
+  let bringBack: (() => Promise<void>) | null = null
+  const after = async (): Promise<void> => {
+    await bringBack?.()
+    bringBack = null
+  }
   try {
-    return (await probe(cluster, { act: async (old) => old.killPostmaster() })).figures
+    return await probe(bench, {
+      before: (old) => hosts.chooseDcsLeader(cluster, standby ?? old),
+      waitsForLease: true,
+      act: async (old) => {
+        bringBack = await hosts.lose(cluster, standby ?? old, loss)
+      },
+      inPlace: standby !== null,
+      after,
+    })
   } finally {
-    const now = await cluster.healthy(HEAL_MS)
-    await now.rest('PATCH', '/config', { primary_start_timeout: null })
+    await after()
   }
 }
 
-function hostLost({ cluster }: Bench): Promise<Figures> {
-  return loseHost(cluster, { act: (old) => old.killHost() })
-}
-
-/** The host neither refuses connections nor answers them: whoever asks it has to wait. */
-function hostSilent({ cluster }: Bench): Promise<Figures> {
-  return loseHost(cluster, { act: async (old) => old.freezeHost(), after: (old) => old.killHost() })
-}
-
-/** Of a primary that also leads the store, if a member does. The gap, and the part of it after the store had ended the lease: before that nobody may take over. */
-async function loseHost(cluster: Cluster, loss: Pick<Probe, 'act' | 'after'>): Promise<Figures> {
-  let leaseEnd = Number.NaN
-  const { figures, firstWriteAt } = await probe(cluster, {
-    ...loss,
-    before: (old) => cluster.store.leadFrom(old.config),
-    act: async (old) => {
-      await loss.act(old)
-      const key = cluster.key('leader')
-      await until('the lease ends', HEAL_MS, async () => (await cluster.store.get(key)) !== old.name)
-      leaseEnd = performance.now()
-    },
-  })
-  return { ...figures, afterLeaseMs: Math.round(firstWriteAt - leaseEnd) }
-}
-
 /** Only the agent of the primary dies. PostgreSQL goes on: for how long do two servers take writes? */
-async function agentKilled({ cluster, timing }: Bench): Promise<Figures> {
-  const { figures } = await probe(cluster, {
+function agentKilled(bench: Bench): Promise<Figures> {
+  return probe(bench, {
     act: async (old) => {
       old.signalAgent('SIGKILL')
       await old.agentEnd()
     },
-    watchMs: (timing.ttl + 5) * 1000,
+    watchMs: (bench.timing.ttl + 5) * 1000,
   })
-  return figures
 }
 
-async function agentFrozen({ cluster, timing }: Bench): Promise<Figures> {
-  const { figures } = await probe(cluster, {
+function agentFrozen(bench: Bench): Promise<Figures> {
+  return probe(bench, {
     act: async (old) => old.signalAgent('SIGSTOP'),
-    watchMs: timing.ttl * 500,
+    watchMs: bench.timing.ttl * 500,
     after: async (old) => old.signalAgent('SIGCONT'),
   })
-  return figures
 }
 
 function sum(numbers: readonly number[]): number {

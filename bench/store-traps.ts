@@ -21,9 +21,10 @@ export const STORE_TRAPS: readonly Scenario[] = [
       for (const { name, config } of members)
         config['consul'] = { host: `127.0.0.1:${(await (store as ConsulStore).clientOf(name)).port}` }
     },
-    async run({ cluster, timing }) {
+    run(bench) {
+      const { cluster, timing } = bench
       const store = cluster.store as ConsulStore
-      const { figures } = await probe(cluster, {
+      return probe(bench, {
         async act(old) {
           old.signalAgent('SIGSTOP')
           await (await store.clientOf(old.name)).stop('SIGTERM')
@@ -34,15 +35,15 @@ export const STORE_TRAPS: readonly Scenario[] = [
           old.signalAgent('SIGCONT')
         },
       })
-      return figures
     },
   },
   {
     name: 'session-cut',
     repeats: true,
     stores: ['consul', 'zookeeper'],
-    async run({ cluster, timing }) {
-      const { figures } = await probe(cluster, {
+    run(bench) {
+      const { cluster, timing } = bench
+      return probe(bench, {
         async act(old) {
           old.signalAgent('SIGSTOP')
           await (cluster.store as ConsulStore | ZooKeeperStore).endSession(cluster.key('leader'))
@@ -50,7 +51,6 @@ export const STORE_TRAPS: readonly Scenario[] = [
         watchMs: timing.ttl * 500,
         after: async (old) => old.signalAgent('SIGCONT'),
       })
-      return figures
     },
   },
   {
@@ -66,8 +66,9 @@ export const STORE_TRAPS: readonly Scenario[] = [
         member.addEnvironment(fakeTime(library, member.folder))
       }
     },
-    async run({ cluster, timing }) {
-      const { figures } = await probe(cluster, {
+    run(bench) {
+      const { cluster, timing } = bench
+      return probe(bench, {
         async act(old) {
           old.signalAgent('SIGSTOP')
           const observers = cluster.members.filter((member) => member !== old)
@@ -84,7 +85,6 @@ export const STORE_TRAPS: readonly Scenario[] = [
           old.signalAgent('SIGCONT')
         },
       })
-      return figures
     },
   },
 ]

@@ -1,5 +1,6 @@
 // Where the tests take Patroni from, which they run beside our own agent: PATRONI, the folder of a Python environment, or PyPI. It is run
 // as its users run it, and not looked into.
+import { spawnSync } from 'node:child_process'
 import { existsSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { run } from './older-package.mjs'
@@ -33,4 +34,14 @@ export function findPatroni(version = VERSION) {
     rmSync(making, { recursive: true, force: true })
     return { missing: error.message }
   }
+}
+
+/** @returns {string} the latest version on PyPI */
+export function latestPatroni() {
+  const python = PYTHONS.find((path) => path === 'python3' || existsSync(path))
+  const words = ['-m', 'pip', 'index', 'versions', 'patroni']
+  const { stdout, stderr } = spawnSync(python, words, { encoding: 'utf8', timeout: 60_000 })
+  const version = /^patroni \((\S+)\)/.exec(stdout ?? '')?.[1]
+  if (version === undefined) throw new Error(`pip names no version of Patroni: ${stderr}`)
+  return version
 }

@@ -48,6 +48,10 @@ export interface ClusterOptions {
   readonly parameters?: ConfigDocument
   /** One etcd server runs on each; default: one, on this machine. */
   readonly storeHosts?: readonly Host[]
+  /** Where the members are the store: the addresses of their hosts. */
+  readonly raftAddresses?: readonly string[]
+  /** Where the API server of Kubernetes listens; default: 127.0.0.1. */
+  readonly apiAddress?: string
   /** What is special about the place of a member. */
   readonly placeOf?: (name: string, folder: string) => Partial<Pick<MemberPlace, 'host' | 'dataDir' | 'env'>>
 }
@@ -310,7 +314,9 @@ async function createStore(
   if (options.store === 'kubernetes') {
     const binary = apiServerBinary()
     if (binary === null) throw new Error('there is no API server: node scripts/kubernetes.mjs installs it or says why')
-    return new KubernetesStore(await Kubernetes.create({ binary, etcd: programs.etcd, folder }), options.scope)
+    const listening = options.apiAddress === undefined ? {} : { address: options.apiAddress }
+    const api = await Kubernetes.create({ binary, etcd: programs.etcd, folder, ...listening })
+    return new KubernetesStore(api, options.scope)
   }
   if (options.store === 'zookeeper') {
     const jars = zooKeeperJars()
@@ -334,6 +340,7 @@ async function createStore(
     witnesses: Math.max(options.witnesses ?? 0, VOTERS - members),
     interruptible: options.storeOutages ?? false,
     tls: options.raftTls ?? null,
+    addresses: options.raftAddresses ?? [],
   })
 }
 

@@ -109,6 +109,13 @@ export class Network {
     }
   }
 
+  /** No packet leaves or reaches that host, and nobody is told. @returns what ends it */
+  async unplug(name: string): Promise<() => Promise<void>> {
+    const link = this.namespaceOf(name)
+    await command(['ip', 'link', 'set', link, 'nomaster'])
+    return async () => void (await command(['ip', 'link', 'set', link, 'master', this.#bridge]))
+  }
+
   /** Every packet arrives again. */
   async restore(): Promise<void> {
     this.#drops.clear()

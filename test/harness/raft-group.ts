@@ -33,6 +33,8 @@ export interface RaftGroupOptions {
   readonly interruptible: boolean
   /** Certificates with which all of them, and clients, know each other; without them by the password alone. */
   readonly tls: TlsPaths | null
+  /** Of the voters' hosts, ascending; default: all on 127.0.0.1. */
+  readonly addresses?: readonly string[]
 }
 
 /** The place of one voter. */
@@ -186,13 +188,17 @@ export class RaftGroup implements Store {
     if (!own) throw new Error('a voter without a seat')
     const partners = this.#seats.filter((seat) => seat !== own)
     return {
-      self_addr: `127.0.0.1:${own.port}`,
-      bind_addr: `127.0.0.1:${own.bindPort}`,
-      partner_addrs: partners.map(({ port }) => `127.0.0.1:${port}`),
+      self_addr: `${this.#hostOf(own)}:${own.port}`,
+      bind_addr: `${this.#hostOf(own)}:${own.bindPort}`,
+      partner_addrs: partners.map((seat) => `${this.#hostOf(seat)}:${seat.port}`),
       data_dir: this.#data,
       password: PASSWORD,
       ...this.#options.tls,
     }
+  }
+
+  #hostOf(seat: Seat): string {
+    return this.#options.addresses?.[this.#seats.indexOf(seat)] ?? '127.0.0.1'
   }
 
   async #startWitness(index: number): Promise<void> {
@@ -209,7 +215,7 @@ export class RaftGroup implements Store {
   }
 
   #open(): Promise<RaftClient> {
-    const addresses = this.#seats.map(({ port }) => `127.0.0.1:${port}`)
+    const addresses = this.#seats.map((seat) => `${this.#hostOf(seat)}:${seat.port}`)
     const deps = { clock: systemClock, random: systemRandom, log: QUIET }
     const { tls: paths } = this.#options
     const tls = paths && TlsFiles.open(paths, () => {})

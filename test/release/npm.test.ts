@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { freshClone, sh } from '../harness/checkouts.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { run } from '../harness/ctl.ts'
 import { until } from '../harness/wait.ts'
-import { freshClone, sh } from './checkouts.ts'
 
 const HEAL_MS = 90_000
 

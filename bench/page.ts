@@ -1,0 +1,150 @@
+import type { Run } from './results.ts'
+import {
+  EVENT_TITLES,
+  median,
+  outageRows,
+  type Row,
+  rowsOf,
+  type Series,
+  seconds,
+  specialOf,
+  titleOf,
+  valuesOf,
+} from './rows.ts'
+
+const METHOD = `## Method
+
+\`npm run bench\` (as root) measures the idle and busy rows and writes this page; \`--help\` lists the options for the others.
+Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the version that was measured last.
+
+- Three members in network namespaces of one machine; \`ttl\` 30, \`loop_wait\` 10, \`retry_timeout\` 10; asynchronous replication unless stated.
+  PostgreSQL runs with fsync on. The DCS is one etcd (API v3, without fsync) unless stated.
+- A client at each member inserts a row every 10 ms. The figure is the longest time between two acknowledged rows.
+- **busy**: pgbench scale 50, \`shared_buffers\` 1 GB, a checkpoint, then 1,000 transactions a second for 40 s. **large**: scale 500, and
+  a bulk update after the checkpoint for ten times the WAL. The table has the rate that was reached and the WAL since the checkpoint.
+- **killed**: SIGKILL to the host's agent and PostgreSQL. **silent**: its link drops every packet. **crash**: SIGKILL to the postmaster.
+  **led the DCS**: three etcd or Raft servers run on the members' hosts, and the lost one was their leader.
+- Load is the machine's one-minute load average at the end of a run, as a median; it includes the benchmark.
+`
+
+export function page(runs: readonly Run[]): string {
+  const shown = rowsOf(runs).flatMap(({ series }) => series.flatMap((one) => one.runs))
+  const all = (values: readonly string[]): string => [...new Set(values)].join('; ')
+  const ours = shown.filter(({ agent }) => agent.startsWith('matriarch'))
+  return `# Failover and switchover times
+
+![Seconds without writes for each event, Matriarch beside Patroni](failover.svg)
+
+${tables(runs)}
+${METHOD}- Measured on ${all(shown.map(({ date }) => date.slice(0, 10)))} with ${all(shown.map(({ machine }) => machine))}. Matriarch at ${all(ours.map(({ version }) => version))}.
+`
+}
+
+/** Those of the page's tables for which there are runs. */
+export function tables(runs: readonly Run[]): string {
+  const outages = outageRows(runs)
+  const others = rowsOf(runs.filter(({ scenario }) => !(scenario in EVENT_TITLES)))
+  return [
+    table(
+      'Seconds without writes',
+      ['Event', 'Agent', 'Runs', 'Median', 'Range', 'Target', 'Rows lost', 'tps, WAL', 'Load'],
+      outages.flatMap((row) => row.series.map((series, i) => [i === 0 ? titleOf(row) : '', ...outage(row, series)])),
+    ),
+    table(
+      'Through the router',
+      ['Event', 'Agent', 'Runs', 'Median', 'More than direct, median (target 0.30)', 'At worst'],
+      outages.flatMap((row) => row.series.flatMap((series) => routed(row, series))),
+    ),
+    table(
+      'The agent',
+      ['Scenario', 'Agent', 'Runs', 'Result', 'Load'],
+      others.flatMap(({ scenario, conditions, series }) =>
+        series.map((one) => [
+          [scenario, ...specialOf(conditions)].join(', '),
+          one.title,
+          runCount(one),
+          resultOf(scenario, one),
+          loadOf(one),
+        ]),
+      ),
+    ),
+  ]
+    .filter((text) => text !== '')
+    .join('\n')
+}
+
+/** With `fast_failover`, in milliseconds; `null`: there is none. */
+function targetOf({ scenario, conditions: { load, dcs, dcsLeader } }: Row): number | null {
+  if (scenario === 'crash-sync') return 1000
+  if (scenario.startsWith('standby-')) return 2500
+  if (scenario === 'switchover') return { idle: null, busy: 400, large: 800 }[load]
+  if (!scenario.startsWith('host-')) return null
+  if (dcsLeader) return 4000
+  return dcs === 'etcd3' ? { idle: 2000, busy: 2500, large: null }[load] : 3000
+}
+
+function outage(row: Row, series: Series): readonly string[] {
+  const gaps = valuesOf(series, 'gapMs')
+  if (gaps.length === 0) return [series.title, runCount(series), '', '', '', '', '', loadOf(series)]
+  const target = series.agent === 'matriarch' ? targetOf(row) : null
+  const tps = valuesOf(series, 'tps')
+  const twoWriters = valuesOf(series, 'dualWriteMs').some((ms) => ms > 0) ? ', **split-brain**' : ''
+  return [
+    series.title,
+    runCount(series),
+    seconds(median(gaps)),
+    gaps.length === 1 ? '' : `${seconds(Math.min(...gaps))} to ${seconds(Math.max(...gaps))}`,
+    target === null ? '' : `${seconds(target)} ${median(gaps) <= target ? 'met' : '**missed**'}`,
+    `${total(series, 'lost')}${twoWriters}`,
+    tps.length === 0 ? '' : `${Math.floor(median(tps))}, ${Math.floor(median(valuesOf(series, 'walMb')))} MB`,
+    loadOf(series),
+  ]
+}
+
+function routed(row: Row, series: Series): readonly (readonly string[])[] {
+  const runs = series.runs.filter(({ figures }) => 'routerGapMs' in figures)
+  if (runs.length === 0) return []
+  const more = runs.map(({ figures }) => (figures['routerGapMs'] ?? 0) - (figures['gapMs'] ?? 0))
+  const figures = [median(valuesOf({ runs }, 'routerGapMs')), median(more), Math.max(...more)]
+  return [[titleOf(row), series.title, String(runs.length), ...figures.map(seconds)]]
+}
+
+function resultOf(scenario: string, series: Series): string {
+  if (series.runs.every(({ failure }) => failure !== undefined)) return ''
+  const usual = (figure: string): number => Math.ceil(median(valuesOf(series, figure)) * 10) / 10
+  const totals = (...figures: readonly string[]): string =>
+    figures.map((figure) => `${total(series, figure)} ${figure}`).join(', ')
+  switch (scenario) {
+    case 'rest': {
+      const requests = usual('storeRequestsPerMinute')
+      const cpu = (Math.ceil(usual('cpuMsPerMinute') / 6) / 100).toFixed(2)
+      const dcs = Number.isNaN(requests) ? '' : `; all three send ${requests} DCS requests a minute`
+      return `at most ${usual('pssMb')} MB PSS and ${cpu} % of a CPU${dcs}`
+    }
+    case 'bootstrap':
+      return `writable after ${seconds(usual('firstWritableMs'))} s, streaming after ${seconds(usual('allStreamingMs'))} s`
+    case 'health-checks':
+      return `${usual('perSecond')} a second, 99th percentile ${usual('p99Ms')} ms`
+    case 'faulty-switchover':
+      return `${totals('moved', 'refused', 'resumed')}; rows: ${totals('acknowledged', 'lost')}`
+    case 'diverged-commits':
+      return totals('lostRows', 'reportedCommits')
+    default:
+      // The worst run counts: a median would hide it.
+      return `two members accept writes for ${Math.max(...valuesOf(series, 'dualWriteMs'))} ms`
+  }
+}
+
+function runCount({ runs }: Series): string {
+  const failed = runs.filter(({ failure }) => failure !== undefined).length
+  return `${runs.length - failed}${failed > 0 ? `, and ${failed} failed` : ''}`
+}
+
+const loadOf = ({ runs }: Series): string => median(runs.map(({ loadAverage }) => loadAverage)).toFixed(1)
+const total = (series: Series, figure: string): number => valuesOf(series, figure).reduce((sum, each) => sum + each, 0)
+
+function table(title: string, header: readonly string[], rows: readonly (readonly string[])[]): string {
+  if (rows.length === 0) return ''
+  const lines = [header, header.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`)
+  return `## ${title}\n\n${lines.join('\n')}\n`
+}
