@@ -48,7 +48,7 @@ test('5.2 and 2.8 a replica is copied and streams through its slot, with the pas
   const written = await readFile(join(second.dataDir, 'postgresql.conf'), 'utf8')
   assert.match(
     written,
-    /primary_conninfo = 'dbname=postgres user=replicator passfile=\S+ host=127.0.0.1 port=\d+ sslmode=prefer application_name=node-2 gssencmode=prefer channel_binding=prefer'/,
+    /primary_conninfo = 'dbname=postgres user=replicator passfile=\S+ host=127.0.0.1 port=\d+ sslmode=prefer application_name=node-2 gssencmode=prefer channel_binding=prefer( sslnegotiation=postgres)?'/,
   )
   assert.doesNotMatch(written, /rep'/)
   assert.ok(second.log.lines.includes('INFO replica has been created using basebackup'))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { TestMember } from '../../../test/support/member.ts'
 import { follow, Herd } from '../../../test/support/pair.ts'
@@ -146,9 +146,8 @@ test('5.4 a base backup that is cut off leaves no directory, and no note', async
   const slow = await script('slow_basebackup', 'mkdir -p ${1#--pgdata=}; echo x > ${1#--pgdata=}/part; sleep 30')
   const binDir = await postgresBinDir()
   const member = await herd.member('node-4', {
-    postgresql: { binName: { pg_basebackup: join('../../../../..', slow) } },
+    postgresql: { binName: { pg_basebackup: relative(binDir, slow) } },
   })
-  assert.ok(binDir.split('/').length <= 6)
   const cancelled = new AbortController()
   const cloning = member.copies.make({ source: source.upstream }, cancelled.signal)
   for (let i = 0; i < 200 && !(await exists(join(member.dataDir, 'part'))); i++)
@@ -189,7 +188,7 @@ exec ${await postgresBinDir()}/pg_basebackup "$@"`.replace('$DATA', '${1#--pgdat
   )
   const member = await herd.member('node-10', {
     postgresql: {
-      binName: { pg_basebackup: join('../../../../..', dies) },
+      binName: { pg_basebackup: relative(await postgresBinDir(), dies) },
       basebackup: [{ checkpoint: 'fast' }, 'no-sync', { 'tablespace-mapping': `${there}=${here}` }, { waldir: wal }],
     },
   })

@@ -80,7 +80,10 @@ test('1.5 a started server runs in a session of its own, accepts connections, an
   assert.equal(seen.observation.timeline, 1)
   assert.ok(seen.observation.primaryLsn > 0)
   assert.match(seen.observation.postmasterStartTime, /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{6}[+-]\d\d:\d\d$/)
-  assert.equal(Math.floor(sql.serverVersion / 100), 1500)
+  assert.equal(
+    Math.floor(sql.serverVersion / 10_000),
+    Number(await readFile(join(cluster.dataDir, 'PG_VERSION'), 'utf8')),
+  )
   assert.equal(await sql.identifyTimeline(never), 1)
   assert.equal((await sql.look(never)).kind, 'observed')
 
