@@ -59,10 +59,8 @@ export function recipe(packages = 'dist/packages') {
   const system = 'mkdir -p "$1"/dev; mount --bind /dev "$1"/dev; mount -t proc proc "$1"/proc'
   parts.fromHere.unshift(system)
   parts.fromHere.push('umount "$1"/dev "$1"/proc')
-  return {
-    ...Object.fromEntries(Object.entries(parts).map(([key, lines]) => [key, `set -eu\n${lines.join('\n')}\n`])),
-    first,
-  }
+  const script = (lines) => `set -eu\n${lines.join('\n')}\n`
+  return { fromNetwork: script(parts.fromNetwork), fromHere: script(parts.fromHere), first }
 }
 
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'

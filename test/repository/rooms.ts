@@ -93,7 +93,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
       ...RAFT,
       'api',
     ],
-    packages: ['node:'],
+    packages: ['node:', 'koffi'],
   },
   'src/router/core': { rooms: PURE, packages: [] },
   'src/router': { rooms: [...BORDER, 'system', 'pg-client', 'router/core'], packages: ['node:', 'pg'] },
@@ -111,9 +111,10 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.
   // And it removes the files of lease guards, whose agents were killed.
   'test/harness': {
-    rooms: [...PURE, 'system', 'raft', 'fence', 'dcs/zookeeper/wire'],
+    rooms: [...PURE, 'system', 'raft', 'fence', 'dcs/zookeeper/wire', 'scripts/provision'],
     packages: ['node:', 'pg', 'yaml'],
   },
+  'scripts/provision': { rooms: [], packages: ['node:'] },
   'test/harness/demo': { rooms: ['test/harness', 'system'], packages: ['node:'] },
   'test/chaos': { rooms: ['test/harness', 'test/simulation', 'system'], packages: ['node:'] },
   'test/security': { rooms: ['test/harness', 'test/simulation', 'fence'], packages: ['node:'] },

@@ -1,5 +1,7 @@
 import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { postgresBin as fetchedPostgres } from '../../../scripts/provision/postgres.ts'
 import { postgresBin } from '../programs.ts'
 
 export interface NewerPostgres {
@@ -7,13 +9,10 @@ export interface NewerPostgres {
   readonly major: string
 }
 
-/** The programs of a major version: those of this machine, else unpacked below `.build/` of the checkout in which this runs. */
+/** The programs of a major version: those of this machine, else fetched. */
 export function postgresOf(major: string): NewerPostgres {
-  const told = execFileSync(process.execPath, ['scripts/postgres-folder.mjs', major], {
-    encoding: 'utf8',
-    stdio: 'pipe',
-  })
-  return { binDir: told.trim(), major }
+  const places = [`/usr/lib/postgresql/${major}/bin`, `/usr/pgsql-${major}/bin`]
+  return { binDir: places.find((bin) => existsSync(join(bin, 'postgres'))) ?? fetchedPostgres(major), major }
 }
 
 /** One that is newer than the version with which the lab runs. */

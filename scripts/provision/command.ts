@@ -1,0 +1,27 @@
+import { spawnSync } from 'node:child_process'
+
+/** Nothing that is fetched for tests may keep them waiting for longer. */
+const LIMIT_MS = 5 * 60_000
+
+/** @returns what it printed @throws when it fails, with the reason in one line */
+export function output(command: string, args: readonly string[], cwd = '.', env = process.env): string {
+  const options = { cwd, env, encoding: 'utf8', maxBuffer: 1 << 26, timeout: LIMIT_MS } as const
+  const { status, stdout, stderr, error } = spawnSync(command, args, options)
+  if (status === 0) return stdout
+  throw new Error(`${command}: ${error?.message ?? stderr.trim().split('\n').at(-1)}`)
+}
+
+export function runs(command: string, ...args: string[]): boolean {
+  return spawnSync(command, args, { stdio: 'ignore' }).status === 0
+}
+
+/** `missing`: why it cannot be had, in one line. */
+export type Found<T> = { readonly found: T } | { readonly missing: string }
+
+export function attempt<T>(find: () => T): Found<T> {
+  try {
+    return { found: find() }
+  } catch (error) {
+    return { missing: (error instanceof Error ? error.message : String(error)).split('\n')[0] ?? '' }
+  }
+}

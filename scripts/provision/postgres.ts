@@ -1,0 +1,34 @@
+// Any major version of PostgreSQL, from the release of Debian or Ubuntu that carries it.
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { debian, type Release, ubuntu } from './apt.ts'
+import { cached } from './cache.ts'
+import { unpackPrograms } from './foreign-programs.ts'
+
+const RELEASES: Readonly<Record<string, Release>> = {
+  12: ubuntu('focal'),
+  13: debian('bullseye'),
+  14: ubuntu('jammy'),
+  15: debian('bookworm'),
+  16: ubuntu('noble'),
+  17: debian('trixie'),
+  18: debian('sid'),
+  19: debian('sid', 'experimental'),
+}
+
+export const MAJORS = Object.keys(RELEASES)
+
+/** @returns the folder of initdb, postgres, pg_rewind and the others; fetched on first use */
+export function postgresBin(major: string): string {
+  const release = RELEASES[major]
+  if (!release) throw new Error(`PostgreSQL ${major}: known are ${MAJORS.join(', ')}`)
+  const home = `usr/lib/postgresql/${major}`
+  const root = cached(`postgres-${major}`, (making, final) => {
+    // Each program runs with the libpq of its own version, which only that suite has.
+    const libpq = release.with?.includes('experimental') ? ['libpq5/experimental'] : []
+    const packages = [`postgresql-${major}`, `postgresql-client-${major}`, ...libpq]
+    unpackPrograms({ release, packages, programs: [`${home}/bin`] }, making, final)
+    rmSync(join(making, home, 'lib/llvmjit.so'), { force: true })
+  })
+  return join(root, home, 'bin')
+}
