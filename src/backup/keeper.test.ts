@@ -65,7 +65,7 @@ class Site {
     },
     fetch: async () => ({ kind: 'done', output: '' }),
     restore: async () => ({ kind: 'done', output: '' }),
-    noteTest: async (label, test) => {
+    noteTest: async ({ label }, test) => {
       const backups = this.repository.backups.map((one) => (one.label === label ? { ...one, test } : one))
       this.repository = { ...this.repository, backups }
       return { kind: 'done', output: '' }

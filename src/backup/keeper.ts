@@ -276,7 +276,7 @@ export class BackupKeeper implements BackupDesk {
     if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, RETRY_MAX_MS)
     const problem = outcome.kind === 'bad' ? outcome.reason : null
     log.info(`${backup.label} was restored: ${problem ?? 'it is good'}`)
-    const noted = await tool.noteTest(backup.label, { atMs: clock.wallMs(), problem }, signal)
+    const noted = await tool.noteTest(backup, { atMs: clock.wallMs(), problem }, signal)
     if (noted.kind === 'done') return null
     const found = problem === null ? 'is good' : `cannot be used: ${problem}`
     return trouble(

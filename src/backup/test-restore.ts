@@ -11,6 +11,7 @@ import {
   withSocketFolder,
 } from '../pg-tools/copy.ts'
 import { startIsolated, tablespaceObstacle } from '../pg-tools/isolation.ts'
+import { withoutTimeoutsOf } from '../pg-tools/timeouts.ts'
 import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
@@ -86,6 +87,7 @@ async function examine(place: CopyPlace, user: string, signal: AbortSignal): Pro
   // It came with PostgreSQL 14.
   if (!existsSync(amcheck)) return null
   const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', user, '--all', '--install-missing']
-  const outcome = await runTool(argv, { limitMs: DAY_MS, signal, inBackground: true })
+  const env = await withoutTimeoutsOf(place.dataDir)
+  const outcome = await runTool(argv, { limitMs: DAY_MS, signal, env, inBackground: true })
   return outcome.kind === 'done' ? null : outcome.reason
 }

@@ -261,12 +261,22 @@ async function connectOnce(
     if (status.parameterName === 'server_version') version = parseVersion(status.parameterValue ?? '')
   })
   try {
-    await cutAtAbort(socket, signal, () => client.connect(), new Error('no connection in time'))
+    const logIn = async (): Promise<void> => {
+      await client.connect()
+      // Not among the options, since an older server would refuse the connection.
+      if (version >= 170000 && isForLongWork(keywords)) await client.query('SET transaction_timeout = 0')
+    }
+    await cutAtAbort(socket, signal, logIn, new Error('no connection in time'))
     return { kind: 'connected', session: { client, socket }, version }
   } catch (error) {
     socket.destroy()
     return { kind: 'failed', error }
   }
+}
+
+/** A session that lifts statement_timeout must not be ended by a site's transaction_timeout either. */
+function isForLongWork({ options = '', replication }: ConnectionKeywords): boolean {
+  return !replication && /\bstatement_timeout=0\b/.test(options)
 }
 
 /** `target_session_attrs` of libpq. @returns why this session is not the wanted one, or `null` */

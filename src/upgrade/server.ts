@@ -51,11 +51,6 @@ export const SESSION_OPTIONS = [
 export const LIFT_TIMEOUTS = `SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
   WHERE name IN ('transaction_timeout', 'idle_session_timeout')`
 
-/** The same for vacuumdb and its like. */
-export function environmentWithoutTimeouts(major: number): Readonly<Record<string, string>> {
-  return { PGOPTIONS: `-c statement_timeout=0${major < 17 ? '' : ' -c transaction_timeout=0'}` }
-}
-
 /** For a transaction that compares: both sides print a value alike, no lock is awaited for ever, and no time goes into compiling. */
 export const SAME_TEXT = [
   "timezone = 'UTC'",

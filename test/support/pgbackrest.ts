@@ -7,6 +7,7 @@ import { giveTo, serverUser } from '../harness/server-user.ts'
 
 /** From which pgBackRest on a major version of PostgreSQL is known to it. */
 const KNOWS = [
+  [19, 2.59],
   [18, 2.56],
   [17, 2.54],
   [16, 2.48],
@@ -14,10 +15,15 @@ const KNOWS = [
 /** Results of test restores are kept in annotations. */
 const ANNOTATES = 2.41
 
+/** 0: it is not installed. */
+export function pgBackRestVersion(): number {
+  const told = spawnSync('pgbackrest', ['version'], { encoding: 'utf8' }).stdout ?? ''
+  return Number(/(\d+\.\d+)/.exec(told)?.[1] ?? 0)
+}
+
 /** @returns why nothing can be tested with it; `false`: it can */
 export function withoutPgBackRest(postgresBin: string | undefined): string | false {
-  const told = spawnSync('pgbackrest', ['version'], { encoding: 'utf8' }).stdout ?? ''
-  const version = Number(/(\d+\.\d+)/.exec(told)?.[1] ?? 0)
+  const version = pgBackRestVersion()
   if (version === 0) return 'pgBackRest is not installed'
   const server = spawnSync(join(postgresBin ?? '', 'postgres'), ['--version'], { encoding: 'utf8' }).stdout ?? ''
   const major = Number(/\) (\d+)/.exec(server)?.[1] ?? 0)

@@ -12,6 +12,8 @@ export interface Backup {
   readonly type: BackupType
   /** It can be restored, but lies in another repository than the one that scheduled backups go to. */
   readonly isInOtherRepository?: true
+  /** The number of its repository, while another one is broken: pgBackRest would wait for that one at every step. */
+  readonly onlyRepository?: number
   readonly startMs: number
   /** What was committed until then is in it for certain. */
   readonly stopMs: number
@@ -69,11 +71,18 @@ export function parseRepository(text: string, major?: string, wanted?: number): 
   const named = ({ key, problem }: Part): string | null =>
     problem !== null && parts.length > 1 ? `repo${key}: ${problem}` : problem
   const otherProblem = parts.flatMap((part) => (part === target ? [] : (named(part) ?? []))).join('; ')
+  const isOneBroken = parts.some(({ problem }) => problem !== null)
   const configured = parts.map(({ key }) => `repo${key}`).join(', ')
   return {
     backups: usable
       .flatMap((part) =>
-        part.backups.map((one): Backup => (part === target ? one : { ...one, isInOtherRepository: true })),
+        part.backups.map(
+          (one): Backup => ({
+            ...one,
+            ...(part === target ? {} : { isInOtherRepository: true }),
+            ...(isOneBroken ? { onlyRepository: part.key } : {}),
+          }),
+        ),
       )
       .sort((one, other) => one.stopMs - other.stopMs),
     database: current

@@ -1,5 +1,6 @@
 import { inOneLine } from '../../cluster/values.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
+import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
 import {
@@ -9,7 +10,11 @@ import {
   type RecoveryEnd,
   type RestoreOutcome,
   TRANSFER_LIMIT_MS,
+  type WhichBackup,
 } from './port.ts'
+
+/** By default it retries a repository that is down for a minute, as long as we wait for the answer about all of them. */
+const INFO_TIMEOUT = '--io-timeout=10'
 
 /** pgBackRest 2.41 or later. Where and how it stores is in its own file, `/etc/pgbackrest.conf`. */
 export function pgBackRest(command: readonly string[], stanza: string, target?: number): BackupTool {
@@ -20,7 +25,10 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
     name: 'pgbackrest',
     stanza,
     async list(signal, major) {
-      const outcome = await run([...quiet, '--output=json', 'info'], { limitMs: QUESTION_LIMIT_MS, signal })
+      const outcome = await run([...quiet, INFO_TIMEOUT, '--output=json', 'info'], {
+        limitMs: QUESTION_LIMIT_MS,
+        signal,
+      })
       if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
       // From 2.53 on, warnings about the configuration come first on standard output, whatever the log levels are.
       const json = outcome.output.slice(outcome.output.search(/^\[/m))
@@ -35,40 +43,47 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         env: password(source),
       }),
     async backup(type, source, signal) {
-      const repository = target === undefined ? [] : [`--repo=${target}`]
-      const words = [...repository, `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
+      const words = [...repoOption(target), `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
       const outcome = await run([...quiet, ...serverOptions(source), ...words], {
         limitMs: TRANSFER_LIMIT_MS,
         signal,
-        env: password(source),
+        env: { ...password(source), ...(await withoutTimeoutsOf(source.dataDir)) },
         inBackground: true,
       })
       const isRefused = outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')
       return isRefused ? { kind: 'elsewhere' } : outcome
     },
-    fetch: (label, into, signal) =>
-      run([...quiet, `--pg1-path=${into}`, `--set=${label}`, 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
+    fetch: (backup, into, signal) =>
+      run([...quiet, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
     restore: ({ into, backup, until }, signal) =>
       run(
         [
           ...quiet,
           `--pg1-path=${into}`,
           `--tablespace-map-all=${into}.tablespaces`,
-          `--set=${backup.label}`,
+          ...setOptions(backup),
           ...recoveryOptions(until),
-          `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, `--pg1-path=${into}`], stanza))}`,
+          `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`], stanza))}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',
           'restore',
         ],
         { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: true },
       ).then(lockAsRefusal),
-    noteTest: (label, test, signal) =>
-      run([...quiet, `--set=${label}`, `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
+    noteTest: (backup, test, signal) =>
+      run([...quiet, ...setOptions(backup), `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
         limitMs: QUESTION_LIMIT_MS,
         signal,
       }),
   }
+}
+
+function repoOption(repository: number | undefined): readonly string[] {
+  return repository === undefined ? [] : [`--repo=${repository}`]
+}
+
+function setOptions({ label, onlyRepository }: WhichBackup): readonly string[] {
+  return [...repoOption(onlyRepository), `--set=${label}`]
 }
 
 /** Newer versions allow one restore at a time on a host. */

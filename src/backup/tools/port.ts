@@ -21,9 +21,11 @@ export type RecoveryEnd =
   | { readonly kind: 'moment'; readonly atMs: number }
   | { readonly kind: 'newest' | 'consistent' }
 
+export type WhichBackup = Pick<Backup, 'label' | 'onlyRepository'>
+
 export interface RestoreRequest {
   readonly into: string
-  readonly backup: Pick<Backup, 'label'>
+  readonly backup: WhichBackup
   readonly until: RecoveryEnd
 }
 
@@ -46,11 +48,11 @@ export interface BackupTool {
   /** Deletes old backups and their WAL. Missing where the tool does that by its own settings. */
   expire?(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome>
   /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */
-  fetch(label: string, into: string, signal: AbortSignal): Promise<ToolOutcome>
+  fetch(backup: WhichBackup, into: string, signal: AbortSignal): Promise<ToolOutcome>
   /** Into an empty or missing directory; the server that is started on it ends recovery by itself and archives nothing. */
   restore(request: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome>
   /** Keeps with the backup what came of restoring it. */
-  noteTest(label: string, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
+  noteTest(backup: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
 }
 
 /** For a question to the repository. */

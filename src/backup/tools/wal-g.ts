@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { Retention } from '../../cluster/backup-plan.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { printSettings, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
+import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { type Backup, type BackupType, printTest } from '../core/repository.ts'
 import {
@@ -22,6 +23,7 @@ import {
   type RestoreOutcome,
   type RestoreRequest,
   TRANSFER_LIMIT_MS,
+  type WhichBackup,
 } from './port.ts'
 
 /** WAL-G cannot add a note to a finished backup: the results of test restores are in this file of the repository. */
@@ -55,7 +57,8 @@ export class WalG implements BackupTool {
   async backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<ToolOutcome> {
     const base = type === 'full' ? null : await this.#deltaBase(source, signal)
     const words = base ? [`--delta-from-name=${base.label}`, `--walg-delta-max-steps=${DELTAS_MAX}`] : ['--full']
-    return this.#transfer(['backup-push', source.dataDir, ...words], { signal, env: login(source) })
+    const env = { ...login(source), ...(await withoutTimeoutsOf(source.dataDir)) }
+    return this.#transfer(['backup-push', source.dataDir, ...words], { signal, env })
   }
 
   async expire(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome> {
@@ -67,7 +70,7 @@ export class WalG implements BackupTool {
       : { kind: 'done', output: '' }
   }
 
-  fetch(label: string, into: string, signal: AbortSignal): Promise<ToolOutcome> {
+  fetch({ label }: WhichBackup, into: string, signal: AbortSignal): Promise<ToolOutcome> {
     return this.#transfer(['backup-fetch', into, label], { signal })
   }
 
@@ -77,7 +80,7 @@ export class WalG implements BackupTool {
     const isScattered = hasTablespaces(sentinel.output)
     if (isScattered === null) return { kind: 'failed', reason: `the description of ${backup.label} cannot be read` }
     if (isScattered) return { kind: 'refused', reason: TABLESPACES }
-    const fetched = await this.fetch(backup.label, into, signal)
+    const fetched = await this.fetch(backup, into, signal)
     if (fetched.kind === 'failed') return fetched
     const settings = {
       ...NO_REPLICA,
@@ -92,7 +95,7 @@ export class WalG implements BackupTool {
     return fetched
   }
 
-  async noteTest(label: string, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome> {
+  async noteTest({ label }: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome> {
     const earlier = Object.entries(await this.#tests(signal)).slice(-TESTS_MAX)
     const input = JSON.stringify({ ...Object.fromEntries(earlier), [label]: printTest(test) })
     const words = ['st', 'put', '--force', '--no-compress', '--no-encrypt', '--read-stdin', TESTS_FILE]

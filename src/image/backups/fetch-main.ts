@@ -37,7 +37,7 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     const obstacle = await roomObstacle(backup, folder)
     if (obstacle !== null) return obstacle
     process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
-    const outcome = await tool.fetch(backup.label, folder, signal)
+    const outcome = await tool.fetch(backup, folder, signal)
     if (outcome.kind === 'failed') return outcome.reason
     if (before === '' || values.timeline !== '' || backup.timeline === null) return null
     // Only now: pgBackRest reads its archive only beside a data directory.
