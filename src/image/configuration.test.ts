@@ -210,6 +210,26 @@ test('in an image without WAL-G its variables make a repository of pgBackRest, a
   )
 })
 
+test('plain HTTP, EKS Pod Identity and Azure managed identities are used from pgBackRest 2.58 on, and refused before', () => {
+  const options = (env: Environment, pgBackRestMinor = 58): string =>
+    made(env, { pgBackRestMinor }).files.get('/run/pgbackrest.conf') ?? ''
+  const http = { WAL_S3_BUCKET: 'b', AWS_ENDPOINT: 'http://s3.test' }
+  assert.match(options(http), /^repo1-s3-endpoint=http:\/\/s3.test$.*^repo1-storage-port=80$/ms)
+  assert.match(options({ ...http, AWS_ENDPOINT: 'http://s3.test:9000' }), /^repo1-storage-port=9000$/m)
+  assert.match(problems(http, { pgBackRestMinor: 57 }).join(), /AWS_ENDPOINT: .*plain HTTP needs pgBackRest 2.58/)
+  assert.match(problems({ ...http, AWS_ENDPOINT: 's3.test' }).join(), /AWS_ENDPOINT: expected https:/)
+
+  const pod = { WAL_S3_BUCKET: 'b-eu-west-1', AWS_CONTAINER_CREDENTIALS_FULL_URI: 'http://192.0.2.1/v1/credentials' }
+  assert.match(options(pod), /^repo1-s3-key-type=pod-id$/m)
+  assert.match(options(pod, 57), /^repo1-s3-key-type=auto$/m)
+
+  const azure = { WALG_AZ_PREFIX: 'azure://c/orders', AZURE_STORAGE_ACCOUNT: 'a' }
+  assert.match(options(azure), /^repo1-azure-key-type=auto$/m)
+  assert.doesNotMatch(options(azure), /^repo1-azure-key=/m)
+  assert.match(options({ ...azure, AZURE_STORAGE_SAS_TOKEN: 't' }), /^repo1-azure-key=t\nrepo1-azure-key-type=sas$/m)
+  assert.match(problems(azure, { pgBackRestMinor: 57 }).join(), /a managed identity needs pgBackRest 2.58/)
+})
+
 test('a clone of a running cluster and one from backups begin with a method of their own', () => {
   const server = made({
     CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',

@@ -15,6 +15,8 @@ export interface ImageFacts {
   readonly dataMajor: string | null
   /** An image can be built without it. */
   readonly hasWalG?: boolean
+  /** The 58 of pgBackRest 2.58. */
+  readonly pgBackRestMinor?: number
   readonly nowMs: number
 }
 

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { availableParallelism, hostname, networkInterfaces, totalmem } from 'node:os'
@@ -40,9 +40,21 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     majors,
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
     hasWalG: existsSync('/usr/lib/matriarch-image/wal-g'),
+    pgBackRestMinor: pgBackRestMinor(),
     nowMs: Date.now(),
     dataMajor: existsSync(version) ? readFileSync(version, 'utf8').trim() : null,
   }
+}
+
+/** 0: it does not say. */
+function pgBackRestMinor(): number {
+  // Without our variables, which it would read as options.
+  const { stdout } = spawnSync('pgbackrest', ['version'], {
+    encoding: 'utf8',
+    env: { PATH: process.env['PATH'] },
+    timeout: 10_000,
+  })
+  return Number(/ 2\.(\d+)/.exec(stdout ?? '')?.[1] ?? 0)
 }
 
 function librariesOf(major: string): readonly string[] {

@@ -69,47 +69,53 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
   return all
 }
 
+/** 2.58 brought plain HTTP, Azure managed identities and EKS Pod Identity. */
+const isRecent = ({ pgBackRestMinor = 0 }: ArchiveRequest['facts']): boolean => pgBackRestMinor >= 58
+const TOO_OLD = 'needs pgBackRest 2.58, which this image does not have'
+
 const CLOUDS = { s3, gs: gcs, azure }
 
 function cloud(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
   const bucket = readBucket(variables, request)
   if (bucket)
-    return { ...CLOUDS[bucket.kind](variables, request.prefix, bucket.name), 'repo1-path': `${bucket.path}/pgbackrest` }
+    return { ...CLOUDS[bucket.kind](variables, request, bucket.name), 'repo1-path': `${bucket.path}/pgbackrest` }
   const folder = readFolder(variables, request)
   return folder === null ? null : { 'repo1-type': 'posix', 'repo1-path': `${folder}/pgbackrest` }
 }
 
-function s3(variables: Variables, prefix: string, bucket: string): RepositoryOptions {
+function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: string): RepositoryOptions {
   const read = (name: string): string | null => variables.text(prefix + name)
   const given = read('AWS_ENDPOINT') ?? read('WALE_S3_ENDPOINT')
   const [, protocol, host, port] = /^(https?)(?:\+\w+)?:\/\/([^/:]+)(?::(\d+))?\/*$/.exec(given ?? '') ?? []
-  if (given !== null && protocol !== 'https')
-    variables.problems.push(
-      `${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT: pgBackRest only uses TLS`,
-    )
+  if (given !== null && protocol === undefined)
+    variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT`)
+  if (protocol === 'http' && !isRecent(facts))
+    variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT: plain HTTP ${TOO_OLD}`)
   const region = readRegion(variables, prefix, bucket)
   if (region === null && given === null)
     variables.problems.push(`${prefix}AWS_REGION: is not set, and the name of the bucket ${bucket} does not say it`)
   const [key, secret] = [read('AWS_ACCESS_KEY_ID'), read('AWS_SECRET_ACCESS_KEY')]
   const hasRole = read('AWS_ROLE_ARN') !== null && read('AWS_WEB_IDENTITY_TOKEN_FILE') !== null
+  // EKS sets it for the pod, without our prefixes.
+  const hasPodIdentity = isRecent(facts) && variables.text('AWS_CONTAINER_CREDENTIALS_FULL_URI') !== null
   const isByPath = given !== null || variables.flag(`${prefix}AWS_S3_FORCE_PATH_STYLE`)
   const [kms, authority] = [read('WALG_S3_SSE_KMS_ID'), read('WALG_S3_CA_CERT_FILE')]
   return {
     'repo1-type': 's3',
     'repo1-s3-bucket': bucket,
     'repo1-s3-region': region ?? 'us-east-1',
-    'repo1-s3-endpoint': host ?? `s3.${region}.amazonaws.com`,
+    'repo1-s3-endpoint': protocol === 'http' ? `http://${host}` : (host ?? `s3.${region}.amazonaws.com`),
     'repo1-s3-uri-style': isByPath ? 'path' : 'host',
     ...(key && secret
       ? { 'repo1-s3-key': key, 'repo1-s3-key-secret': secret }
-      : { 'repo1-s3-key-type': hasRole ? 'web-id' : 'auto' }),
-    ...(port ? { 'repo1-storage-port': port } : {}),
+      : { 'repo1-s3-key-type': hasRole ? 'web-id' : hasPodIdentity ? 'pod-id' : 'auto' }),
+    ...(port || protocol === 'http' ? { 'repo1-storage-port': port ?? '80' } : {}),
     ...(kms ? { 'repo1-s3-kms-key-id': kms } : {}),
     ...(authority ? { 'repo1-storage-ca-file': authority } : {}),
   }
 }
 
-function gcs(variables: Variables, prefix: string, bucket: string): RepositoryOptions {
+function gcs(variables: Variables, { prefix }: ArchiveRequest, bucket: string): RepositoryOptions {
   const key = variables.text(`${prefix}GOOGLE_APPLICATION_CREDENTIALS`)
   return {
     'repo1-type': 'gcs',
@@ -118,22 +124,22 @@ function gcs(variables: Variables, prefix: string, bucket: string): RepositoryOp
   }
 }
 
-function azure(variables: Variables, prefix: string, container: string): RepositoryOptions {
+function azure(variables: Variables, { prefix, facts }: ArchiveRequest, container: string): RepositoryOptions {
   const read = (name: string): string | null => variables.text(prefix + name)
   const [account, key, token] = ['AZURE_STORAGE_ACCOUNT', 'AZURE_STORAGE_ACCESS_KEY', 'AZURE_STORAGE_SAS_TOKEN'].map(
     read,
   )
   if (!account) variables.problems.push(`${prefix}AZURE_STORAGE_ACCOUNT: is not set`)
-  if (!key && !token)
+  if (!key && !token && !isRecent(facts))
     variables.problems.push(
-      `${prefix}AZURE_STORAGE_ACCESS_KEY: neither this nor ${prefix}AZURE_STORAGE_SAS_TOKEN is set`,
+      `${prefix}AZURE_STORAGE_ACCESS_KEY: neither this nor ${prefix}AZURE_STORAGE_SAS_TOKEN is set, and a managed identity ${TOO_OLD}`,
     )
   return {
     'repo1-type': 'azure',
     'repo1-azure-container': container,
     'repo1-azure-account': account ?? '',
-    'repo1-azure-key': key ?? token ?? '',
-    ...(key ? {} : { 'repo1-azure-key-type': 'sas' }),
+    ...(key || token ? { 'repo1-azure-key': key ?? token ?? '' } : {}),
+    ...(key ? {} : { 'repo1-azure-key-type': token ? 'sas' : 'auto' }),
   }
 }
 
