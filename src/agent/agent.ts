@@ -139,6 +139,7 @@ export class Agent {
   /** SIGHUP, POST /reload. */
   readonly requestReload = (): void => {
     this.#reloadAsked = true
+    this.#parts.service.reloadAsked()
     this.#loop.wake()
   }
 
@@ -159,8 +160,9 @@ export class Agent {
 
   /** @returns the exit code */
   async run(): Promise<number> {
-    const { settings, store, clock, log, notify, server } = this.#parts
+    const { settings, store, clock, log, service, server } = this.#parts
     const { signal } = this.#end
+    void service.starts()
     const started = await store.start(signal)
     if (started.kind === 'stopped') return 0
     if (started.kind === 'fatal') {
@@ -226,7 +228,7 @@ export class Agent {
       return refused()
     }
     this.#api = api
-    notify('READY=1')
+    service.runs()
     const exit = await this.#loop.run(
       this.#ha,
       { beforeCycle: () => this.#beforeCycle(), afterCycle: () => this.#afterCycle() },
@@ -237,8 +239,8 @@ export class Agent {
   }
 
   async #finish(exit: number, control: AgentControl): Promise<number> {
-    const { notify, store, server, journal } = this.#parts
-    notify('STOPPING=1')
+    const { service, store, server, journal } = this.#parts
+    service.stops()
     this.#backups.end()
     await this.#attempt(this.#fastFailover.end())
     // The REST server ends before PostgreSQL does, so that balancers see it: routers have to be told before that.
@@ -296,15 +298,15 @@ export class Agent {
 
   async #reload(): Promise<void> {
     this.#reloadAsked = false
-    const { settings, notify, log } = this.#parts
-    notify('RELOADING=1')
+    const { settings, service, log } = this.#parts
+    service.reloads()
     try {
       const changed = await settings.reloadLocal()
       await this.#applyConfiguration({ local: changed, sighup: true })
     } catch (error) {
       log.log('agent').error(`Failed to reload config_file=${this.#parts.configPath ?? 'None'}`, error)
     }
-    notify('READY=1')
+    service.reloaded()
   }
 
   /** Before the first cycle of an agent also what happened after the end of the one before. */

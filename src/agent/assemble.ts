@@ -22,7 +22,7 @@ import { JournalFiles } from './journal-files.ts'
 import { MemberPeers } from './member-peers.ts'
 import type { AgentParts } from './parts.ts'
 import { type ConfigOrigin, SettingsSource } from './settings-source.ts'
-import { notifier } from './systemd.ts'
+import { serviceState } from './systemd.ts'
 
 const WATCHDOG_UNSUPPORTED = 'Configuration requires a watchdog, but watchdog is not supported on this platform.'
 
@@ -75,7 +75,7 @@ export async function assemble(
   const passwords = await passwordFileProblem(config.postgresql.pgpass)
   if (passwords !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', passwords)] }
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
-  const notify = notifier(process.env['NOTIFY_SOCKET'])
+  const service = serviceState(process.env, clock, log.log('agent'))
   const server = createPostgres({ config: () => settings.config, clock, log: log.log('postgresql'), problems })
   let agent: Agent | null = null
   const watchdog = watchdogFor(() => settings.config, log.log('watchdog'))
@@ -108,7 +108,7 @@ export async function assemble(
     leaveGuard: guard.leave,
     serve: (control) => new RestServer({ control, clock, log: log.log('api') }, settings.config.restapi),
     journal: await openJournal(config, clock, log),
-    notify,
+    service,
   })
   return { kind: 'agent', agent, log }
 }

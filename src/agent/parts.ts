@@ -13,6 +13,7 @@ import type { Peers } from '../ports/peers.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 import type { CycleJournal } from './journal.ts'
 import type { SettingsSource } from './settings-source.ts'
+import type { ServiceState } from './systemd.ts'
 
 /** The real adapters that one agent is made of. */
 export interface AgentParts {
@@ -46,5 +47,5 @@ export interface AgentParts {
     /** Writes down what is not written yet; gives up soon where the disk hangs. */
     readonly close: () => Promise<void>
   }
-  readonly notify: (state: string) => void
+  readonly service: ServiceState
 }

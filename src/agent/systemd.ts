@@ -1,17 +1,86 @@
-import { spawn } from 'node:child_process'
+import type { Clock } from '../ports/clock.ts'
+import type { Log } from '../ports/log.ts'
+import { openNotifySocket, type SendNotification } from './notify-socket.ts'
 
 /**
- * Tells systemd how far the agent is (sd_notify), where it asked to be told. Node has no datagram Unix sockets, so
- * systemd's own tool carries the message; NotifyAccess=all is needed for that.
+ * A start that is refused at once should fail `systemctl start`. One that waits for the DCS must not: systemd would end the
+ * agent at TimeoutStartSec, 30 s in Patroni's unit, and with Restart=no it would stay down.
  */
-export function notifier(socket: string | undefined): (state: string) => void {
-  if (!socket) return () => {}
-  return (state) => {
-    const child = spawn('systemd-notify', [state], {
-      env: { NOTIFY_SOCKET: socket, PATH: process.env['PATH'] ?? '' },
-      stdio: 'ignore',
-    })
-    child.on('error', () => {})
-    child.unref()
+const START_GRACE_MS = 10_000
+
+/** Tells systemd how far the agent is, for units of Type=notify and Type=notify-reload. */
+export class ServiceState {
+  readonly #send: Promise<SendNotification> | null
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #starting = new AbortController()
+  /** The order of the messages matters. */
+  #last: Promise<void> = Promise.resolve()
+  #isWaiting = false
+
+  /** @param send `null`: nobody has asked to be told */
+  constructor(send: Promise<SendNotification> | null, clock: Clock, log: Log) {
+    this.#send = send
+    this.#clock = clock
+    this.#log = log
   }
+
+  /** Never rejects. */
+  async starts(): Promise<void> {
+    if (!this.#send) return
+    const { signal } = this.#starting
+    await this.#clock.sleep(START_GRACE_MS, signal)
+    if (signal.aborted) return
+    this.#isWaiting = true
+    this.#tell('READY=1', 'STATUS=Still starting, usually waiting for the DCS: see the log')
+  }
+
+  runs(): void {
+    this.#endStart()
+    this.#tell('READY=1', 'STATUS=')
+  }
+
+  /** Before the first cycle nothing reloads, and `systemctl reload` would wait. That cycle does it. */
+  reloadAsked(): void {
+    if (!this.#isWaiting) return
+    this.reloads()
+    this.reloaded()
+  }
+
+  /** systemd ignores it without a time later than its signal. hrtime is CLOCK_MONOTONIC. */
+  reloads(): void {
+    this.#tell('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`)
+  }
+
+  reloaded(): void {
+    this.#tell('READY=1')
+  }
+
+  stops(): void {
+    this.#endStart()
+    this.#tell('STOPPING=1')
+  }
+
+  #endStart(): void {
+    this.#starting.abort()
+    this.#isWaiting = false
+  }
+
+  #tell(...assignments: readonly string[]): void {
+    const opening = this.#send
+    if (!opening) return
+    this.#last = this.#last
+      .then(async () => (await opening)(assignments))
+      .catch((error: Error) => this.#log.warning(`Cannot send ${assignments[0]} to systemd: ${error.message}`))
+  }
+}
+
+/**
+ * Takes NOTIFY_SOCKET out of the environment. A temporary PostgreSQL server, such as that of a restore test, would
+ * otherwise send STOPPING=1 when it ends, and systemd would stop the agent.
+ */
+export function serviceState(environment: NodeJS.ProcessEnv, clock: Clock, log: Log): ServiceState {
+  const address = environment['NOTIFY_SOCKET']
+  delete environment['NOTIFY_SOCKET']
+  return new ServiceState(address ? openNotifySocket(address, log) : null, clock, log)
 }

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { test } from 'node:test'
+import { setImmediate as settled } from 'node:timers/promises'
+import { LogBook, systemClock, until } from '../../test/support/real.ts'
+import { ManualClock } from '../api/testing/clocks.ts'
+import { ServiceState, serviceState } from './systemd.ts'
+
+function scene() {
+  const clock = new ManualClock()
+  const sent: string[] = []
+  const send = async (assignments: readonly string[]): Promise<void> => void sent.push(assignments[0] ?? '')
+  const service = new ServiceState(Promise.resolve(send), clock, new LogBook())
+  void service.starts()
+  return { clock, sent, service }
+}
+
+test('an agent that waits for the DCS is ready after 10 s, and answers a reload meanwhile', async () => {
+  const { clock, sent, service } = scene()
+  service.reloadAsked()
+  await clock.advance(9999)
+  assert.deepEqual(sent, [])
+  await clock.advance(1)
+  assert.deepEqual(sent, ['READY=1'])
+  service.reloadAsked()
+  service.runs()
+  service.reloadAsked()
+  await settled()
+  assert.deepEqual(sent, ['READY=1', 'RELOADING=1', 'READY=1', 'READY=1'])
+})
+
+test('an agent that stops does not become ready afterwards', async () => {
+  const { clock, sent, service } = scene()
+  service.stops()
+  await clock.advance(60_000)
+  assert.deepEqual(sent, ['STOPPING=1'])
+})
+
+/** Prints each datagram with the process that the kernel names as its sender, and the time of its arrival. */
+const RECEIVER = `
+import json, socket, struct, sys, time
+s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+s.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+s.bind(sys.argv[1].replace('@', '\\0', 1))
+print(json.dumps([0, '', time.monotonic_ns() // 1000]), flush=True)
+while True:
+    data, credentials, _, _ = s.recvmsg(4096, 64)
+    print(json.dumps([struct.unpack('3i', credentials[0][2])[0], data.decode(), time.monotonic_ns() // 1000]), flush=True)
+`
+const skip = spawnSync('python3', ['--version']).status !== 0 && 'python3 is not installed'
+
+for (const kind of ['file', 'abstract'])
+  test(`messages come from the main process, in order, a reload with its time: ${kind} socket`, { skip }, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'notify-'))
+    const address = `${kind === 'abstract' ? '@' : ''}${folder}/socket`
+    const receiver = spawn('python3', ['-c', RECEIVER, address], { stdio: ['ignore', 'pipe', 'inherit'] })
+    t.after(() => rmSync(folder, { recursive: true }))
+    t.after(() => receiver.kill())
+    const heard: (readonly [pid: number, text: string, atUs: number])[] = []
+    const lines = createInterface({ input: receiver.stdout })
+    const [first] = await once(lines, 'line', { signal: AbortSignal.timeout(60_000) })
+    lines.on('line', (line) => heard.push(JSON.parse(line)))
+    const environment = { NOTIFY_SOCKET: address }
+    const service = serviceState(environment, systemClock, new LogBook())
+    assert.deepEqual(environment, {}, 'no child inherits the socket')
+    service.reloads()
+    service.reloaded()
+    await until('both have arrived', 60_000, () => heard.length === 2)
+    const [[pid, text, arrivedUs] = [0, '', 0], ready] = heard
+    assert.deepEqual([pid, ready?.[0], ready?.[1]], [process.pid, process.pid, 'READY=1'])
+    const sentUs = Number(/^RELOADING=1\nMONOTONIC_USEC=(\d+)$/.exec(text)?.[1])
+    assert.ok(JSON.parse(String(first))[2] <= sentUs && sentUs <= arrivedUs, `${first} ${text} ${arrivedUs}`)
+  })
+
+test('a socket that is not there is named in the log', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'notify-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const log = new LogBook()
+  serviceState({ NOTIFY_SOCKET: `${folder}/gone` }, systemClock, log).runs()
+  await until('it is logged', 60_000, () => log.lines.length > 0)
+  assert.deepEqual(log.lines, [`warning: Cannot send READY=1 to systemd: ${folder}/gone: ENOENT`])
+})
