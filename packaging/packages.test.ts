@@ -50,6 +50,9 @@ story(
     assert.match(run('bin/matriarch', '--version'), /^matriarch \d/)
     assert.match(run('bin/kubectl-matriarch', '--help'), /^usage: kubectl matriarch/)
     assert.match(run('bin/matriarchctl', 'version'), /version \d/)
+    const asTheAgentDoes =
+      "import('koffi').then((m) => m.default.load(null).func('int abs(int)')(-7)).then(console.log)"
+    assert.equal(run('node/node', '-e', asTheAgentDoes), '7\n')
     assert.deepEqual(new Set(nativeParts(folder).map(machineOf)), new Set([process.arch]))
     assert.ok(nativeParts(folder).length === 3)
   },

@@ -11,8 +11,8 @@ const PROGRAMS = [
   'kubectl-plugin.cjs',
   'dashboard.html.gz',
 ]
-/** Native code for the watchdog: what its package needs to run, without its sources. */
-const KOFFI = ['package.json', 'LICENSE.txt', 'index.cjs', 'src/koffi/index.cjs', 'src/koffi/src/static.cjs']
+/** Native code for the watchdog and systemd: what `import()` needs of its package, without its sources. */
+const KOFFI = ['package.json', 'LICENSE.txt', 'index.js', 'src/koffi/index.js', 'src/koffi/src/static.js']
 
 /**
  * @param folder is made
