@@ -18,6 +18,7 @@ class Site {
   reason: string | null = null
   hasRoom = true
   /** Only the host of the repository makes backups. */
+  backupFailure: string | null = null
   hasHost = false
   tests = 0
   readonly begun: string[] = []
@@ -42,6 +43,7 @@ class Site {
     backup: (type, _source, signal) => {
       this.begun.push(type)
       if (this.hasHost) return Promise.resolve({ kind: 'elsewhere' })
+      if (this.backupFailure !== null) return Promise.resolve({ kind: 'failed', reason: this.backupFailure })
       const startMs = this.nowMs
       return new Promise((resolve) => {
         signal.addEventListener('abort', () => resolve({ kind: 'failed', reason: 'cancelled' }))
@@ -253,4 +255,16 @@ test('backups go on while another repository is broken, and it is reported', asy
   await site.cycle(leader)
   await site.finish()
   assert.deepEqual([site.begun, leader.problems.list[0]?.text], [['full'], 'repo2: Permission denied'])
+})
+
+test('a backup that fails beside a broken repository names that one first', async () => {
+  const site = new Site()
+  site.repository = { ...site.repository, otherProblem: 'repo2: Permission denied' }
+  site.backupFailure = 'WAL segment 000000010000000000000002 was not archived'
+  const leader = site.member()
+  await site.cycle(leader)
+  assert.match(
+    leader.problems.list[0]?.text ?? '',
+    /failed: repo2: Permission denied\. .*pgbackrest.conf\. WAL segment/,
+  )
 })

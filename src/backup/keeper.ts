@@ -222,7 +222,7 @@ export class BackupKeeper implements BackupDesk {
       log.info(`${WORDS[type]} begins`)
       const outcome = await tool.backup(type, facts.source, signal)
       if (signal.aborted) return
-      if (outcome.kind === 'failed') return this.#failed(type, outcome.reason)
+      if (outcome.kind === 'failed') return this.#failed(type, withBrokenRepository(outcome.reason, repository))
       this.#isMadeElsewhere = outcome.kind === 'elsewhere'
       if (outcome.kind === 'done') {
         log.info(`${WORDS[type]} is done`)
@@ -353,6 +353,12 @@ export class BackupKeeper implements BackupDesk {
     const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : this.#isExternal(plan) ? LOOK_EVERY_MS : 0
     this.#lookAt = later(clock.now(), Math.min(waitMs, LOOK_EVERY_MS))
   }
+}
+
+/** pgBackRest only says that WAL was not archived in time. */
+function withBrokenRepository(reason: string, { otherProblem }: Repository): string {
+  if (otherProblem === undefined) return reason
+  return `${otherProblem}. WAL archiving stops for all repositories until you repair it or remove it from pgbackrest.conf. ${reason}`
 }
 
 const WORDS: Readonly<Record<BackupWork, string>> = {
