@@ -135,7 +135,8 @@ export async function reserveTimeline(
   const own = await sql.identifyTimeline(c.signal)
   if (own === null) return null
   const told = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
-  const used = highestCredible(own, [clusterTimeline(view.history), view.status.timeline, ...told])
+  const seenBefore = timeline(Math.max(own, memory.store.trust.timeline))
+  const used = highestCredible(own, [clusterTimeline(view.history), view.status.timeline, seenBefore, ...told])
   const next = timeline(used + 1)
   const status = { ...view.status, timeline: next, leader: asLastLeader(c) }
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))

@@ -3,8 +3,9 @@ import { memberAddress } from '../cluster/member-rows.ts'
 import { adjustedTiming, clusterSettings, type Timing } from '../cluster/settings.ts'
 import { LONG_AGO } from '../cluster/time.ts'
 import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
+import type { PeerStatus } from '../ports/peers.ts'
 import { withPromisedLeader } from './failsafe.ts'
-import { NO_TRUST, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
+import { NO_TRUST, trustAfterAnswers, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
 import { forgetLease } from './lease.ts'
 import type { Memory } from './memory.ts'
 import type { LastRead } from './state/last-read.ts'
@@ -27,6 +28,11 @@ function change(memory: Known, changes: Partial<LastRead>): void {
 /** The last view is not to be shown any more: this member has just changed what it shows. */
 export function forgetView(memory: Known): void {
   change(memory, { view: null })
+}
+
+/** The timelines of a standby cluster are those of its source, and say nothing about the DCS. */
+export function noteTimelines(memory: Known & Pick<Memory, 'settings'>, answers: readonly PeerStatus[]): void {
+  if (!memory.settings.standbyCluster) change(memory, { trust: trustAfterAnswers(memory.store.trust, answers) })
 }
 
 /** @returns whether this is the first cycle after a pause */

@@ -1,6 +1,7 @@
 import type { Version } from '../../cluster/stored.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
 
 /**
  * Whether the keys in the DCS are known to be current. A DCS that was restored from a snapshot does not say so. Only a running
@@ -13,7 +14,7 @@ export interface DcsTrust {
   readonly previous: Read | null
   /** Since when the same running primary has had the lock in every read. */
   readonly ledSince: Instant | null
-  /** The highest version of `sync` and the highest reserved timeline since a primary last vouched for the keys. */
+  /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a primary last vouched for the keys. */
   readonly syncVersion: Version | null
   readonly timeline: number
   /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
@@ -48,6 +49,13 @@ const LIVE_AFTER_TTLS = 2
 
 export function trustAfterFailedRead(trust: DcsTrust): DcsTrust {
   return { ...trust, isConfirmed: false, previous: null }
+}
+
+/** A member on a timeline that the DCS does not know stays a sign of a restore when it no longer answers. */
+export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[]): DcsTrust {
+  if (trust.isConfirmed) return trust
+  const timelines = answers.map((peer) => (peer.kind === 'reachable' ? peer : peer.startsFrom)?.timeline ?? 0)
+  return { ...trust, timeline: Math.max(trust.timeline, ...timelines) }
 }
 
 export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant, ttlMs: number): DcsTrust {

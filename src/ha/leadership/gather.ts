@@ -4,6 +4,7 @@ import { failsafeMembers } from '../../cluster/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isPrimary, type Look, observation, standbyTimeline, walPosition } from '../local-server.ts'
 import { isQuorumActive } from '../sync/active.ts'
+import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { askInRace, askMembers, askMembersUntil } from './ask-members.ts'
 import { areAnswersEnough } from './enough-answers.ts'
@@ -71,6 +72,7 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const [unattended, answers] = await Promise.all([unattendedServer(c), askOthers(c, before)])
   const now = c.clock.now()
   noteRaceAnswers(c.memory, answers, now)
+  noteTimelines(c.memory, answers)
   return {
     ...before,
     now,

@@ -1,5 +1,6 @@
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { Look } from '../local-server.ts'
+import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { askMembers } from './ask-members.ts'
 import { ownPosition } from './gather.ts'
@@ -97,6 +98,7 @@ async function objectionOf(
   const { lockedView, trust } = memory.store
   const others = otherMembers({ view, settings, name, lockedView }).flatMap(({ address }) => address ?? [])
   const answers = await askMembers(c, others)
+  noteTimelines(memory, answers)
   const { objection, notes } = decide(rules, { view, settings, name, trust, answers, ...own })
   for (const { level, text } of notes) log[level](text)
   return objection && objection.because

@@ -130,3 +130,33 @@ export const thawedWithOldLock: Scenario = {
     await stage.settled()
   },
 }
+
+export const newerPrimaryGoesDown: Scenario = {
+  ...SYNCHRONOUS,
+  name: 'after a snapshot was restored a member sees a primary on a newer timeline, which then goes down',
+  members: ['a', 'b'],
+  async play(stage) {
+    const { world, leader: behind } = stage
+    const ahead = stage.host(behind.name === 'a' ? 'b' : 'a')
+    await stage.run(15_000)
+    const snapshot = snapshotOf(stage)
+    requestSwitchover(world, behind, null)
+    await stage.until(
+      'the other member has the lock',
+      () => viewFromKeys(world.store.tree.keys).leader?.name === ahead.name,
+    )
+    crashHost(world, behind)
+    await stage.until('the other member is the primary', () => stage.primary === ahead)
+    await stage.run(40_000)
+    const reconnect = world.network.cut(ahead.name, 'store')
+    world.store.tree.restore(snapshot)
+    bootHost(world, behind)
+    await stage.until('it gives the lock back', () => viewFromKeys(world.store.tree.keys).leader === null)
+    crashHost(world, ahead)
+    await stage.run(120_000)
+    stage.expect(stage.primary === null, 'it waits for the member that has the last commits')
+    reconnect()
+    bootHost(world, ahead)
+    await stage.settled()
+  },
+}
