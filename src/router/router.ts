@@ -1,5 +1,5 @@
 import type { Handover, HoldOutcome } from '../cluster/routing.ts'
-import { elapsedMs } from '../cluster/time.ts'
+import { elapsedMs, later } from '../cluster/time.ts'
 import { createHttpClient } from '../http/client.ts'
 import { loadTls } from '../http/tls.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -94,6 +94,7 @@ export class Router {
     signal.addEventListener('abort', this.#news, { once: true })
     this.#members.start()
     if (this.#config.discover !== null) void discover(this.#config.discover, this.#members, clock, signal)
+    await this.#noteWaitingClients()
     while (!signal.aborted) {
       this.#hasNews = false
       this.#members.follow()
@@ -114,6 +115,14 @@ export class Router {
     await this.#work
     if (this.#route.hold) await this.#leadPoolers(this.#route.target)
     for (const proxy of [...this.#poolers, ...this.#haproxies]) proxy.close()
+  }
+
+  /** A router that was killed has left its poolers paused. */
+  async #noteWaitingClients(): Promise<void> {
+    const { clock } = this.#parts
+    const waits = Promise.all(this.#poolers.map((pooler) => pooler.longestWaitMs()))
+    const waitedMs = Math.max(0, ...(await Promise.race([waits, clock.sleep(NOTICED_MS, NEVER).then(() => [])])))
+    if (waitedMs > 0) this.#route = { ...this.#route, foundWaitingSince: later(clock.now(), -waitedMs) }
   }
 
   async #perform(action: Action, before: Route): Promise<void> {

@@ -38,6 +38,8 @@ export interface Route {
   /** Clients waited as long as they may and found nobody: they do not wait again before somebody can be written to. */
   readonly isSpent: boolean
   readonly startedAt: Instant
+  /** Since when clients were already waiting when this router started. Counts until it has a target. */
+  readonly foundWaitingSince?: Instant
 }
 
 export type Action =

@@ -174,6 +174,15 @@ test('a router that found the primary before that knew its system identifier fol
   assert.equal(moved.target?.member, 'b')
 })
 
+test('a router that finds clients waiting counts a new handover from the start of their wait', () => {
+  const members = [seen('a', 5, { handover: HANDOVER })]
+  const next = (route: Route, ms: number) => step({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
+  const found = { foundWaitingSince: at(85_000) }
+  const { route } = next({ ...NEW, ...found }, 100_000)
+  assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
+  assert.equal(next({ ...ON_A, ...found }, 100_000).route.hold?.since, 100_000, 'that wait has ended since')
+})
+
 test('a router that restarts during a handover does not start the hold limit again', () => {
   const members = [seen('a', 5, { handover: { ...HANDOVER, ageMs: 15_000 } })]
   const next = (route: Route, ms: number) => step({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })

@@ -1,4 +1,4 @@
-import { later } from '../../cluster/time.ts'
+import { type Instant, later } from '../../cluster/time.ts'
 import type { Action, Facts, Route } from './route.ts'
 import { RULES, targetPicture } from './rules.ts'
 
@@ -30,9 +30,8 @@ function after(action: Action, { route, now }: Facts): Route {
       return {
         ...route,
         target: action.of,
-        // After a restart of the router, clients have been waiting since the announcement.
         hold: {
-          since: route.hold?.since ?? later(now, -(action.handover?.ageMs ?? 0)),
+          since: route.hold?.since ?? waitingSince(route, later(now, -(action.handover?.ageMs ?? 0))),
           handover: action.handover?.id ?? null,
         },
       }
@@ -43,4 +42,10 @@ function after(action: Action, { route, now }: Facts): Route {
     case 'let go':
       return { ...route, hold: null, isSpent: true }
   }
+}
+
+/** After a restart of the router, clients have been waiting since the announcement, or since the previous router held them. */
+function waitingSince({ target, foundWaitingSince }: Route, announcedAt: Instant): Instant {
+  const isInherited = target === null && foundWaitingSince !== undefined && foundWaitingSince < announcedAt
+  return isInherited ? foundWaitingSince : announcedAt
 }

@@ -436,3 +436,18 @@ test('a failover does not cut a client that reads on a healthy standby', { skip 
   await reader.query('COMMIT')
   await reader.end()
 })
+
+test('the next router learns from the pooler for how long clients have waited', { skip, timeout: 60_000 }, async () => {
+  const next = new Pooler(pooler.config, { clock: systemClock, log: new LogBook() })
+  await pooler.lead(targetOf(server))
+  const one = await client()
+  assert.equal(await next.longestWaitMs(), 0)
+  await pooler.hold({ because: 'test', answerMs: 10_000, limitMs: 60_000 })
+  const query = one.query('SELECT 1')
+  while ((await next.longestWaitMs()) < 100) await sleep(20)
+  await pooler.lead(targetOf(server))
+  await query
+  assert.equal(await next.longestWaitMs(), 0)
+  await one.end()
+  next.close()
+})

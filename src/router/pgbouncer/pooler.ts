@@ -160,6 +160,24 @@ export class Pooler {
     })
   }
 
+  /** For how long the first client in a queue has been waiting; 0 also where the console does not answer. */
+  async longestWaitMs(): Promise<number> {
+    let console: Console | undefined
+    try {
+      console = await Console.open(this.config.socket)
+      const pools = await console.ask('SHOW POOLS')
+      return Math.max(
+        0,
+        ...pools.map((pool) => Number(pool['maxwait']) * 1000 + Number(pool['maxwait_us']) / 1000 || 0),
+      )
+    } catch {
+      // The first order to this pooler reports why.
+      return 0
+    } finally {
+      console?.close()
+    }
+  }
+
   /** Nothing is tried any more. */
   close(): void {
     this.#insistence.close()

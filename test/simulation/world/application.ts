@@ -62,7 +62,8 @@ export class Application {
   }
 
   #newRoute(): Route {
-    return { target: null, hold: null, isSpent: false, startedAt: this.#world.scheduler.now as Instant }
+    const found = this.#waitingSince === null ? {} : { foundWaitingSince: this.#waitingSince as Instant }
+    return { target: null, hold: null, isSpent: false, startedAt: this.#world.scheduler.now as Instant, ...found }
   }
 
   #look(): void {
