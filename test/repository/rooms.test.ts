@@ -47,6 +47,21 @@ test('the order of the rooms has no circle', () => {
   for (const room of Object.keys(ROOMS)) below(room.replace(/^src\//, ''), [])
 })
 
+test('the linter bans clocks and globals in every pure room, and none reads the time by `new Date()`', () => {
+  const { overrides } = JSON.parse(readFileSync('.oxlintrc.json', 'utf8')) as {
+    overrides: { files: string[]; rules: Record<string, unknown> }[]
+  }
+  const banned = overrides
+    .filter(({ rules }) => Array.isArray(rules['no-restricted-globals']))
+    .flatMap(({ files }) => files)
+  for (const [room, { packages }] of Object.entries(ROOMS)) {
+    if (packages.includes('node:') || room === 'src/dashboard') continue
+    assert.ok(banned.includes(`${room}/**`), `${room} is missing in .oxlintrc.json`)
+    for (const file of sourcesIn(room).filter((name) => !name.endsWith('.test.ts')))
+      assert.doesNotMatch(readFileSync(file, 'utf8'), /\bDate\(\)/, file)
+  }
+})
+
 test('fewer than 40 functions of src/ha take the whole context: the others name what they see', () => {
   const decisions = sourcesIn('src/ha').filter((file) => !file.includes('test'))
   const whole = decisions.flatMap((file) => readFileSync(file, 'utf8').match(/\b(?:c|ha): (?:Cycle|Ha)[,)]/g) ?? [])
