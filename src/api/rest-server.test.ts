@@ -553,7 +553,7 @@ describe('stop', () => {
     )
   })
 
-  test('who waits for a switchover is answered, who does not end in time is cut off', () => {
+  test('who waits for a switchover is answered, who does not end in time is cut off', (t) => {
     const agent = fakeAgent()
     agent.read = async () => viewOf({ ...HEALTHY_KEYS, failover: { leader: 'n1' } })
     let finish = (): void => {}
@@ -567,9 +567,9 @@ describe('stop', () => {
         const waiting = exchange(port, 'POST /switchover', { body: '{"leader": "n1"}' })
         const endless = exchange(port, 'POST /restart').catch((error: NodeJS.ErrnoException) => error.code)
         await new Promise((resolve) => setTimeout(resolve, 100))
-        const started = Date.now()
+        const sleeps = t.mock.method(realClock, 'sleep')
         await server.stop(300)
-        assert.ok(Date.now() - started < 2_000)
+        assert.deepEqual(sleeps.mock.calls.map(({ arguments: [ms] }) => ms), [300])
         assert.match((await waiting).body, /^Switchover status unknown/)
         const cut = await endless
         finish()

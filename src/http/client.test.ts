@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import http from 'node:http'
 import net, { type AddressInfo } from 'node:net'
 import { afterEach, test } from 'node:test'
+import { ManualClock } from '../../test/support/clocks.ts'
 import { systemClock as clock } from '../../test/support/real.ts'
 import { later } from '../cluster/time.ts'
 import { createHttpClient, type HttpClient, type HttpClientOptions, type HttpLimits } from './client.ts'
@@ -87,13 +88,16 @@ test('connections are kept and used again', async () => {
   assert.equal(ports.size, 1)
 })
 
-test('a server that takes the request and does not answer: timed out, and it may have been carried out', async () => {
-  const url = await server(() => {})
-  const begun = clock.now()
-  const answer = await client().request({ method: 'GET', url }, limits(100))
+test('a server that takes the request and does not answer: timed out, and it may have been carried out', {
+  timeout: 60_000,
+}, async () => {
+  const manual = new ManualClock()
+  const url = await server(() => void manual.advance(100))
+  const made = createHttpClient({ userAgent: 'Test/1' }, manual)
+  cleanups.push(() => made.close())
+  const answer = await made.request({ method: 'GET', url }, { ...limits(), deadline: later(manual.now(), 100) })
   assert.ok(answer.kind === 'failed')
   assert.deepEqual([answer.reason, answer.sent], ['timed out', true])
-  assert.ok(clock.now() - begun < 2000)
 })
 
 test('the deadline holds for the body as well', async () => {

@@ -98,7 +98,8 @@ test('two users do not share a Secret, and so a password', async () => {
 for (const key of ['synchronous_mode', 'slots', 'standby_cluster', 'upgrade_in_place'])
   test(`${key} in dynamicConfig is refused: it would be dropped without a word, or get around a safeguard`, async () => {
     const writes = await site({ patroni: { dynamicConfig: { [key]: true } } }).writesOfLook()
-    assert.ok(writes.includes(`spec.patroni.dynamicConfig.${key}`))
+    assert.match(writes, new RegExp(`spec.patroni.dynamicConfig.${key}\\b[^"]*cannot be set here`))
+    assert.doesNotMatch(writes, /^(statefulsets|secrets|services|roles)/m)
   })
 
 /** Two members; `shop-0` leads on `node0`. @returns their objects, and the switchovers that are ordered */

@@ -3,6 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { ManualClock } from '../../test/support/clocks.ts'
 import type { Config } from '../config/types.ts'
 import { systemClock } from '../system/clock.ts'
 import { Commands } from './command-runner.ts'
@@ -49,10 +50,11 @@ test('1.13 a signal from elsewhere is told from a cancellation', async () => {
   assert.deepEqual(await run('kill -9 $$'), { code: null, stdout: '', stderr: '', failure: 'killed' })
   const stop = new AbortController()
   setTimeout(() => stop.abort(), 50)
-  const since = performance.now()
-  const cancelled = await run('sleep 60', stop.signal)
+  // On a clock that stands still no SIGKILL follows: SIGTERM alone has to end it.
+  const cancelled = await new Commands(() => ({}) as Config, new ManualClock()).run(['sleep', '60'], {
+    signal: stop.signal,
+  })
   assert.equal(cancelled.failure, 'cancelled')
-  assert.ok(performance.now() - since < 2000)
   assert.equal((await run('true', stop.signal)).failure, 'cancelled', 'after it nothing is started any more')
 })
 
@@ -94,12 +96,17 @@ test('1.13 a command that does not obey SIGTERM is killed with its children afte
   assert.ok(state === undefined || state === 'Z', `the child is ${state}`)
 })
 
-test('a daemon that keeps the output open does not keep us waiting', async () => {
-  const since = performance.now()
-  const result = await run('echo done; sleep 30 &')
-  assert.equal(result.stdout, 'done\n')
+test('a daemon that keeps the output open does not keep us waiting', async (t) => {
+  const sleeps = t.mock.method(systemClock, 'sleep')
+  const result = await run('sleep 300 & echo $!')
+  const daemon = Number(result.stdout)
+  assert.ok(daemon > 1 && processStat(daemon), 'the daemon still runs')
+  process.kill(daemon)
   assert.equal(result.code, 0)
-  assert.ok(performance.now() - since < 3000)
+  assert.deepEqual(
+    sleeps.mock.calls.map(({ arguments: [ms] }) => ms),
+    [500],
+  )
 })
 
 test('1.1 a program is looked for in bin_dir under its name or the one of bin_name, without bin_dir in PATH', () => {

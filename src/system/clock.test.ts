@@ -1,20 +1,25 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { later } from '../cluster/time.ts'
 import { systemClock as clock } from './clock.ts'
 
 const never = new AbortController().signal
 
-test('a sleep lasts as long as asked and ends early when its signal aborts', async () => {
-  const begun = clock.now()
-  await clock.sleep(30, never)
-  assert.ok(clock.now() - begun >= 25)
+test('a sleep lasts as long as asked and ends early when its signal aborts', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const stateOf = (sleep: Promise<void>) => Promise.race([sleep.then(() => 'over'), nextTurn('sleeping')])
+  const short = clock.sleep(30, never)
+  t.mock.timers.tick(29)
+  assert.equal(await stateOf(short), 'sleeping')
+  t.mock.timers.tick(1)
+  assert.equal(await stateOf(short), 'over')
 
   const stop = new AbortController()
-  setTimeout(() => stop.abort(), 10)
-  await clock.sleep(60_000, stop.signal)
-  assert.ok(clock.now() - begun < 5000)
+  const long = clock.sleep(60_000, stop.signal)
+  stop.abort()
+  assert.equal(await stateOf(long), 'over')
   assert.equal(getEventListeners(stop.signal, 'abort').length, 0)
 })
 

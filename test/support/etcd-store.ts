@@ -2,6 +2,7 @@ import { parseEtcdOptions } from '../../src/dcs/etcd/options.ts'
 import { createEtcd2 } from '../../src/dcs/etcd2/index.ts'
 import { createEtcd3 } from '../../src/dcs/etcd3/index.ts'
 import type { Store, StoreMode } from '../../src/dcs/tree/store.ts'
+import type { Clock } from '../../src/ports/clock.ts'
 import type { DcsTiming } from '../../src/ports/dcs.ts'
 import { budget, LogBook, systemClock, systemRandom } from './real.ts'
 
@@ -20,9 +21,10 @@ export interface StoreWish {
   readonly prefix?: string
   readonly mode?: StoreMode
   readonly timing?: DcsTiming
+  readonly clock?: Clock
 }
 
-/** An adapter on the real clock, not started. */
+/** An adapter on the real clock unless another is given, not started. */
 export function makeStore(wish: StoreWish): MadeStore {
   const parsed = parseEtcdOptions(wish.section, wish.kind ?? 'etcd3')
   if (parsed.kind === 'problems') throw new Error(parsed.problems.map(({ message }) => message).join())
@@ -35,7 +37,7 @@ export function makeStore(wish: StoreWish): MadeStore {
     mode: wish.mode ?? 'member',
     timing: wish.timing ?? TIMING,
   }
-  const deps = { clock: systemClock, random: systemRandom, log, userAgent: 'test' }
+  const deps = { clock: wish.clock ?? systemClock, random: systemRandom, log, userAgent: 'test' }
   const create = wish.kind === 'etcd' ? createEtcd2 : createEtcd3
   return { store: create(parsed.options, identity, deps), log }
 }

@@ -69,7 +69,7 @@ export class ManualClock implements Clock {
 
   deadline(at: Instant, parent?: AbortSignal): { readonly signal: AbortSignal; readonly done: () => void } {
     const abort = new AbortController()
-    const timer = this.#add(at, () => abort.abort(new Error('the time is over')))
+    const timer = this.#add(at, () => abort.abort(new DOMException('the time is over', 'TimeoutError')))
     return follow(parent, abort, () => this.#remove(timer))
   }
 

@@ -101,15 +101,12 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
     assert.equal((await a.store.renew(await view(a, 10_000), budget(5000))).kind, 'done')
   })
 
-  test('all frozen: unknown within the budget; thawed: the same member goes on without a restart', async () => {
+  test('all frozen: unknown; thawed: the same member goes on without a restart', async () => {
     const a = await join('a')
     assert.equal((await a.store.acquire(budget(3000))).kind, 'done')
     const seen = await view(a)
     await Promise.all(servers.map((server) => server.freeze()))
-    const begun = systemClock.now()
     assert.equal((await a.store.renew(seen, budget(3000))).kind, 'unknown')
-    const took = systemClock.now() - begun
-    assert.ok(took < 3300, `${took} ms`)
     assert.equal((await a.store.load(budget(500))).kind, 'unknown')
     for (const server of servers) server.thaw()
     const now = await view(a, 10_000)

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ManualClock } from '../../../test/support/clocks.ts'
 import { type MadeStore, makeStore, startedStore } from '../../../test/support/etcd-store.ts'
 import { FakeEtcd } from '../../../test/support/fake-etcd.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
+import { budgetOf } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
 const TIMING: DcsTiming = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 900 }
@@ -41,26 +44,67 @@ test('1.6 a call goes to the server in use, then to the others in the order of t
   assert.notEqual(first?.server, current, 'the one that answered stays in use')
 })
 
-test('1.6 a hung server costs its share of the time, not all of it', async () => {
-  const etcd = await cluster(3)
-  const { store } = await client(etcd)
-  await store.load(budget(2000))
-  const current = etcd.calls[0]?.server
+async function clientOn(clock: ManualClock, etcd: FakeEtcd): Promise<MadeStore['store']> {
+  const { store } = await startedStore({ section: { hosts: etcd.hosts }, mode: 'client', timing: TIMING, clock })
+  opened.push(store)
+  etcd.calls.splice(0)
+  return store
+}
+
+const NEVER = new AbortController().signal
+const HANG_LIMIT = { timeout: 60_000 }
+
+async function untilCalls(etcd: FakeEtcd, count: number): Promise<void> {
+  while (etcd.callsTo('/kv/txn').length < count) await sleep(2, null, { ref: false })
+}
+
+test('1.6 a hung server costs its share of the time, not all of it', HANG_LIMIT, async (t) => {
+  const [etcd, clock] = [await cluster(3), new ManualClock()]
+  const store = await clientOn(clock, etcd)
+  await store.load(budgetOf(clock, 2000, NEVER))
+  const current = etcd.calls.splice(0)[0]?.server
   etcd.fault = (call) => (call.server === current ? { kind: 'hang' } : null)
-  const begun = systemClock.now()
-  assert.equal((await store.load(budget(900))).kind, 'done')
-  const took = systemClock.now() - begun
-  assert.ok(took >= 250 && took < 700, `${took} ms`)
+  const limits = t.mock.method(clock, 'deadline')
+  const loading = store.load(budgetOf(clock, 900, NEVER))
+  await untilCalls(etcd, 1)
+  assert.equal(Math.min(...limits.mock.calls.map(({ arguments: [at] }) => at)), 300)
+  await clock.advance(300)
+  assert.equal((await loading).kind, 'done')
 })
 
-test('1.6 when all fail the call is repeated after a pause until the time is over, and not longer', async () => {
-  const etcd = await cluster(2)
-  const { store } = await client(etcd)
+test('1.6 when all hang the call ends with its budget', HANG_LIMIT, async () => {
+  const [etcd, clock] = [await cluster(3), new ManualClock()]
+  const store = await clientOn(clock, etcd)
+  etcd.fault = () => ({ kind: 'hang' })
+  const loading = store.load(budgetOf(clock, 900, NEVER))
+  for (const count of [1, 2, 3]) {
+    await untilCalls(etcd, count)
+    await clock.advance(300)
+  }
+  assert.equal((await loading).kind, 'unknown')
+})
+
+test('1.6 when all hang a renewal of the lock ends with its budget', HANG_LIMIT, async () => {
+  const [etcd, clock] = [await cluster(3), new ManualClock()]
+  const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING, clock })
+  opened.push(store)
+  assert.equal((await store.acquire(budgetOf(clock, 900, NEVER))).kind, 'done')
+  const seen = await store.load(budgetOf(clock, 900, NEVER))
+  assert.ok(seen.kind === 'done')
+  etcd.fault = () => ({ kind: 'hang' })
+  const renewing = store.renew(seen.value, budgetOf(clock, 900, NEVER))
+  await clock.advance(900)
+  assert.equal((await renewing).kind, 'unknown')
+})
+
+test('1.6 when all fail the call is repeated after a pause until the time is over, and not longer', async (t) => {
+  const [etcd, clock] = [await cluster(2), new ManualClock()]
+  const store = await clientOn(clock, etcd)
   etcd.fault = (call) => (call.path.endsWith('/kv/txn') ? { kind: 'status', status: 503, body: '' } : null)
-  const begun = systemClock.now()
-  const outcome = await store.load(budget(2000))
+  t.mock.method(clock, 'sleep', (ms: number) => clock.advance(ms))
+  const outcome = await store.load(budgetOf(clock, 2000, NEVER))
   assert.equal(outcome.kind, 'unknown')
-  assert.ok(systemClock.now() - begun < 2100)
+  assert.ok(clock.now() <= 2000)
   const calls = etcd.callsTo('/kv/txn').length
   assert.ok(calls >= 4 && calls <= 12, `${calls} attempts`)
 })

@@ -11,7 +11,7 @@ import { makeNodeId } from '../replica/identity.ts'
 import { StorageError } from '../storage/files.ts'
 import { Driver } from './driver.ts'
 import { RaftNode } from './node.ts'
-import { folderName, TIMING } from './options.ts'
+import { folderName } from './options.ts'
 
 const log = new LogBook()
 const deps = { clock: systemClock, random: systemRandom, log }
@@ -152,12 +152,14 @@ test('a leader that stops hands its lead on: nobody waits until it is missed', a
   await until('all have a vote', () => group.allArrived)
   const leads = ([, node]: readonly [number, RaftNode]): boolean => node.replica.raft.isLeader
   const [port = 0] = [...group.nodes].find(leads) ?? []
-  const began = performance.now()
+  const received = [...group.nodes.values()].map((node) => t.mock.method(node.replica.raft, 'step').mock)
   await group.stop(port)
   await until('somebody else leads', () => [...group.nodes].some(leads))
-  const tookMs = performance.now() - began
-  const { tickMs, electionTicks } = TIMING
-  assert.ok(tookMs < tickMs * electionTicks, `${tookMs} ms`)
+  const votes = received.flatMap(({ calls }) => calls.map(({ arguments: [message] }) => message?.body))
+  assert.ok(
+    votes.some((body) => body?.kind === 'vote' && body.transfer),
+    'the election began by a transfer',
+  )
 })
 
 test('a damaged log keeps a member from starting, and so does a port in use', async (t) => {
@@ -275,7 +277,7 @@ test('whoever waits for a leader leaves nothing behind at each attempt', async (
   const hear = (warning: Error): number => warnings.push(warning)
   process.on('warning', hear)
   t.after(() => process.off('warning', hear))
-  assert.equal(await alone.whenCurrent(budget(1500)), 'raft: nobody leads the group')
+  assert.equal(await alone.whenCurrent(budget(1500)), 'raft: no leader elected')
   await pause(10)
   assert.deepEqual(warnings, [])
 })
