@@ -9,7 +9,7 @@ x-member: &member
     SCOPE: demo
     PGPASSWORD_SUPERUSER: change-me-1
     PGPASSWORD_STANDBY: change-me-2
-    # The members keep the lock among themselves. With a store of your own leave both out, and set ETCD3_HOSTS or the like.
+    # The members keep the lock among themselves. With an external DCS leave both out, and set ETCD3_HOSTS or the like.
     RAFT_PARTNER_ADDRS: db1:2380,db2:2380,db3:2380
     RAFT_PASSWORD: change-me-3
 
