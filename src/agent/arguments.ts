@@ -54,7 +54,7 @@ commands:
   config schema         print the JSON Schema of the configuration file, for editors
   router                lead the clients of a PgBouncer to the primary: matriarch router --help
   operator              make clusters from manifests on Kubernetes: matriarch operator --help
-  raft-controller       be a voter of an embedded Raft group without a PostgreSQL server, for a third place
+  raft-controller       be a voter of an embedded Raft group without a PostgreSQL server, for a third site
 `
 
 /** A program of its own in the reference (spec dcs.md 3.8). A file of this name can still be given as `./raft-controller`. */

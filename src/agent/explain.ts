@@ -62,11 +62,11 @@ interface FoundDynamic {
 /** As the store has it; where it does not answer, what the agent would start with. */
 async function dynamicDocument(config: Config): Promise<FoundDynamic> {
   const stored = await storedDynamic(config)
-  if (typeof stored !== 'string') return { document: stored, origin: 'the store', isStored: true, warnings: [] }
+  if (typeof stored !== 'string') return { document: stored, origin: 'the DCS', isStored: true, warnings: [] }
   const cached = await loadCache(config.postgresql.dataDir)
-  const warnings = [`the store does not say what is in force (${stored})`]
+  const warnings = [`the DCS does not say what is in force (${stored})`]
   if (cached.kind === 'document')
-    return { document: cached.document, origin: 'the last copy of the store', isStored: false, warnings }
+    return { document: cached.document, origin: 'the last copy of the DCS', isStored: false, warnings }
   return { document: config.bootstrap?.dcs ?? {}, origin: 'bootstrap.dcs', isStored: false, warnings }
 }
 

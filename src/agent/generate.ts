@@ -101,7 +101,7 @@ function withPrograms(base: JsonObject): JsonObject {
   const found = findPostgres(process.env['PATH'] ?? '')
   if (found === null)
     throw new GenerationError(
-      'PostgreSQL was not found, neither in PATH nor where distributions put it: set PATRONI_POSTGRESQL_BIN_DIR to the folder of its programs',
+      'PostgreSQL was not found, neither in PATH nor where distributions put it: set PATRONI_POSTGRESQL_BIN_DIR to the directory of its binaries',
     )
   return found === '' ? base : { ...base, postgresql: { ...postgresql, bin_dir: found } }
 }

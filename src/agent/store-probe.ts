@@ -52,7 +52,7 @@ export class StoreProbe {
     if (this.#isRunning || !this.#wasAsked(QUESTIONS)) return
     this.#isRunning = true
     void this.#watch()
-      .catch((error: unknown) => this.#parts.log.error('The store could not be watched for the page', error))
+      .catch((error: unknown) => this.#parts.log.error('The DCS could not be watched for the page', error))
       .finally(() => {
         this.#isRunning = false
       })

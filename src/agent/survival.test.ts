@@ -30,7 +30,7 @@ test('an error that comes again and again is told once a minute, with how often 
   survive(new Error('another one'))
   assert.deepEqual(log.lines, [
     'ERROR: Unexpected exception, the agent goes on: Error: a timer',
-    'ERROR: Unexpected exception, the agent goes on: Error: a timer, 5999 more times since it was told last',
+    'ERROR: Unexpected exception, the agent goes on: Error: a timer, 5999 more times since it was last logged',
     'ERROR: Unexpected exception, the agent goes on: Error: another one',
   ])
 })

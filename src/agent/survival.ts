@@ -31,7 +31,7 @@ export function survivor(log: Log, now: () => Instant): (error: unknown) => void
     }
     if (told.size >= KINDS_MAX) told.clear()
     told.set(cause, { at, silent: 0 })
-    const again = before && before.silent > 0 ? `, ${before.silent} more times since it was told last` : ''
+    const again = before && before.silent > 0 ? `, ${before.silent} more times since it was last logged` : ''
     log.error(`Unexpected exception, the agent goes on: ${cause}${again}`, error)
   }
 }

@@ -193,7 +193,7 @@ export const METRICS: readonly Metric[] = [
     'Value is 1 if a stall keeps clients of this leader from committing, 0 otherwise.',
     ({ status }) => (status.holdsLock && status.progress ? writeStall(status.progress) !== null : null),
   ),
-  gauge('matriarch_problem', 'Value is 1 for each problem of this member that a person has to mend.', ({ status }) =>
+  gauge('matriarch_problem', 'Value is 1 for each problem of this member that needs manual action.', ({ status }) =>
     (status.problems ?? []).map(({ code }) => ({ label: ['code', code], value: 1 })),
   ),
   gauge(

@@ -40,15 +40,15 @@ export function storeUnavailable(): ApiResponse {
 const PAGES: Readonly<Record<number, readonly [reason: string, explanation: string]>> = {
   400: ['Bad Request', 'The request or its body is not understood'],
   408: ['Request Timeout', 'The request did not arrive in time'],
-  409: ['Conflict', 'Somebody else changed the same value; read it again and retry'],
+  409: ['Conflict', 'Another client changed the same value; read it again and retry'],
   411: ['Length Required', 'Client must specify Content-Length'],
   413: ['Request Entity Too Large', 'The body is larger than this server accepts'],
   414: ['Request-URI Too Long', 'The request line is longer than this server accepts'],
   431: ['Request Header Fields Too Large', 'The headers are more or longer than this server accepts'],
   500: ['Internal Server Error', 'The request failed for a reason that is in the log of this member'],
   501: ['Not Implemented', 'Server does not support this operation'],
-  502: ['Bad Gateway', 'The value is missing in the store, switched off, or could not be written'],
-  503: ['Service Unavailable', 'The value is missing in the store'],
+  502: ['Bad Gateway', 'The value is missing in the DCS, switched off, or could not be written'],
+  503: ['Service Unavailable', 'The value is missing in the DCS'],
   505: ['HTTP Version Not Supported', 'Cannot fulfil this request with this version of HTTP'],
 }
 

@@ -9,9 +9,9 @@ test('POST /upgrade answers when this side is as the record says, or why it is n
   assert.equal(await post(), '503 this agent takes no part in upgrades')
   const answers = [
     { ok: true, text: 'step 3: this side is open' },
-    { ok: false, text: 'the store does not answer' },
+    { ok: false, text: 'the DCS does not answer' },
   ]
   Object.assign(agent, { followUpgrade: async () => answers.shift() })
   assert.equal(await post(), '200 step 3: this side is open')
-  assert.equal(await post(), '503 the store does not answer')
+  assert.equal(await post(), '503 the DCS does not answer')
 })

@@ -37,7 +37,7 @@ export async function copyPlaceObstacle(
       error.code === 'ENOENT' ? [] : error.message,
     )
     if (typeof names === 'string') return names
-    if (names.length > 0) return `${path} is not empty: name a folder that is empty or does not exist`
+    if (names.length > 0) return `${path} is not empty: name a directory that is empty or does not exist`
   }
   if (socketDir.length > SOCKET_FOLDER_MAX)
     return `${dataDir} is too long a path for a socket: at most ${SOCKET_FOLDER_MAX} characters`

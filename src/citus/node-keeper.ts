@@ -60,7 +60,7 @@ export class NodeKeeper implements CoordinatorDesk {
     const isLeader = view !== undefined && lockOwner(view) === leader
     const nodes = isLeader ? wantedNodes(view, { leaves: type === 'before_demote' }) : null
     if (!nodes) {
-      const because = read.kind === 'done' ? 'the store does not show it as the leader' : read.reason
+      const because = read.kind === 'done' ? 'the DCS does not show it as the leader' : read.reason
       return log.info(`Discarding event ${type} of ${leader} in group ${group}: ${because}`)
     }
     this.#toldAt.set(group, turn)
@@ -115,7 +115,7 @@ export class NodeKeeper implements CoordinatorDesk {
         if (nodes) work.suggest({ group, nodes, type: 'after_promote', timeoutMs: 0, cooldownMs, isTold: false })
       }
     } catch (error) {
-      log.error('Unexpected exception while looking at the groups of the formation', error)
+      log.error('Unexpected exception while checking the groups of the formation', error)
     } finally {
       this.#isLooking = false
     }

@@ -55,7 +55,7 @@ test('a coordinator that is away keeps nobody from stopping', async () => {
   world.coordinator = groupOf(null, { c1: {} })
   await news.hold(1000, NEVER)
   assert.deepEqual(await settled(), [])
-  assert.deepEqual(world.log, ['The coordinator is not told of before_demote: it has no leader'])
+  assert.deepEqual(world.log, ['The coordinator is not notified of before_demote: it has no leader'])
 })
 
 test('that there is a primary is told until it arrives, since queries wait for it; the failure is logged once', async () => {

@@ -62,7 +62,7 @@ export class WorkerNews implements Coordinator {
       // Queries may wait for this event: the next cycle tells it again.
       if (failure !== null && this.#told === type) this.#told = null
     })
-    this.#last = turn.catch((error: unknown) => this.#parts.log.error('The coordinator could not be told', error))
+    this.#last = turn.catch((error: unknown) => this.#parts.log.error('The coordinator could not be notified', error))
     return this.#last
   }
 
@@ -73,17 +73,17 @@ export class WorkerNews implements Coordinator {
     const apiUrl = read.kind === 'done' ? leaderMember(read.value)?.data.apiUrl : null
     if (!apiUrl) {
       const because = read.kind === 'done' ? 'it has no leader' : read.reason
-      return `The coordinator is not told of ${type}: ${because}`
+      return `The coordinator is not notified of ${type}: ${because}`
     }
     const { ttlMs, retryTimeoutMs } = settings()
     const event = { type, group, leader: name, timeoutMs: ttlMs, cooldownMs: retryTimeoutMs }
     const request = { method: 'POST', endpoint: 'citus', body: printJson(printWorkerEvent(event)) } as const
     const answer = await ask(apiUrl, request, budget)
     if (answer.kind === 'answered' && answer.status === 200) {
-      log.info(`Told the coordinator at ${apiUrl}: ${type}`)
+      log.info(`Notified the coordinator at ${apiUrl}: ${type}`)
       return null
     }
     const because = answer.kind === 'answered' ? `it answered ${answer.status}` : answer.reason
-    return `The coordinator at ${apiUrl} was not told of ${type}: ${because}`
+    return `The coordinator at ${apiUrl} was not notified of ${type}: ${because}`
   }
 }

@@ -77,5 +77,5 @@ export function archivingProblem(archiving: Archiving | null): string | null {
     archiving.state === 'failing'
       ? `archive_command fails for ${file}${last}. The log of PostgreSQL says why`
       : `none since ${printUtcSeconds(sinceMs)}, although nothing is refused: archive_command hangs, or is empty`
-  return `WAL is not archived: ${what}. Until it is mended the disk fills up, and backups lack what is written now`
+  return `WAL is not archived: ${what}. Until it is fixed the disk fills up, and backups lack what is written now`
 }

@@ -18,7 +18,7 @@ const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string
   [/socket hang up|ECONNRESET/, 'it ended the connection: was it stopped just now, or does it want https?'],
   [/ECONNREFUSED/, 'nothing listens there: does it run, and is this its address?'],
   [/ENOTFOUND|EAI_AGAIN/, 'the name is not known here'],
-  [/timed out|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH/, 'does it run, and is the way there open?'],
+  [/timed out|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH/, 'check that the host is up and the port is reachable'],
 ]
 
 /**

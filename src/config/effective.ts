@@ -109,7 +109,7 @@ export function localWarnings(local: LocalConfiguration): Problem[] {
 function repeatedKeys({ origin, repeated = [] }: Source): Problem[] {
   const file = origin.kind === 'file' ? origin.path : null
   const because =
-    'stands twice in the same place, only the last one counts: this one has no effect, nor what is below it'
+    'appears twice in the same mapping, only the last one counts: this one has no effect, nor what is below it'
   // Without a key: what is missing in the last one is told as well, and does not stand for the cause.
   return repeated.map(({ key, line }) => ({ severity: 'warning', key: '', message: `${key} ${because}`, file, line }))
 }

@@ -55,6 +55,6 @@ test('no secret is shown', () => {
 test('what bootstrap.dcs says is compared with the store', () => {
   const { document } = explained({})
   assert.deepEqual(bootstrapDifferences(document, { ttl: 30, postgresql: { use_pg_rewind: true } }), [
-    'bootstrap.dcs.ttl is 40, the store has 30: only the store counts (edit-config)',
+    'bootstrap.dcs.ttl is 40, the DCS has 30: only the DCS counts (edit-config)',
   ])
 })

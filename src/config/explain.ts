@@ -63,7 +63,7 @@ export function bootstrapDifferences(local: JsonObject, stored: JsonObject): str
     if (there !== undefined && printJson(there) === printJson(value)) return []
     const shown = there === undefined ? 'nothing' : printJson(there)
     return [
-      `bootstrap.dcs.${path.join('.')} is ${printJson(value)}, the store has ${shown}: only the store counts (edit-config)`,
+      `bootstrap.dcs.${path.join('.')} is ${printJson(value)}, the DCS has ${shown}: only the DCS counts (edit-config)`,
     ]
   })
 }

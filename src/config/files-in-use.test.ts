@@ -183,7 +183,7 @@ const CASES: readonly Case[] = [
     title: 'a section that stands twice',
     change: section('tags: {nosync: true}\ntags: {nofailover: true}\n'),
     exitCode: 0,
-    told: [/^warning: \/p\.yml:15: tags stands twice/],
+    told: [/^warning: \/p\.yml:15: tags appears twice/],
   },
   {
     title: 'a placeholder',
@@ -204,7 +204,7 @@ const CASES: readonly Case[] = [
     told: [
       /^scope \['x'\] is not a string/,
       /^warning: \/p\.yml:15: tll: unknown key/,
-      /^warning: \/p\.yml:2: scope stands twice/,
+      /^warning: \/p\.yml:2: scope appears twice/,
     ],
   },
 ]

@@ -70,7 +70,7 @@ for (const [listens, connect] of [
     const server = { settings, superuser: {}, port: '5432', binDir: '/bin', pgHba: [], pgIdent: [] }
     const document = runningConfiguration(template(HOST, {}), server, {})
     assert.equal((document['postgresql'] as JsonObject)['connect_address'], connect)
-    assert.equal(document['scope'], '15-main', 'a slash would split the keys in the store')
+    assert.equal(document['scope'], '15-main', 'a slash would split the keys in the DCS')
     assert.ok(!('pg_hba' in (document['postgresql'] as JsonObject)), 'an empty list would let nobody in')
   })
 

@@ -31,7 +31,7 @@ function placeholders(value: Json, path: readonly string[]): Finding[] {
 
 function splitScope({ scope }: JsonObject): Finding[] {
   if (typeof scope !== 'string' || !scope.includes('/')) return []
-  return [warning(['scope'], 'has a slash, which separates the keys in the store: choose a name without it')]
+  return [warning(['scope'], 'has a slash, which separates the keys in the DCS: choose a name without it')]
 }
 
 function missingPort({ postgresql }: JsonObject): Finding[] {

@@ -57,7 +57,8 @@ export class Section {
   /** An address that others are told, `host:port`. */
   address(key: string): string | null {
     const value = this.text(key)
-    if (value !== null && !isOneHost(value)) this.error(key, `'${value}' leads nobody here: ${ONE_HOST}`)
+    if (value !== null && !isOneHost(value))
+      this.error(key, `'${value}' is not an address that others can connect to: ${ONE_HOST}`)
     return value
   }
 

@@ -346,12 +346,12 @@ test('the ports of this very member are no error while it runs', async () => {
 
 test('a file with passwords that everybody can read is told', async () => {
   const { exitCode, stderr } = await check(RIGHT, { isOpenToAll: true })
-  assert.equal(stderr, 'warning: /p.yml: everybody on this machine can read it, with its passwords: chmod 600\n')
+  assert.equal(stderr, 'warning: /p.yml: every user of this host can read it, with its passwords: chmod 600\n')
   assert.equal(exitCode, 0)
 })
 
 test('a section that was pasted at the end and hides the first one is named as the cause of what is missing', async () => {
   const { stderr } = await check(`${RIGHT}postgresql: {parameters: {work_mem: 8MB}}\n`)
   assert.match(stderr, /^postgresql\.listen {2}is not defined\.$/m)
-  assert.match(stderr, /^warning: \/p\.yml:6: postgresql stands twice/m)
+  assert.match(stderr, /^warning: \/p\.yml:6: postgresql appears twice/m)
 })

@@ -51,5 +51,5 @@ test('backups orders a backup from the leader, a test restore from a replica, an
     world.sent.map(({ body }) => body),
     [{ work: 'full' }, { work: 'test' }],
   )
-  assert.match((await world.run('backups')).err, /Nobody tells of backups \(db\d: no section backup\)/)
+  assert.match((await world.run('backups')).err, /No member reports backups \(db\d: no section backup\)/)
 })

@@ -93,7 +93,7 @@ for (const [command, args] of Object.entries(RIGHT)) {
         world.storeAnswers = 'unknown'
       })
       const line =
-        'Error: etcd3 at 127.0.0.1:2379 did not answer: timed out (does it run, and is the way there open?)\n'
+        'Error: etcd3 at 127.0.0.1:2379 did not answer: timed out (check that the host is up and the port is reachable)\n'
       assert.deepEqual([code, err], [1, line])
     })
 

@@ -92,7 +92,7 @@ test('8.9 resume: members that we run ask the server themselves, so a silent lea
   assert.equal(out, 'Success: cluster management is resumed\n')
   assert.match(
     err,
-    /Nobody has the lock. A primary that runs without its agent\? Start its agent at once, or stop it\n$/,
+    /No member has the lock. A primary that runs without its agent\? Start its agent at once, or stop it\n$/,
   )
 })
 

@@ -169,7 +169,7 @@ function ${helper}
 end
 ${lines.join('\n')}
 complete -c ${program} -n __fish_use_subcommand -s c -l config-file -r -d 'Configuration file or directory'
-complete -c ${program} -n __fish_use_subcommand -s d -l dcs-url -x -d 'The store, in place of the configured one'
+complete -c ${program} -n __fish_use_subcommand -s d -l dcs-url -x -d 'The DCS, in place of the configured one'
 complete -c ${program} -n __fish_use_subcommand -s k -l insecure -d 'Do not verify certificates of members'
 complete -c ${program} -n __fish_use_subcommand -l strict -d 'Exit with 3 when a server refused'
 `

@@ -325,7 +325,7 @@ test('1.2 a store that does not answer is one line and exit code 1', async () =>
   assert.deepEqual(await world.run('list'), {
     code: 1,
     out: '',
-    err: 'Error: etcd3 at 127.0.0.1:2379 did not answer: timed out (does it run, and is the way there open?)\n',
+    err: 'Error: etcd3 at 127.0.0.1:2379 did not answer: timed out (check that the host is up and the port is reachable)\n',
   })
 })
 

@@ -117,7 +117,7 @@ function openSession(
     ...outcome,
     // Opened by the first who needs them: `version` runs without any store.
     get stores() {
-      if (!stores) log.debug(`The store is ${config.store.kind ?? 'not configured'}, named by ${config.storeOrigin}`)
+      if (!stores) log.debug(`The DCS is ${config.store.kind ?? 'not configured'}, named by ${config.storeOrigin}`)
       stores ??= world.stores(config, log)
       return stores
     },

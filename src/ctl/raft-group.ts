@@ -16,12 +16,12 @@ export function openRaftGroup(
 ): RaftGroup {
   let client: Promise<RaftClient> | null = null
   const open = (): Promise<RaftClient> => {
-    if (store.kind !== 'raft') throw new CtlError('The configuration has no section raft: the store is another one')
+    if (store.kind !== 'raft') throw new CtlError('The configuration has no section raft: the DCS is a different one')
     const parsed = parseRaftOptions(store.section)
     if (parsed.kind === 'problems') throw new CtlError(parsed.problems[0]?.message ?? 'raft')
     const { selfAddress, partners, password, tls } = parsed.options
     const addresses = [...(selfAddress === null ? [] : [selfAddress]), ...partners]
-    if (addresses.length === 0) throw new CtlError('raft.partner_addrs names nobody who could be asked')
+    if (addresses.length === 0) throw new CtlError('raft.partner_addrs names no member to ask')
     const files = openTls(tls, { ...deps, log })
     if (typeof files === 'string') throw new CtlError(files)
     client ??= RaftClient.create({ addresses, password, tls: files }, { ...deps, log: quieter(log) })

@@ -24,7 +24,7 @@ export function clusterName(session: Session, given: string | null): string {
 
 function noCluster({ config, program }: Session): string {
   if (config.foundFile !== null) return `No cluster was named, and ${config.foundFile} has no scope`
-  return `No cluster was named: name the configuration file of an agent (${program} -c FILE ...), which says its cluster and its store`
+  return `No cluster was named: name the configuration file of an agent (${program} -c FILE ...), which says its cluster and its DCS`
 }
 
 /** The group to work on, for commands whose `--group` defaults to the configured one (spec ctl.md 2.5). */

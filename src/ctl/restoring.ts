@@ -90,7 +90,7 @@ async function programsFor(major: string, given: string | null, { config, signal
 /** What was written last is still in a WAL file that is not full. */
 async function archiveNow(session: Session, group: Group): Promise<void> {
   const leader = leaderFirst(group).find(({ name }) => name === lockOwner(group.view))
-  if (!leader) return session.log.warning('Nobody leads the cluster: what was written last may not be in the archive')
+  if (!leader) return session.log.warning('The cluster has no leader: what was written last may not be in the archive')
   const body = { work: 'archive' }
   const answer = await callMember(session, leader, {
     method: 'POST',

@@ -32,7 +32,7 @@ export async function makeSureOfPrimary(session: Session, group: Group, force: b
 async function silentLeader(session: Session, group: Group): Promise<string | null> {
   const member = leaderMember(group.view)
   const owner = lockOwner(group.view)
-  if (owner === null) return 'Nobody has the lock'
+  if (owner === null) return 'No member has the lock'
   if (!member) return `${owner} has the lock, and its agent is gone`
   const answer = await callMember(
     session,

@@ -41,14 +41,14 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
     }
     const started = await selected.store.start(budget.signal)
     if (started.kind === 'ready') return selected.store
-    const section = config.store.kind ?? 'of the store'
+    const section = config.store.kind ?? 'of the DCS'
     if (started.kind === 'fatal')
       throw new CtlError(`Can not use ${describe(config.store)}: ${withHint(started.text, section)}`)
     throw new StoreAway(`Can not use ${describe(config.store)}: ${withHint(started.reason, section)}`)
   }
   return {
     description: describe(config.store),
-    section: config.store.kind ?? 'of the store',
+    section: config.store.kind ?? 'of the DCS',
     async clusters(budget) {
       try {
         const found = await (await open('', null, budget)).clusters(budget)
@@ -73,7 +73,7 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
 /** `etcd3 at 192.0.2.1:2379,192.0.2.2:2379`, without user names. */
 function describe({ kind, section }: StoreConfig): string {
   const where = ['proxy', 'url', 'hosts', 'host', 'srv'].map((key) => section[key]).find(isTruthy)
-  if (where === undefined) return kind ?? 'the store'
+  if (where === undefined) return kind ?? 'the DCS'
   const text = Array.isArray(where) ? textItems(where).join(',') : textForm(where)
   return `${kind} at ${text.replace(/\/\/[^@/]*@/g, '//')}`
 }

@@ -67,7 +67,7 @@ test('while the store is away list says what the members themselves say, and wha
     /^Error: etcd3 at 127.0.0.1:2379 did not answer: timed out/,
     /^ {2}db1 {2}replica, running$/m,
     /^ {2}db3 {2}does not answer: connect ECONNREFUSED/m,
-    /^No member that answers is a primary: they take no writes until the store is back\.$/m,
+    /^No member that answers is a primary: they take no writes until the DCS is back\.$/m,
     /^1 of 3 voters of the Raft group is there, and 2 are needed: start the agents of the others\.$/m,
   ])
     assert.match(err, line)
@@ -78,8 +78,8 @@ test('while the store is away why tells from the journals that can be read', asy
   assert.equal(code, 0)
   assert.match(out, /^Now: etcd3 at .* did not answer/)
   assert.match(out, /^ {2}db2 {2}does not answer: connect ECONNREFUSED/m)
-  assert.doesNotMatch(out, /tells nothing/)
-  assert.match(out, /^Demotion at .*: db1\n {2}Why: db1 got no answer from the store, .* \(no majority\)\.$/m)
+  assert.doesNotMatch(out, /gave no journal/)
+  assert.match(out, /^Demotion at .*: db1\n {2}Why: db1 got no answer from the DCS, .* \(no majority\)\.$/m)
 })
 
 test('an agent of another cluster is not asked for this one', async () => {

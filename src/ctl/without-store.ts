@@ -104,13 +104,13 @@ function membersText(members: readonly LoneMember[]): string[] {
   const primaries = members.filter(isPrimary).map(({ name }) => name)
   const silent = members.filter(({ status }) => typeof status === 'string')
   return [
-    'The members say themselves:',
+    "State reported by each member's REST API:",
     ...members.map((member) => `  ${member.name.padEnd(width)}  ${wordsOf(member)}`),
     primaries.length > 0
-      ? `${primaries.join(', ')} takes writes, as long as it may without the store.`
+      ? `${primaries.join(', ')} takes writes, as long as it may without the DCS.`
       : silent.length > 0
-        ? 'No member that answers is a primary: they take no writes until the store is back.'
-        : 'No member is a primary: nobody takes writes until the store is back.',
+        ? 'No member that answers is a primary: they take no writes until the DCS is back.'
+        : 'No member is a primary: writes fail until the DCS is back.',
   ]
 }
 

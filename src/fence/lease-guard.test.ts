@@ -310,7 +310,10 @@ test('no place for the lease file: there is no guard, the log says so once, and 
   )
   for (let cycle = 0; cycle < 3; cycle += 1) assert.ok(await guard.activate(later(systemClock.now(), 5000)))
   assert.equal(guard.isRunning, false)
-  assert.match(log.lines.join('\n'), /^ERROR There is no lease guard, .*: no place for the lease file: no \/nowhere$/)
+  assert.match(
+    log.lines.join('\n'),
+    /^ERROR There is no lease guard, .*: no directory for the lease file: no \/nowhere$/,
+  )
   assert.equal(problems.list[0]?.code, 'no_lease_guard')
   await guard.disable()
   assert.deepEqual(problems.list, [], 'a standby needs none')
@@ -324,7 +327,7 @@ test('without /dev/shm and /tmp the file lies in the data directory, where no co
     quiet,
     leaseFolders(dataDir).filter((one) => one.startsWith(dataDir)),
   )
-  await assert.rejects(place.path(), /no place for the lease file/, 'nothing is put into a folder without a server')
+  await assert.rejects(place.path(), /no directory for the lease file/, 'nothing is put into a folder without a server')
   mkdirSync(join(dataDir, 'pg_stat_tmp'))
   assert.match(await place.path(), /\/pg_stat_tmp\/matriarch-\d+\/.*\.lease$/)
 })

@@ -136,7 +136,9 @@ export class LeaseGuard implements Fence {
   async keepAlive(leaseEnd: Instant): Promise<void> {
     if (!this.#child) return
     await this.#write(leaseEnd).catch((error: unknown) => {
-      this.#deps.log.error(`The lease guard cannot be told of a renewal, and will end PostgreSQL: ${reasonOf(error)}`)
+      this.#deps.log.error(
+        `The lease guard cannot be notified of a renewal, and will end PostgreSQL: ${reasonOf(error)}`,
+      )
     })
   }
 

@@ -44,7 +44,7 @@ export class LeasePlace {
         refusals.push(error instanceof Error ? error.message : String(error))
       }
     }
-    throw new Error(`no place for the lease file: ${refusals.join('; ') || `no ${this.#folders.join(', no ')}`}`)
+    throw new Error(`no directory for the lease file: ${refusals.join('; ') || `no ${this.#folders.join(', no ')}`}`)
   }
 
   #tell({ path, obstacle }: OwnPlace): void {

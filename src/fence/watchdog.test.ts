@@ -174,7 +174,7 @@ test('19 where the store grants less than ttl the machine ends before that is ov
   assert.equal(await required.watchdog.activate(LEASE_END, 14_000), false)
   assert.match(
     required.log.lines[0] ?? '',
-    /its timeout of 9 seconds \(ttl 30, of which the store grants 14, safety_margin 5\) is less than loop_wait 10/,
+    /its timeout of 9 seconds \(ttl 30, of which the DCS grants 14, safety_margin 5\) is less than loop_wait 10/,
   )
   assert.equal(log.lines.length, 2)
 })

@@ -236,7 +236,7 @@ export class Watchdog implements Fence {
   }
 
   #granted({ ttl }: WatchdogSettings): string {
-    return this.#termMs < ttl * 1000 ? `, of which the store grants ${Math.floor(this.#termMs / 1000)}` : ''
+    return this.#termMs < ttl * 1000 ? `, of which the DCS grants ${Math.floor(this.#termMs / 1000)}` : ''
   }
 
   /** A watchdog that is merely welcome may be missing without a word louder than others. */

@@ -26,7 +26,7 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) return null
   if (!(await isFailoverPossible(c))) return null
   memory.idleness = NOT_IDLE
-  log.warning('PostgreSQL holds the lock and serves nobody, somebody else can. Demoting self.')
+  log.warning('PostgreSQL holds the lock and serves no clients, another member can. Demoting self.')
   await demote(c, 'immediate', c.signal)
   return result('stopped-idle-primary')
 }

@@ -42,7 +42,7 @@ export function reportNotStreaming(
   }
   const since = report.withoutStreamSince ?? clock.now()
   if (elapsedMs(since, clock.now()) < Math.max(LOOPS * settings.loopWaitMs, LEAST_MS)) return since
-  const text = `it does not stream although ${leader.name} runs. Its PostgreSQL's log says why: a refused login is mended in the files, for WAL that is gone a new copy helps: matriarchctl reinit`
+  const text = `it does not stream although ${leader.name} runs. Its PostgreSQL's log says why: a refused login is fixed in the files, for WAL that is gone a new copy helps: matriarchctl reinit`
   if (problems.report('cannot_reach_leader', text)) log.error(`This member gets no WAL: ${text}`)
   return since
 }

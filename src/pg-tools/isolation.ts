@@ -29,7 +29,7 @@ export async function tablespaceObstacle(restoredDir: string, liveDir: string | 
   if (newer === undefined) return null
   const link = join(liveDir, 'pg_tblspc', newer)
   const folder = await readlink(link).catch(() => link)
-  return `the tablespace in ${folder} is newer than the backup, and the copy could write into it. Restore on a host that is no member, with an empty folder of that name`
+  return `the tablespace in ${folder} is newer than the backup, and the copy could write into it. Restore on a host that is no member, with an empty directory of that name`
 }
 
 /**

@@ -43,7 +43,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       try {
         if (!postgres.isAlive()) await guard.tidyUp()
       } catch (error) {
-        context.log.error(`What an earlier agent left behind could not be put in order: ${errorText(error)}`)
+        context.log.error(`What an earlier agent left behind could not be cleaned up: ${errorText(error)}`)
       }
       await lifecycle.adopt(signal)
       await configuration.adopt(signal)

@@ -70,7 +70,7 @@ export class WorkNote {
     }
     // Before the first copy there may be nothing yet; whoever makes the data directory would make this one too.
     await mkdir(dirname(this.#dataDir), { recursive: true, mode: 0o700 }).catch(() => undefined)
-    let refusal = 'there is no place for it'
+    let refusal = 'there is no directory for it'
     for (const place of this.#outside) {
       try {
         const { path, ownFolder: folder } = await placeIn(place, this.#dataDir)

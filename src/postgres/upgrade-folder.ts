@@ -46,7 +46,7 @@ export class UpgradeFolder {
     if (/["$`\\\n]/.test(this.path)) throw new Error(`pg_upgrade cannot pass the path ${this.path} to its servers`)
     const [own, above] = await Promise.all([stat(this.#dataDir), stat(dirname(this.#dataDir))])
     if (own.dev !== above.dev)
-      throw new Error(`${this.#dataDir} is a mount point and cannot be renamed: move the data into a folder below it`)
+      throw new Error(`${this.#dataDir} is a mount point and cannot be renamed: move the data into a subdirectory`)
     await mkdir(this.path, { mode: 0o700, recursive: true })
     await checkOwnFolder(this.path)
     if ((await readdir(this.path)).length > 0) throw new Error(`${this.path} is in the way: move it away`)

@@ -27,7 +27,7 @@ const END_MS = 1000
 
 const NOBODY: CheckFinding = {
   severity: 'error',
-  text: 'no member answers, so nobody can say where the primary is: see "members" in the configuration',
+  text: 'no member answers, so the primary cannot be found: see "members" in the configuration',
 }
 
 /** The program `matriarch router`. @returns the exit code */

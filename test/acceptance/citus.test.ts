@@ -99,7 +99,7 @@ told('a worker is switched over while the coordinator is away, which finds it wh
   const coordinators = formation.groups[0] ?? []
   await Promise.all(coordinators.map((member) => member.killHost()))
   await switchOver(formation, 1)
-  assert.match(worker.logSince(from), /The coordinator .*not told of before_demote: /)
+  assert.match(worker.logSince(from), /The coordinator .*not notified of before_demote: /)
   for (const member of coordinators) await member.start()
   await formation.knows([0, 1, 2], LIMIT_MS)
   assert.deepEqual((await withClients(formation, async () => {})).errors, [])

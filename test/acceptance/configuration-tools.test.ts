@@ -212,9 +212,9 @@ told('config explain tells what the store says, and where bootstrap.dcs says som
   assert.match(lines.get('postgresql.authentication.superuser.password') ?? '', /^\*\*\* /)
   assert.match(
     stderr,
-    /^warning: bootstrap\.dcs\.loop_wait is 10, the store has 3: only the store counts \(edit-config\)$/m,
+    /^warning: bootstrap\.dcs\.loop_wait is 10, the DCS has 3: only the DCS counts \(edit-config\)$/m,
   )
-  assert.match(stderr, /^warning: bootstrap\.dcs\.postgresql\.parameters\.max_connections is "57", the store has 61: /m)
+  assert.match(stderr, /^warning: bootstrap\.dcs\.postgresql\.parameters\.max_connections is "57", the DCS has 61: /m)
   assert.doesNotMatch(`${stdout}${stderr}`, new RegExp(`${SUPERUSER.password}"|${REPLICATION.password}`))
 })
 
@@ -223,8 +223,8 @@ told('config explain says so when the store does not answer, and goes on with th
   try {
     const { code, stdout, stderr } = await agentCommand(cluster, ['config', 'explain', member.configFile])
     assert.equal(code, 0)
-    assert.match(stdout, /^loop_wait = 3 {4}# the last copy of the store$/m)
-    assert.match(stderr, /^warning: the store does not say what is in force \(.+\)$/m)
+    assert.match(stdout, /^loop_wait = 3 {4}# the last copy of the DCS$/m)
+    assert.match(stderr, /^warning: the DCS does not say what is in force \(.+\)$/m)
   } finally {
     cluster.store.thaw()
   }

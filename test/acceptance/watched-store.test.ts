@@ -33,7 +33,7 @@ story(
     const namesStore = async (): Promise<boolean> => {
       const answer = await leader.rest('GET', '/dashboard/state')
       assert.equal(answer?.status, 200)
-      return JSON.stringify(answer.json).includes('heard nothing from the store')
+      return JSON.stringify(answer.json).includes('heard nothing from the DCS')
     }
     for (let look = 0; look < 6; look += 1) {
       assert.equal(await namesStore(), false)

@@ -101,7 +101,7 @@ told('after a killed host why names the rule, the considered members and the dur
   )
   const { stdout, code } = await ctl(cluster, ['why'])
   assert.equal(code, 0)
-  assert.match(stdout, new RegExp(`${from.name} tells nothing`))
+  assert.match(stdout, new RegExp(`${from.name} gave no journal`))
   assert.match(stdout, /^ {2}Rule: promote-by-acquiring at /m)
 })
 

@@ -4,7 +4,7 @@ import type { FaultName } from './plan.ts'
 
 const NAMED_WITHIN_MS = 5_000
 const SILENT = /has not answered/
-const NO_STORE = /heard nothing from the store/
+const NO_STORE = /heard nothing from the DCS/
 
 /**
  * What a person has to read about the member under a fault. The faults that are left out have no lasting cause: the cluster works

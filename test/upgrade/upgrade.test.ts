@@ -110,7 +110,7 @@ told(
     )
     const refused = await newer.upgrade('switch')
     assert.equal(refused.code, 1)
-    assert.match(refused.stderr, /the definitions of both sides differ/)
+    assert.match(refused.stderr, /the schemas of the two clusters differ/)
     // What the message of PostgreSQL suggests is not enough: the row that was there already is missed.
     const settings = { default_transaction_read_only: 'off', 'matriarch_upgrade.ddl': 'on' }
     const insisting = { ...next.server, settings }

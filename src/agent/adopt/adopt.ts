@@ -98,8 +98,7 @@ function afterwards({ file, agentRuns, hasService, joins }: Facts, restarts: boo
 }
 
 async function confirm(): Promise<boolean> {
-  if (!process.stdin.isTTY)
-    throw new Error('nobody can be asked here: see what it would do by --dry-run, then add --yes')
+  if (!process.stdin.isTTY) throw new Error('there is no terminal to confirm on: review with --dry-run, then add --yes')
   const prompt = createInterface({ input: process.stdin, output: process.stdout })
   try {
     return /^y(es)?$/i.test((await prompt.question('\nGo on? [y/N] ')).trim())

@@ -65,10 +65,10 @@ async function readStore(document: JsonObject): Promise<ClusterView> {
     return await withBudget(systemClock, STORE_MS, never, async (budget) => {
       const started = await store.start(budget.signal)
       if (started.kind !== 'ready')
-        throw new Error(`The store does not answer: ${started.kind === 'fatal' ? started.text : started.reason}`)
+        throw new Error(`The DCS does not answer: ${started.kind === 'fatal' ? started.text : started.reason}`)
       const loaded = await store.load(budget)
       if (loaded.kind === 'done') return loaded.value
-      throw new Error(`The store does not answer: ${loaded.reason}`)
+      throw new Error(`The DCS does not answer: ${loaded.reason}`)
     })
   } finally {
     await store.close()

@@ -120,7 +120,7 @@ const REFUSED: readonly (readonly [string, Facts, RegExp])[] = [
     joining(null, { cluster: { ...CLUSTER, leaderSilence: 'ECONNREFUSED' } }),
     /cannot be reached at 192\.0\.2\.11:5432/,
   ],
-  ['a cluster without a leader', joining(null, { cluster: { ...CLUSTER, leader: null } }), /Nobody leads/],
+  ['a cluster without a leader', joining(null, { cluster: { ...CLUSTER, leader: null } }), /has no leader/],
   [
     'a name that is taken',
     joining(null, { cluster: { ...CLUSTER, members: [{ name: 'db2', host: 'x' }] } }),

@@ -71,13 +71,13 @@ function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): rea
   if (joins && cluster) found.push(...refusalsToJoin(server, cluster, textForm(document['name'] ?? '')))
   const known = cluster?.systemIdentifier ?? null
   if (!joins && server && known !== null && known !== server.systemIdentifier)
-    found.push(`The store has another cluster that is called ${textForm(document['scope'] ?? '')}: choose another name`)
+    found.push(`The DCS has another cluster that is called ${textForm(document['scope'] ?? '')}: choose another name`)
   return found
 }
 
 function refusalsToJoin(server: FoundServer | null, cluster: FoundCluster, name: string): readonly string[] {
   const { systemIdentifier, leader, leaderSilence, members } = cluster
-  if (!leader) return ['Nobody leads the cluster now: see matriarchctl list on a member']
+  if (!leader) return ['The cluster has no leader now: see matriarchctl list on a member']
   const found: string[] = []
   if (leaderSilence !== null)
     found.push(
@@ -175,7 +175,7 @@ function notes(facts: Facts): readonly string[] {
   // Only a run that starts the agent itself, and is not interrupted, knows the old slot when it is free.
   if (server?.isStandby && hadSlots(file.document) && (agentRuns || !hasService))
     found.push(
-      'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, look there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',
+      'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, check there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',
     )
   if (!server || agentRuns || makesRoom(facts)) return found
   if (!server.isStandby && server.standbys.length > 0)

@@ -30,7 +30,7 @@ const REASONS: Readonly<Record<string, string>> = {
   wal_level: 'until then this server cannot have standbys',
   max_wal_senders: 'standbys and backups need them',
   max_replication_slots: 'each standby needs one',
-  wal_log_hints: 'pg_rewind needs it to repair an old primary; without it such a server is copied anew',
+  wal_log_hints: 'pg_rewind needs it to repair an old primary; without it such a server is reinitialized',
   hot_standby: 'standbys answer queries',
 }
 

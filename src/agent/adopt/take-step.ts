@@ -65,7 +65,7 @@ function connectionOf({ connection }: Means): SqlConnection {
   return connection
 }
 
-const HEADER = `# Written by \`matriarch adopt\`. It holds passwords. What is below bootstrap.dcs is in the store by now: change it there,
+const HEADER = `# Written by \`matriarch adopt\`. It holds passwords. What is below bootstrap.dcs is in the DCS by now: change it there,
 # with \`matriarchctl edit-config\`.
 `
 
@@ -90,7 +90,8 @@ async function replaceAsOwner(path: string, text: string, owner: ServerOwner): P
   if (isOwners) return putFile(path, text, 0o600)
   await owner.asRoot(async () => {
     await mkdir(folder, { recursive: true, mode: 0o755 })
-    if (!(await isPrivateFolder(folder))) throw new Error(`Others can change files in ${folder}: choose another place`)
+    if (!(await isPrivateFolder(folder)))
+      throw new Error(`Others can change files in ${folder}: choose another directory`)
     await putFile(path, text, 0o600, owner.ids)
   })
 }

@@ -83,7 +83,7 @@ export async function claimStore(c: Cycle, system: string): Promise<boolean> {
   if ((await (holdsLock(c) ? renewLock(c) : acquireLock(c))) !== 'done') return false
   const write = async (work: (budget: Budget) => Promise<StoreOutcome<unknown>>): Promise<void> => {
     const outcome = await inStore(c, work)
-    if (outcome.kind !== 'done') throw new Error(`the store was not changed: ${outcome.reason}`)
+    if (outcome.kind !== 'done') throw new Error(`the DCS was not changed: ${outcome.reason}`)
   }
   await write((budget) => dcs.writeInitialize(system, { createOnly: false }, budget))
   await write((budget) => dcs.writeStatus(NO_STATUS, budget))

@@ -143,7 +143,7 @@ export class InPlaceUpgrade {
       last = duty.kind
       if (isNew) log.info(`Upgrade in place: ${duty.kind}`)
       const problem = c && (await this.#do(c, duty).then(() => null, errorText))
-      if (ha.problems.report('upgrade_stuck', problem && `the upgrade in place does not go on: ${problem}`))
+      if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
         log.error(`Upgrade in place: ${problem}`)
       const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
       if (isSame) await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['config', 'leader', 'members'])
@@ -192,7 +192,7 @@ export class InPlaceUpgrade {
   ): Promise<void> {
     const { ha, log } = this.#parts
     const change = await work().catch((error: unknown) => {
-      log.error(`The upgrade in place is called off: ${errorText(error)}`)
+      log.error(`The in-place upgrade is aborted: ${errorText(error)}`)
       return () => ({ phase: 'called off', reason: `${ha.name}: ${errorText(error)}` }) as const
     })
     while (!signal.aborted) {

@@ -73,7 +73,7 @@ function openTrees({ ha, config, log, userAgent }: Parts): (scope: string, budge
       },
     } as const
     const selected = selectStore(store, identity, { clock: ha.clock, random: ha.random, log, userAgent })
-    if (selected.kind === 'problems') throw new Error(selected.problems[0]?.message ?? 'no store')
+    if (selected.kind === 'problems') throw new Error(selected.problems[0]?.message ?? 'no DCS')
     const started = await selected.store.start(budget.signal)
     if (started.kind === 'ready') return selected.store
     throw new Error(started.kind === 'fatal' ? started.text : started.reason)

@@ -80,7 +80,7 @@ describe('GET /dashboard/state', () => {
   test('does not take a step of the wall clock for a silent store', async () => {
     const agent = fakeAgent(statusOf({ dcsLastSeen: NOW_S - 600 }), primarySeen())
     const { body } = await ask('GET /dashboard/state', undefined, { agent })
-    assert.doesNotMatch(body, /nothing from the store/)
+    assert.doesNotMatch(body, /nothing from the DCS/)
   })
 
   test('says that there are two primaries only if it is so twice', async () => {

@@ -29,7 +29,7 @@ export const dashboard: Handler = (request, call) => {
 
 async function clusterState(call: Call): Promise<ApiResponse> {
   const document = await call.dashboard.document(call)
-  return document === null ? text(503, 'this member has not read the store yet') : jsonText(200, document)
+  return document === null ? text(503, 'this member has not read the DCS yet') : jsonText(200, document)
 }
 
 /** In the file, a policy allows only the script and the style that are in it. */

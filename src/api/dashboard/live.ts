@@ -18,7 +18,7 @@ export class Viewers {
    * never waits for an old one.
    */
   answer(call: Call): ApiResponse {
-    if (this.#count >= VIEWERS_MAX) return text(503, 'too many look at the same time: ask without live')
+    if (this.#count >= VIEWERS_MAX) return text(503, 'too many live viewers: ask without live')
     return {
       status: 200,
       shape: 'lines',

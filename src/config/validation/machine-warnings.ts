@@ -34,7 +34,7 @@ export async function machineWarnings(local: LocalConfiguration, world: World): 
 }
 
 function readable(file: string): Problem {
-  const message = 'everybody on this machine can read it, with its passwords: chmod 600'
+  const message = 'every user of this host can read it, with its passwords: chmod 600'
   return { severity: 'warning', key: '', message, file, line: null }
 }
 

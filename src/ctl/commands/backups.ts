@@ -38,7 +38,7 @@ async function begin(session: Session, group: Group, work: string): Promise<void
   const leader = members.find(({ name }) => name === lockOwner(group.view))
   const replicas = members.filter(({ name, member }) => name !== leader?.name && member.data.state === 'running')
   const target = (work === 'test' ? replicas.sort((a, b) => (a.name < b.name ? -1 : 1))[0] : null) ?? leader
-  if (!target) throw new CtlError('Nobody leads the cluster: see matriarchctl list')
+  if (!target) throw new CtlError('The cluster has no leader: see matriarchctl list')
   const answer = await callMember(session, target, {
     method: 'POST',
     endpoint: 'backups',
@@ -60,7 +60,7 @@ export async function readReport(session: Session, group: Group): Promise<JsonOb
     if (typeof answer !== 'string') return answer
     refusal = `${target.name}: ${answer}`
   }
-  throw new CtlError(`Nobody tells of backups (${refusal})`)
+  throw new CtlError(`No member reports backups (${refusal})`)
 }
 
 async function ask(session: Session, target: Target): Promise<JsonObject | string> {

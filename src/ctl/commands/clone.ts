@@ -17,18 +17,18 @@ const DAY_MS = 86_400_000
 export default defineCommand({
   description:
     'Makes a copy of the cluster on this host from its backups, as it was at a moment, and starts it. The cluster does not notice: the copy ' +
-    'belongs to nobody, follows nobody and archives nothing. Run it as the user of the server.',
+    'belongs to no cluster, does not replicate and archives nothing. Run it as the user of the server.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
     into: text('--into', 'Data directory of the copy; it is empty or does not exist', 'PATH'),
     at: text(
       '--at',
-      "The moment, with its time zone: '2026-12-17 17:21:30+00'. Without it: as new as possible",
+      "The recovery target time, with its time zone: '2026-12-17 17:21:30+00'. Without it: as new as possible",
       'TIME',
     ),
     port: withDefault(integer('--port', 'Port of the copy, on 127.0.0.1 (default 5499)'), 5499),
-    stanza: text('--stanza', 'Name in the repository of pgBackRest: no store is needed then'),
-    tool: choice('--tool', BACKUP_TOOLS, 'What has made the backups: no store is needed then'),
+    stanza: text('--stanza', 'Name in the repository of pgBackRest: no DCS is needed then'),
+    tool: choice('--tool', BACKUP_TOOLS, 'The tool that made the backups: no DCS is needed then'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
   async run(session, args, { into, at, port, stanza, tool, binDir }) {
@@ -38,7 +38,7 @@ export default defineCommand({
       throw new CtlError(`--into ${into}: expected a path that begins with /`)
     if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
     if (config.member && `${resolve(into)}/`.startsWith(`${resolve(config.member.dataDir)}/`))
-      throw new CtlError(`--into ${into}: expected a place outside of the data directory of ${config.member.name}`)
+      throw new CtlError(`--into ${into}: expected a path outside the data directory of ${config.member.name}`)
     if (port < 1 || port > 65535) throw new CtlError(`--port ${port}: expected a number from 1 to 65535`)
     const cluster = clusterName(session, args.cluster)
     const origin = await findOrigin(

@@ -20,7 +20,7 @@ interface ChangeOptions {
 
 /** Spec ctl.md 8.8. */
 export default defineCommand({
-  description: 'Change the configuration of a cluster in the store.',
+  description: 'Change the dynamic configuration of a cluster in the DCS.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
     group: integer('--group', 'Citus group'),

@@ -12,11 +12,11 @@ import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
 /** The way from Patroni and back, one member at a time. */
 export default defineCommand({
   description:
-    'Say what the next step is from Patroni to Matriarch or back: who runs each member, in what they differ, what has to be mended first. Changes nothing without --step.',
+    "Show the next step of a migration from Patroni to Matriarch or back: each member's agent, their differences, and blocking issues. Changes nothing without --step.",
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
     group: integer('--group', 'Citus group'),
-    to: withDefault(choice('--to', DESTINATIONS, 'Who is to run the members in the end'), 'matriarch'),
+    to: withDefault(choice('--to', DESTINATIONS, 'The agent to migrate to'), 'matriarch'),
     step: flag('--step', 'Take the step: pause, wait until you have exchanged the agent, resume'),
     force: flag('--force', 'Do not ask for confirmation at any point'),
   },

@@ -53,7 +53,7 @@ function showStatus({ terminal }: Session, status: RaftStatus): void {
     String(match ?? own(address) ?? 'unknown'),
   ])
   terminal.write(prettyTable(columns, rows, ` Raft group, term ${status.term} `))
-  terminal.write(`Told by ${status.self} (${status.role}): entry ${status.committed} is committed, `)
+  terminal.write(`Reported by ${status.self} (${status.role}): entry ${status.committed} is committed, `)
   terminal.write(`${status.logLength} entries in the log\n`)
   if (status.leader === null) terminal.write('No member leads the group\n')
 }

@@ -25,7 +25,7 @@ function tagsOf({ tags }: JsonObject): JsonObject {
 
 /** Spec ctl.md 8.12. */
 export default defineCommand({
-  description: 'Build replicas anew from a copy of the database.',
+  description: 'Reinitialize replicas from a new base backup.',
   arguments: { cluster: required('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
   options: {
     group: integer('--group', 'Citus group'),

@@ -9,7 +9,7 @@ import { askText } from '../term/prompts.ts'
 
 /** Spec ctl.md 8.16. */
 export default defineCommand({
-  description: 'Remove everything about a cluster from the store. Running members write their part again.',
+  description: 'Remove everything about a cluster from the DCS. Running members write their part again.',
   arguments: { cluster: required('CLUSTER_NAME') },
   options: {
     group: integer('--group', 'Citus group'),

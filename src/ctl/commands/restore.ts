@@ -25,11 +25,11 @@ const POLL_MS = 1000
 
 export default defineCommand({
   description:
-    'Takes the whole cluster back to a moment. Run it on the host of the leader, as the user of the server. The restored data are made and ' +
-    'started beside those of the leader while clients go on; only then it asks, and exchanges them. What they replace is kept.',
+    "Point-in-time recovery (PITR) of the whole cluster. Run it on the leader's host, as the server's user. The backup is restored and " +
+    'started beside the leader while clients continue; after confirmation the data directories are swapped. The replaced one is kept.',
   arguments: { cluster: required('CLUSTER_NAME') },
   options: {
-    at: text('--at', "The moment, with its time zone: '2026-12-17 17:21:30+00'", 'TIME'),
+    at: text('--at', "The recovery target time, with its time zone: '2026-12-17 17:21:30+00'", 'TIME'),
     force: flag('--force', 'Do not ask for confirmation at any point'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
@@ -67,7 +67,7 @@ function localLeader({ config }: Session, group: Group): { readonly own: LocalMe
   const member = group.view.members.find(({ name }) => name === leader)
   if (!member)
     throw new CtlError(
-      'Nobody leads the cluster: see matriarchctl list. Without a leader docs/backups.md says how to restore',
+      'The cluster has no leader: see matriarchctl list. Without a leader docs/backups.md says how to restore',
     )
   if (config.member?.name !== leader)
     throw new CtlError(`Run this on the host of the leader, ${leader}, with the configuration file of its agent`)

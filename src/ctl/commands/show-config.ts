@@ -5,7 +5,7 @@ import { yamlText } from '../table/format.ts'
 
 /** Spec ctl.md 8.7. */
 export default defineCommand({
-  description: 'Show the configuration of a cluster as the store has it.',
+  description: 'Show the dynamic configuration of a cluster in the DCS.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: { group: integer('--group', 'Citus group') },
   async run(session, args, options) {

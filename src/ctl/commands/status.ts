@@ -23,7 +23,7 @@ const STORY_LIMIT_MS = 2_000
 /** The first screen for somebody who was paged. */
 export default defineCommand({
   description:
-    'Tell whether clients can write, what is to be done, who could take over, and what happened last. Works while the store is away. Exit code: 0 all is well, 1 clients can write and something is to be done, 2 clients cannot write, 3 not known.',
+    'Show whether clients can write, open problems, failover candidates and the last incident. Works during a DCS outage. Exit code: 0 healthy, 1 writable with problems, 2 not writable, 3 unknown.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
     group: integer('--group', 'Citus group'),

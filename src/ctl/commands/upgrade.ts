@@ -40,32 +40,32 @@ const ACTIONS = [
 
 export default defineCommand({
   description:
-    'Moves a cluster to a new major version of PostgreSQL, and back. check reads only, and ends with 3 if an issue blocks the upgrade; ' +
-    'rehearse upgrades a full copy and throws it away. prepare has a cluster of the new version follow this one, member writes the configuration ' +
-    'of its members, and their agents run copy. status says how far it is. verify compares the rows of both clusters and checks their indexes, and ends with 3 unless all is in order. ' +
-    'switch lets clients wait for a moment and go on at the new version, ' +
-    'back takes them back with all that they have written. finish and abort end the upgrade on the one side or the other. ' +
+    'Upgrades a cluster to a new PostgreSQL major version, with rollback. check reads only, and ends with 3 if an issue blocks the upgrade; ' +
+    'rehearse upgrades a full copy and discards it. prepare sets up logical replication to a cluster of the new version, member writes the configuration ' +
+    'of its members, and their agents run copy. status shows the progress. verify compares the rows of both clusters and checks their indexes, and ends with 3 unless they pass. ' +
+    'switch is the cutover: it pauses clients briefly and moves them to the new version, ' +
+    'back is the rollback, and keeps their writes. finish ends the upgrade on the new cluster, abort on the old one. ' +
     'in-place needs no second cluster: clients wait while the leader converts its data, and one replica keeps the old data until finish; back then loses what was written since.',
   arguments: { action: word(ACTIONS), cluster: optional('CLUSTER_NAME') },
   options: {
     to: integer('--to', 'The new major version, such as 17'),
-    binDir: text('--bin-dir', 'Where the programs of the new version are', 'PATH'),
-    oldBinDir: text('--old-bin-dir', 'Where the programs of the old version are (copy)', 'PATH'),
-    into: text('--into', 'Spare folder of the rehearsal, with room for all data; empty or missing', 'PATH'),
+    binDir: text('--bin-dir', 'Directory of the binaries of the new version', 'PATH'),
+    oldBinDir: text('--old-bin-dir', 'Directory of the binaries of the old version (copy)', 'PATH'),
+    into: text('--into', 'Scratch directory of the rehearsal, with space for all data; empty or missing', 'PATH'),
     file: text('--file', 'The configuration file that member writes', 'PATH'),
     dataDir: text('--data-dir', 'Data directory of the new member (default: beside the old one)', 'PATH'),
     port: integer('--port', 'Port of PostgreSQL of the new member (default: the next one)'),
     restPort: integer('--rest-port', 'Port of its REST server (default: the next one)'),
-    inPlace: flag('--in-place', 'check and rehearse judge for an upgrade in place'),
+    inPlace: flag('--in-place', 'Run check or rehearse for an in-place upgrade'),
     keep: text('--keep', 'The replica that keeps the old data (in-place; default: the last by name)', 'NAME'),
     force: flag('--force', 'Do not ask for confirmation; switch and back end transactions that stay open'),
     afterSwitchover: flag(
       '--after-switchover',
-      'A new leader of either side came by a planned switchover: no rows are missing',
+      'A new leader of either cluster came by a planned switchover: no rows are missing',
     ),
     acceptDifferences: flag(
       '--accept-differences',
-      'switch, back and finish go on although rows or definitions of the clusters differ',
+      'switch, back and finish continue although rows or schemas of the clusters differ',
     ),
     limit: withDefault(
       float(
@@ -154,7 +154,7 @@ interface CheckOptions {
 
 async function check(session: Session, cluster: string, { isRehearsal, ...options }: CheckOptions): Promise<void> {
   const into = isRehearsal
-    ? path(options.into, 'rehearse needs --into PATH, a spare folder with room for all data')
+    ? path(options.into, 'rehearse needs --into PATH, a scratch directory with space for all data')
     : null
   const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
   const server = leaderServer(session, cluster, group)

@@ -19,12 +19,12 @@ const OTHERS_MAX = 5
 /** What happened and why, told from the journals of all members. */
 export default defineCommand({
   description:
-    'Tell why the last failover, switchover, demotion, refusal or restart happened: what was seen, which rule decided, who else was considered, how long it took.',
+    'Explain the last failover, switchover, demotion, refusal or restart: the observations, the deciding rule, the other candidates and the duration.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
     group: integer('--group', 'Citus group'),
     json: flag('--json', 'Print a JSON document'),
-    since: text('--since', 'Tell everything since then: a time with its zone, or 30m, 2h, 7d ago'),
+    since: text('--since', 'Show all incidents since then: a time with its zone, or 30m, 2h, 7d ago'),
   },
   async run(session, args, { group, json, since }) {
     const { terminal, clock } = session
@@ -42,7 +42,7 @@ export default defineCommand({
       .filter((member) => !now.members.some((one) => one.name === member))
       .map((member) => ({
         member,
-        reason: 'it is not in the store now, so its agent does not run or does not reach the store',
+        reason: 'it is not in the DCS now, so its agent does not run or does not reach the DCS',
       }))
     const silent = [...unanswered, ...gone]
     if (json) {
@@ -56,7 +56,7 @@ export default defineCommand({
     }
     terminal.write(`Now: ${now.words}\n${trouble}`)
     for (const { member, reason } of now.saysWhoIsSilent ? [] : silent)
-      terminal.write(`${member} tells nothing: ${reason}\n`)
+      terminal.write(`${member} gave no journal: ${reason}\n`)
     if (unanswered.some(({ member, answers }) => member === now.leader && !answers))
       terminal.write(
         `${now.leader} is the leader, and its agent does not answer. If it is gone, another member takes over when its lease ends.\n`,
@@ -66,7 +66,7 @@ export default defineCommand({
     const others = sinceMs === null ? found.filter((one) => one !== main).slice(-OTHERS_MAX) : []
     if (others.length > 0)
       terminal.write(
-        `\nAlso (--since tells more):\n${others
+        `\nAlso (--since shows more):\n${others
           .toReversed()
           .map((one) => `  ${storyTitle(one)}\n`)
           .join('')}`,

@@ -21,9 +21,7 @@ export function clusterNames(session: Session, given: readonly string[]): () => 
     const own = config.scope === null ? [] : [config.scope]
     known = [...new Set([...(found ?? known), ...own])]
     if (known.length === 0)
-      throw new CtlError(
-        `${stores.description} does not tell which clusters it has: name them, matriarchctl dashboard A B`,
-      )
+      throw new CtlError(`${stores.description} cannot list its clusters: name them, matriarchctl dashboard A B`)
     return known
   }
 }

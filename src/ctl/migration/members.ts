@@ -34,7 +34,7 @@ export async function migratingMembers(session: Session, group: Group): Promise<
   )
   return group.view.members
     .map(({ name, data }, i): MigratingMember => {
-      const answer = answers[i] ?? 'nobody was asked'
+      const answer = answers[i] ?? 'no member was asked'
       const row = group.rows.find((one) => one.name === name)
       const said = typeof answer === 'string' ? {} : answer
       const { server_version: server, postmaster_start_time: started } = said

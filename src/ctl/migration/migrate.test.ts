@@ -25,7 +25,7 @@ function world(of: Keys): TestWorld {
 
 test('the order: one replica, the primary, the others; and back the primary last', async () => {
   for (const [to, versions, next] of [
-    ['matriarch', [PATRONI, PATRONI, PATRONI], /^Next: Matriarch for db2 \(a replica is the place to try/m],
+    ['matriarch', [PATRONI, PATRONI, PATRONI], /^Next: Matriarch for db2 \(try the agent on a replica first/m],
     ['matriarch', [PATRONI, OURS, PATRONI], /^Next: Matriarch for db1 \(the primary: from then on its lease guard/m],
     ['matriarch', [OURS, OURS, PATRONI], /^Next: Matriarch for db3 \(the primary is guarded already\)/m],
     ['matriarch', [OURS, OURS, OURS], /^All members are run by Matriarch\./m],
@@ -56,15 +56,15 @@ test('what is not safe or not understood is told, and no step is named', async (
   const all = [PATRONI, PATRONI, PATRONI]
   const cases: readonly (readonly [Keys, RegExp])[] = [
     [keys([PATRONI, '3.3.2', PATRONI]), /- db2: Patroni 3\.3\.2 is too old to be beside Matriarch: update it/],
-    [keys([PATRONI, 'four', PATRONI]), /- db2: its key in the store says version "four": who runs it is not known/],
-    [keys(all, { 'members/db2': 'nonsense' }), /- db2: its key in the store says no version of its agent/],
+    [keys([PATRONI, 'four', PATRONI]), /- db2: its key in the DCS says version "four": who runs it is not known/],
+    [keys(all, { 'members/db2': 'nonsense' }), /- db2: its key in the DCS says no version of its agent/],
     [
       keys(all, { 'members/db2': memberKey('10.20.0.12', { state: 'starting', replication_state: '' }) }),
       /db2: it is starting, not streaming/,
     ],
     [keys(all, { config: { ttl: 5, loop_wait: 1, retry_timeout: 1 } }), /- ttl is 5: Patroni uses 20 at least/],
     [keys(all, { failover: { leader: 'db1', member: 'db2' } }), /- A switchover or failover was asked for/],
-    [keys(all, { leader: '' }), /- Nobody leads the cluster/],
+    [keys(all, { leader: '' }), /- The cluster has no leader/],
   ]
   for (const [found, fault] of cases) {
     const { out } = await world(found).run('migrate', '--step', '--force')

@@ -68,8 +68,7 @@ function stepInPlace(facts: MigrationFacts, to: Destination): NextStep {
     return leader ? { kind: 'exchange', member: leader, because: 'it is the last one' } : { kind: 'done' }
   }
   const isTried = facts.members.some(({ kind }) => kind === to)
-  if (replica && !isTried)
-    return { kind: 'exchange', member: replica, because: 'a replica is the place to try the agent' }
+  if (replica && !isTried) return { kind: 'exchange', member: replica, because: 'try the agent on a replica first' }
   if (leader) {
     const because = 'the primary: from then on its lease guard ends it before another member takes over'
     return { kind: 'exchange', member: leader, because }
@@ -80,7 +79,7 @@ function stepInPlace(facts: MigrationFacts, to: Destination): NextStep {
 /** What speaks against exchanging an agent now. Nothing is decided on what is not understood. */
 export function faultsIn({ members, isPaused, ttl, isMoving }: MigrationFacts, to: Destination): string[] {
   const faults = members.flatMap((member) => faultsOf(member, isPaused))
-  if (!members.some(({ isLeader }) => isLeader)) faults.unshift('Nobody leads the cluster')
+  if (!members.some(({ isLeader }) => isLeader)) faults.unshift('The cluster has no leader')
   if (isMoving) faults.push('A switchover or failover was asked for and has not happened yet')
   const usesPatroni = to === 'patroni' || members.some(({ kind }) => kind === 'patroni')
   if (usesPatroni && ttl < MINIMUM_TIMING.ttl)
@@ -93,7 +92,7 @@ export function faultsIn({ members, isPaused, ttl, isMoving }: MigrationFacts, t
 function faultsOf({ name, kind, version, silence, state, isLeader }: MigratingMember, isPaused: boolean): string[] {
   if (kind === 'unknown')
     return [
-      `${name}: its key in the store says ${version === null ? 'no version of its agent' : `version ${JSON.stringify(version.slice(0, 40))}`}: who runs it is not known`,
+      `${name}: its key in the DCS says ${version === null ? 'no version of its agent' : `version ${JSON.stringify(version.slice(0, 40))}`}: who runs it is not known`,
     ]
   if (silence !== null)
     return [`${name}: its agent does not answer (${silence})${isPaused ? '. Start it before you resume' : ''}`]

@@ -54,7 +54,7 @@ export function stepText({ program }: Session, place: Place, step: NextStep, to:
     case 'mend':
       return `Not now. First:\n${step.faults.map((fault) => `  - ${fault}\n`).join('')}`
     case 'resume':
-      return `The cluster is paused, and every agent that the store knows answers. If none is missing above: ${program} resume --wait ${cluster}\n`
+      return `The cluster is paused, and every agent that the DCS knows answers. If none is missing above: ${program} resume --wait ${cluster}\n`
     case 'switchover':
       return `Next: ${program} switchover ${cluster} --leader ${step.from} --candidate ${step.to}\nOn Kubernetes the lock belongs to one pod, and PostgreSQL ends with it: the primary moves to a member that ${TITLES[to]} runs already.\n`
     case 'exchange':

@@ -83,7 +83,7 @@ async function exchanged(
     // To end here would leave the cluster paused while its operator is busy on another host.
     const snapshot = await readSnapshot(session, cluster, group).catch((error: unknown) => {
       if (!(error instanceof StoreAway)) throw error
-      line.show('the store does not answer')
+      line.show('the DCS does not answer')
       return null
     })
     if (snapshot === null) continue

@@ -35,10 +35,10 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
           '',
           `LAST  ${storyTitle(last)}`,
           ...wrapped(reasonWords(last), '      '),
-          '      (matriarchctl why tells the whole story)',
+          '      (matriarchctl why explains it)',
         ]
       : []),
-    `Seen by ${state.teller}; it heard the store ${spanText(state.storeHeardMsAgo)} ago.`,
+    `Seen by ${state.teller}; last DCS contact ${spanText(state.storeHeardMsAgo)} ago.`,
   ].join('\n')}\n`
 }
 

@@ -56,7 +56,7 @@ Member  Role     State      TL  Received  Replayed  Could take over
 db1     leader   running    4   all       -1.2 MB
 db2     replica  streaming  4   all       -1.2 MB   yes
 If db1 were lost now: db2 takes over.
-Seen by db1; it heard the store 0 s ago.
+Seen by db1; last DCS contact 0 s ago.
 `,
   )
 })

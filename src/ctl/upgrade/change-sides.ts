@@ -41,7 +41,7 @@ export async function changeSides(
   }
   await withSides(session, scope, record, async (sides) => {
     terminal.write(`${lastVerificationText(scope, await lastVerification([sides.old.server, sides.new.server]))}\n`)
-    await withProgress(session, 'Waiting for the other side', READY_MS, async () => {
+    await withProgress(session, 'Waiting for the other cluster', READY_MS, async () => {
       const deadline = later(clock.now(), READY_MS)
       for (;;) {
         const obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), waivers)
@@ -64,7 +64,7 @@ export async function changeSides(
     const routers = await sides[record.clients].routers()
     const stored = await recordOf(session, scope)
     if (stored?.record.step !== record.step)
-      throw new CtlError('Somebody else has changed the upgrade meanwhile: try again')
+      throw new CtlError('Another client has changed the upgrade meanwhile: try again')
     const tree = await openTree(session, scope)
     const moved = await moveClients({ clock, tree, sides, limitMs, endsTransactions, signal }, stored)
     if (moved.kind === 'called off')
@@ -78,8 +78,10 @@ export async function changeSides(
         `${name} is open, but clients may not reach it. ${problem}. See the log of each router, or return: matriarchctl upgrade ${to === 'new' ? 'back' : 'switch'} ${scope}`,
       )
     if (sides[to].group.view.members.length < sides[record.clients].group.view.members.length)
-      session.log.warning(`${name} has fewer members than the side that clients have left: matriarchctl list ${name}`)
-    if (routers.length === 0) session.log.warning(`There is no router: lead your clients to ${name} yourself`)
+      session.log.warning(
+        `${name} has fewer members than the cluster that clients have left: matriarchctl list ${name}`,
+      )
+    if (routers.length === 0) session.log.warning(`There is no router: point your clients at ${name} yourself`)
     terminal.write(`Success: clients are on ${name}. They waited for ${Math.round(moved.heldMs)} ms\n`)
   })
 }

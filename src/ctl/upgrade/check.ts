@@ -75,9 +75,9 @@ export function checkText(cluster: string, { source, target, findings }: Checked
   const differs = findings.filter(({ weight }) => weight === 'differs')
   const verdict =
     stops.length === 0
-      ? 'Nothing stands in the way.'
+      ? 'No issue blocks the upgrade.'
       : `${stops.length} ${stops.length === 1 ? 'issue blocks' : 'issues block'} the upgrade.`
-  return `${head}${part('Stands in the way', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Will be different', differs)}\n${verdict}\n`
+  return `${head}${part('Blocking issues', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Warnings', differs)}\n${verdict}\n`
 }
 
 function part(title: string, findings: readonly Finding[]): string {

@@ -30,7 +30,7 @@ export async function finish(session: Session, scope: string, acceptsDifferences
   const databases = Object.keys(record.slots)
   // The old cluster may be gone already.
   await withSide(session, scope, ({ server }) => unsubscribe(server, databases)).catch((error: unknown) =>
-    session.log.warning(`${scope} could not be told: ${messageOf(error)}`),
+    session.log.warning(`${scope} could not be notified: ${messageOf(error)}`),
   )
   session.terminal.write(
     `Success: ${record.peer} does not depend on ${scope} any more. Clients cannot write to ${scope}; its data are still there.\n` +

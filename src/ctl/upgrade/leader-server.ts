@@ -77,7 +77,7 @@ export class LeaderServer implements Server {
  */
 export function leaderServer(session: Session, cluster: string, { view }: Group): LeaderServer {
   const leader = memberNamed(view, lockOwner(view))
-  if (!leader) throw new CtlError(`Nobody leads ${cluster}: see matriarchctl list ${cluster}`)
+  if (!leader) throw new CtlError(`${cluster} has no leader: see matriarchctl list ${cluster}`)
   const { host, port } = memberAddress(leader)
   if (host === null || port === null) throw new CtlError(`${leader.name} does not say where its server is`)
   const { member } = session.config

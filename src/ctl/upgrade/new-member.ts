@@ -92,7 +92,7 @@ export async function copyCluster(
   try {
     // A copy moves the slots on: a cluster that follows already would miss what lies between.
     if (record.isFinished || (await unsubscribed(server, record.slots)).length < Object.keys(record.slots).length)
-      throw new CtlError(`${record.peer} was copied already. To begin anew: matriarchctl upgrade abort ${pointer.of}`)
+      throw new CtlError(`${record.peer} was copied already. To start over: matriarchctl upgrade abort ${pointer.of}`)
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
     const here = await collationVersion(signal)

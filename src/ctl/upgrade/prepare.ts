@@ -81,7 +81,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     for (const side of [old, next]) {
       await exemptFromTimeout(side.server)
       const problem = await side.follow()
-      if (problem !== null) throw new CtlError(`${side.scope} does not do what the store says: ${problem}`)
+      if (problem !== null) throw new CtlError(`${side.scope} does not do what the DCS says: ${problem}`)
     }
   })
   terminal.write(`Success: ${record.peer} follows ${scope}. matriarchctl upgrade status ${scope} says how far it is\n`)
@@ -97,10 +97,10 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   if (!view.config) throw new CtlError(`${scope} has no dynamic configuration`)
   const earlier = parseUpgradePointer(view.config.document['upgrade'])
   if (earlier?.finishedAt === null)
-    throw new CtlError(`${scope} is the new side of another upgrade: matriarchctl upgrade status ${earlier.of}`)
+    throw new CtlError(`${scope} is the target of another upgrade: matriarchctl upgrade status ${earlier.of}`)
   const inPlace = inPlaceRecordOf(view.config.document)
   if (inPlace && !isOver(inPlace))
-    throw new CtlError(`An upgrade in place is not finished: matriarchctl upgrade status ${scope}`)
+    throw new CtlError(`An in-place upgrade is not finished: matriarchctl upgrade status ${scope}`)
   const server = leaderServer(session, scope, group)
   const checked: Checked = await checkUpgrade(session, server, options).finally(() => server.close())
   session.terminal.write(checkText(scope, checked))
@@ -136,7 +136,7 @@ async function connect(session: Session, record: UpgradeRecord, old: ClusterSide
   const isFresh = (await unsubscribed(next.server, record.slots)).length > 0
   if (isFresh && moved.length > 0)
     throw new CtlError(
-      `The copy is too old for the slots of ${moved.join(', ')}: make the first member of ${next.scope} anew`,
+      `The copy is too old for the slots of ${moved.join(', ')}: recreate the first member of ${next.scope}`,
     )
   const missing = await missingSlots(next.server, record.slots)
   if (missing.length > 0)

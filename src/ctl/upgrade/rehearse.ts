@@ -75,7 +75,8 @@ export async function rehearse(
 ): Promise<void> {
   const { terminal, clock, signal } = session
   if (process.geteuid?.() === 0) throw new CtlError('Run this as the user of the server (sudo -u postgres ...)')
-  if (!(await isFree(into))) throw new CtlError(`${into} is not empty: name a folder that is empty or does not exist`)
+  if (!(await isFree(into)))
+    throw new CtlError(`${into} is not empty: name a directory that is empty or does not exist`)
   const bytes = checked.source.databases.reduce((sum, database) => sum + database.bytes, 0)
   const obstacle = await roomObstacle({ bytes }, into)
   if (obstacle !== null) throw new CtlError(obstacle)
@@ -86,7 +87,7 @@ export async function rehearse(
     session.config.member?.binDir ?? null,
   )
   await makeFolder(into).catch((error: unknown) => {
-    throw new CtlError(`--into needs a folder that this user can make: ${messageOf(error)}`)
+    throw new CtlError(`--into needs a directory that this user can create: ${messageOf(error)}`)
   })
   const from = copySource(session, group)
   terminal.write(

@@ -17,7 +17,7 @@ import type { ClusterSide } from './sides.ts'
 
 const LINES_MAX = 10
 const LOST_SLOT =
-  'A replication slot was lost, so the other side lacks rows for good. End the upgrade where the clients are'
+  'A replication slot was lost, so the other cluster lacks rows permanently. End the upgrade where the clients are'
 /** Clients would wait while the other side applies this. */
 const LAG_MAX_BYTES = 4_000_000
 
@@ -86,7 +86,7 @@ export async function localWriteTexts(
 }
 
 export function pathFunctionText(database: string, { name, schemas }: PathFunction): string {
-  return `${database}: ${name} needs search_path, and replication runs without it. On both sides: BEGIN READ WRITE; SET LOCAL ${DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`
+  return `${database}: ${name} needs search_path, and replication runs without it. On both clusters: BEGIN READ WRITE; SET LOCAL ${DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`
 }
 
 export const KNOWN_DIFFERENCE =
@@ -99,19 +99,17 @@ export function obstaclesOf(
 ): readonly Obstacle[] {
   const idle = known.filter(({ isActive }) => !isActive).map(({ database }) => database)
   const unequal = [
-    ...differences.map(({ database }) => `${database ?? 'roles'}: the definitions of both sides differ`),
+    ...differences.map(({ database }) => `${database ?? 'roles'}: the schemas of the two clusters differ`),
     ...doubts,
     ...(hasDifference(verification) ? [KNOWN_DIFFERENCE] : []),
   ]
   return [
     ...(record.isMoving ? [{ text: 'a move is under way', passes: true }] : []),
     ...(record.isFinished ? [{ text: 'the upgrade is finished', passes: false }] : []),
-    ...(idle.length > 0
-      ? [{ text: `${idle.join(', ')}: the other side does not follow at the moment`, passes: true }]
-      : []),
+    ...(idle.length > 0 ? [{ text: `${idle.join(', ')}: the other cluster is not replicating`, passes: true }] : []),
     ...known
       .filter(({ isActive, lagBytes }) => isActive && (lagBytes ?? 0) > LAG_MAX_BYTES)
-      .map(({ database }) => ({ text: `${database}: the other side is too far behind`, passes: true })),
+      .map(({ database }) => ({ text: `${database}: the replication lag is too high`, passes: true })),
     ...(hasLostSlot(known) ? [{ text: LOST_SLOT, passes: false }] : []),
     ...strandedRouters.map((router) => ({ text: strandedText(router), passes: true })),
     ...(acceptsDifferences ? [] : unequal).map((text) => ({ text, passes: false })),
@@ -127,7 +125,7 @@ function hasLostSlot(known: readonly Follower[]): boolean {
 }
 
 function strandedText(router: string): string {
-  return `the router ${router} does not reach the REST port of the other side's leader`
+  return `the router ${router} does not reach the REST port of the other cluster's leader`
 }
 
 export function statusText(scope: string, status: UpgradeStatus): string {
@@ -162,7 +160,7 @@ export function statusText(scope: string, status: UpgradeStatus): string {
 /** @param at the cluster that has the clients */
 export function differenceLines(differences: readonly Differences[], at: string, other: string): readonly string[] {
   return differences.flatMap(({ database, onlyThere, onlyHere }) => [
-    `  ${database ?? 'roles and databases'}: the sides differ`,
+    `  ${database ?? 'roles and databases'}: the schemas differ`,
     ...shown(`only on ${at}`, onlyThere),
     ...shown(`only on ${other}`, onlyHere),
   ])

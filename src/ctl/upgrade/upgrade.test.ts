@@ -35,7 +35,7 @@ test('upgrade check asks the primary, names what stands in the way, and ends wit
   const { code, out } = await world.run('upgrade', 'check', '--to', '99')
   assert.equal(code, 3)
   assert.deepEqual(asked, ['postgres@10.20.0.11/postgres', 'postgres@10.20.0.11/shop'])
-  assert.match(out, /^orders: PostgreSQL 15.20 to 99, 23 GB in shop\n\nStands in the way:\n/)
+  assert.match(out, /^orders: PostgreSQL 15.20 to 99, 23 GB in shop\n\nBlocking issues:\n/)
   assert.match(out, / {2}- PostgreSQL 99 is not installed on this host: /)
   assert.match(out, / {2}- shop: 1 table has .*\n {6}ALTER TABLE public.log REPLICA IDENTITY FULL;\n/)
   assert.match(out, /\n2 issues block the upgrade.\n$/)
@@ -45,7 +45,7 @@ test('upgrade says what it needs: a version, a leader, a server that answers', a
   const world = testWorld({ orders: ORDERS, idle: {} })
   const error = async (...argv: string[]) => (await world.run('upgrade', 'check', ...argv)).err
   assert.match(await error(), /Missing option '--to'/)
-  assert.match(await error('idle', '--to', '17'), /Nobody leads idle: see matriarchctl list idle/)
+  assert.match(await error('idle', '--to', '17'), /idle has no leader: see matriarchctl list idle/)
   assert.match(
     await error('--to', '17'),
     /The primary cannot be asked: 10.20.0.11:5432, database postgres: connect ECONN/,

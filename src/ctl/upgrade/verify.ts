@@ -61,7 +61,7 @@ export async function verify(session: Session, scope: string, limitMs: number): 
     const result = await verifyData(session, record, sides, limitMs)
     const isFine = areAlike && hasPassed(result)
     session.terminal.write(
-      `${isFine ? 'Success' : 'Failed'}: ${areAlike ? '' : 'see the definitions above; '}${verificationText(result)}\n`,
+      `${isFine ? 'Success' : 'Failed'}: ${areAlike ? '' : 'see the schema differences above; '}${verificationText(result)}\n`,
     )
     return isFine
   })

@@ -17,7 +17,7 @@ test('why reads a long journal on where the answer before ended, and tells what 
   }
   const { code, out } = await world.run('why', 'orders', '--since', '2030-05-01T08:00:00Z')
   assert.equal(code, 0)
-  assert.equal(out.includes('tells nothing'), false)
+  assert.equal(out.includes('gave no journal'), false)
   const queries = new Set(world.sent.map(({ url }) => new URL(url).searchParams.get('before')))
   assert.deepEqual([...queries], [null, '9', '7'])
 })

@@ -58,7 +58,7 @@ export function assemble(
 
   const source = new PrefixSource({ ...common, gateway, prefix, consistency: () => current.options.consistency })
   const mirror = new Mirror(source, { ...common, store: 'consul', notify: (event) => notify.listener(event) })
-  gateway.failedHard = () => mirror.drop('the store does not answer')
+  gateway.failedHard = () => mirror.drop('the DCS does not answer')
   const session = new OwnSession({
     ...common,
     gateway,

@@ -52,7 +52,7 @@ export function assemble(
       : new Mirror(source, { ...common, store: 'etcd', notify: (event) => notify.listener(event) })
   gateway.movedOn = () => mirror?.drop('another server is in use')
   gateway.failedHard = () => {
-    mirror?.drop('the store does not answer')
+    mirror?.drop('the DCS does not answer')
     servers.refresh(true)
   }
   return { prefix, clock, log, timing, gateway, servers, source, mirror, notify, closing }

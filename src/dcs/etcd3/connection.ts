@@ -104,7 +104,7 @@ export class Connection {
 
   /** Every server there is reports a lower term: they were restored from a backup, and it is we who are behind. */
   forgetTerm(): void {
-    this.#log.warning('All etcd servers have a lower term than before: the store was restored or replaced')
+    this.#log.warning('All etcd servers have a lower term than before: the DCS was restored or replaced')
     this.#terms.forget()
     this.token = null
     this.replaced()

@@ -90,7 +90,7 @@ export class OwnLease {
         }
         break
     }
-    this.#log.info('The lease has expired in the store, asking for a new one')
+    this.#log.info('The lease has expired in the DCS, asking for a new one')
     this.forget(held.id)
     return this.#grantOnce(budget)
   }

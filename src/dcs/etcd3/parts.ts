@@ -97,7 +97,7 @@ export function assemble(
   }
   const mirror = new Mirror(source, { ...watching, store: 'etcd', notify: (event) => notify.listener(event) })
   topology.changed = () => mirror.drop('another server is in use')
-  gateway.failedHard = () => mirror.drop('the store does not answer')
+  gateway.failedHard = () => mirror.drop('the DCS does not answer')
   connection.heard = (header) => mirror.heard(header.revision)
   connection.replaced = () => mirror.forget()
   const lease = new OwnLease(gateway, clock, log, identity.timing)

@@ -42,7 +42,7 @@ export class OwnPod {
     const missing = Object.entries(places.labels).filter(([label, value]) => pod.labels[label] !== value)
     if (missing.length > 0) {
       const list = missing.map(([label, value]) => `${label}=${value}`).join(', ')
-      return `the pod ${name} lacks the labels ${list}: nobody finds it. They belong into the template of its StatefulSet`
+      return `the pod ${name} lacks the labels ${list}: other members cannot find it. They belong in the template of its StatefulSet`
     }
     const { metadata, spec, status } = isObject(answer.document) ? answer.document : {}
     const ip = options.podIp ?? textIn(status, 'podIP')

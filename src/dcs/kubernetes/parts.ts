@@ -117,7 +117,7 @@ export function assemble(
   }
   if (!pod) return { ...rest, member: null }
   const mirror = new Mirror(source, { ...common, store: 'kubernetes', notify: (event) => notify.listener(event) })
-  http.failedHard = () => mirror.drop('the store does not answer')
+  http.failedHard = () => mirror.drop('the DCS does not answer')
   return { ...rest, member: { pod, mirror } }
 }
 

@@ -48,7 +48,7 @@ export class LeaderKey {
       const { present } = outcome
       const reason = present
         ? `${present.text} has the leader key`
-        : 'what decided the election has changed in the store since'
+        : 'what decided the election has changed in the DCS since'
       return { kind: 'refused', reason }
     }
     if (outcome.kind !== 'applied') this.#log.warning(`Could not write the leader key: ${outcome.reason}`)
@@ -166,7 +166,7 @@ export class LeaderKey {
     const outcome = await this.#tree.write({ key: LEADER, to: null, when, effort: 'persist' }, budget)
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
     this.#unproven = null
-    return { kind: 'refused', reason: 'what decided the election has changed in the store since' }
+    return { kind: 'refused', reason: 'what decided the election has changed in the DCS since' }
   }
 
   async #proven(lease: Lease, budget: Budget): Promise<StoreOutcome<Lease>> {
@@ -198,7 +198,7 @@ function asLease(
       // An adapter that does not say for how long we have the lock has not given it to us.
       return outcome.lease
         ? { kind: 'done', value: outcome.lease }
-        : { kind: 'unknown', reason: 'the store did not say how long the lock lasts' }
+        : { kind: 'unknown', reason: 'the DCS did not say how long the lock lasts' }
     case 'forbidden':
       return { kind: whenForbidden, reason: outcome.reason }
     case 'unknown':

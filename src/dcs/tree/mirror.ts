@@ -109,7 +109,7 @@ export class Mirror {
   /** What was known belongs to a store that is no more. */
   forget(): void {
     this.cache.forgetRevisions()
-    this.drop('the store is another one')
+    this.drop('the DCS is a different one')
   }
 
   /** An answer, to whatever question, has told the store's revision. */

@@ -18,10 +18,7 @@ test('a tree that grows towards what can be read is told from half of the limit 
   watch.look(keys(4))
   watch.look(keys(4))
   assert.equal(log.lines.length, 1)
-  assert.match(
-    log.lines[0] ?? '',
-    /^warning: The keys of this cluster take 4\.0 MB in the store, the largest is history/,
-  )
+  assert.match(log.lines[0] ?? '', /^warning: The keys of this cluster take 4\.0 MB in the DCS, the largest is history/)
   watch.look(keys(1))
   watch.look(keys(4))
   assert.equal(log.lines.length, 2, 'again after it was mended')

@@ -26,7 +26,7 @@ export class SizeWatch {
     const isLarge = sum > READABLE / 2
     if (isLarge && !this.#told) {
       this.#log.warning(
-        `The keys of this cluster take ${megabytes(sum)} in the store, the largest is ${largest.key} with ` +
+        `The keys of this cluster take ${megabytes(sum)} in the DCS, the largest is ${largest.key} with ` +
           `${megabytes(largest.size)}. From ${megabytes(READABLE)} on no member can read them: make it smaller`,
       )
     }

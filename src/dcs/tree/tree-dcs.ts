@@ -24,7 +24,7 @@ import { sameContent } from './same-content.ts'
 import type { StartOutcome, Store, StoreIdentity } from './store.ts'
 import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOutcome } from './tree.ts'
 
-const NO_LOCK: StoreOutcome<never> = { kind: 'refused', reason: 'a client of the store takes no lock' }
+const NO_LOCK: StoreOutcome<never> = { kind: 'refused', reason: 'a client of the DCS takes no lock' }
 
 /** The operations on a cluster, for every store (spec dcs.md 1.3): what each key holds, and when it may be written. */
 export class TreeDcs implements Store {
@@ -133,7 +133,7 @@ export class TreeDcs implements Store {
   }
 
   async touchMember(data: JsonObject, budget: Budget): Promise<StoreOutcome> {
-    if (!this.#lock) return { kind: 'refused', reason: 'a client of the store is no member' }
+    if (!this.#lock) return { kind: 'refused', reason: 'a client of the DCS is no member' }
     const key = `${KEYS.members}${this.#name}`
     const known = this.#known(key, data)
     if (known) {
@@ -273,7 +273,7 @@ function asVersion(outcome: WriteOutcome): StoreOutcome<Version | null> {
     case 'applied':
       return { kind: 'done', value: outcome.version }
     case 'not-applied':
-      return { kind: 'refused', reason: outcome.present ? 'somebody else has changed it' : 'it does not exist' }
+      return { kind: 'refused', reason: outcome.present ? 'another client has changed it' : 'it does not exist' }
     case 'forbidden':
       return { kind: 'refused', reason: outcome.reason }
     case 'unknown':

@@ -21,7 +21,7 @@ export async function waitForStore(
     const outcome = await withBudget(clock, timing.retryTimeoutMs, signal, connect)
     if (outcome.kind !== 'stopped') return outcome
     if (elapsedMs(toldAt, clock.now()) >= TELL_WAITING_MS) {
-      log.warning(`${store} cannot be used yet: ${withHint(outcome.reason, 'of the store')}`)
+      log.warning(`${store} cannot be used yet: ${withHint(outcome.reason, 'of the DCS')}`)
       log.info(`waiting on ${store}`)
       toldAt = clock.now()
     }

@@ -73,7 +73,7 @@ class Exhibitor {
 
   async servers(signal: AbortSignal): Promise<readonly ServerAddress[] | string> {
     if (this.#known.length === 0) await this.#ask(signal)
-    return this.#known.length > 0 ? this.#known : `no Exhibitor on ${this.#options.hosts.join(', ')} tells the servers`
+    return this.#known.length > 0 ? this.#known : `no Exhibitor on ${this.#options.hosts.join(', ')} lists the servers`
   }
 
   async follow(signal: AbortSignal): Promise<void> {
@@ -98,7 +98,7 @@ class Exhibitor {
       if (!servers) continue
       const shown = servers.map((one) => `${one.host}:${one.port}`).join(',')
       if (shown !== this.#known.map((one) => `${one.host}:${one.port}`).join(',')) {
-        log.info(`ZooKeeper servers, as Exhibitor tells them: ${shown}`)
+        log.info(`ZooKeeper servers, as Exhibitor lists them: ${shown}`)
         this.#known = servers
       }
       return

@@ -54,8 +54,8 @@ test('what cannot be used is named with its key', () => {
     [{}, 'zookeeper.hosts', 'None names no server, such as db1:2181'],
     [{ hosts: 'a:x' }, 'zookeeper.hosts', "'a:x' is not of the form host[:port]"],
     [{ hosts: 'a:99999' }, 'zookeeper.hosts', "'a:99999' is not of the form host[:port]"],
-    [{ hosts: ['a/x', 'b/y'] }, 'zookeeper.hosts', 'names several folders: /x, /y'],
-    [{ hosts: 'a', set_acls: 'x' }, 'zookeeper.set_acls', 'x is not a mapping of principals to lists of rights'],
+    [{ hosts: ['a/x', 'b/y'] }, 'zookeeper.hosts', 'names several chroot paths: /x, /y'],
+    [{ hosts: 'a', set_acls: 'x' }, 'zookeeper.set_acls', 'x is not a mapping of principals to lists of permissions'],
     [
       { hosts: 'a', set_acls: { p: ['RUN'] } },
       'zookeeper.set_acls',

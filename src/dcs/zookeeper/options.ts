@@ -60,7 +60,7 @@ function ensemble(
 ): { readonly servers: readonly ServerAddress[]; readonly chroot: string } {
   const items = reader.texts('hosts').map((item) => /^([^/]*)(.*)$/s.exec(item) ?? [])
   const folders = new Set(items.map(([, , path = '']) => path.replace(/\/+/g, '/').replace(/\/$/, '')).filter(Boolean))
-  if (folders.size > 1) reader.complain('hosts', `names several folders: ${[...folders].join(', ')}`)
+  if (folders.size > 1) reader.complain('hosts', `names several chroot paths: ${[...folders].join(', ')}`)
   const servers = items.flatMap(([, address = '']) => server(address, reader))
   if (servers.length === 0 && reader.problems.length === 0) {
     reader.complain('hosts', `${textForm(section['hosts'] ?? null)} names no server, such as db1:2181`)
@@ -91,7 +91,7 @@ function exhibitor(section: JsonObject, reader: SectionReader): ExhibitorOptions
 function rights(value: Json | undefined, reader: SectionReader): readonly Right[] {
   if (!isTruthy(value)) return [ANYBODY]
   if (!isObject(value)) {
-    reader.complain('set_acls', `${textForm(value)} is not a mapping of principals to lists of rights`)
+    reader.complain('set_acls', `${textForm(value)} is not a mapping of principals to lists of permissions`)
     return []
   }
   return Object.entries(value).map(([principal, names]) => {

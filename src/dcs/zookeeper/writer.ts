@@ -138,7 +138,7 @@ export class Writer {
     if (write.strictVersion && !nodes.found.has(WITNESS))
       return { kind: 'unknown', reason: `the key ${WITNESS} is missing` }
     if (write.strictVersion && to === null && node?.stat.version === 0)
-      return { kind: 'unknown', reason: `${key} was created anew and cannot be told from a later one` }
+      return { kind: 'unknown', reason: `${key} was recreated and cannot be distinguished from a later one` }
     const path = (name: string): string => this.#path(name)
     const steps = stepsFor(write, conditions, nodes.found, { path, session: session.id, acl })
     if (steps.length === 0) return { kind: 'applied', version: null, lease: null }

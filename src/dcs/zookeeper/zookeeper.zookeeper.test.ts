@@ -237,7 +237,7 @@ describe('zookeeper, three servers', { skip }, () => {
     const log = new LogBook()
     const section = { hosts: ['127.0.0.1'], port, poll_interval: 1 }
     const a = await open('exhibitor', 'a', { section, log, kind: 'exhibitor' })
-    assert.ok(log.has(`ZooKeeper servers, as Exhibitor tells them: 127.0.0.1:${first().port}`))
+    assert.ok(log.has(`ZooKeeper servers, as Exhibitor lists them: 127.0.0.1:${first().port}`))
     exhibitor.closeAllConnections()
     exhibitor.close()
     await first().stop()

@@ -49,7 +49,7 @@ test('a failover names the cause, as a guess where no journal knows it, the rule
   assert.deepEqual([story?.kind, story?.leaders, more.length], ['failover', { before: 'n1', after: 'n2' }, 0])
   const text = storyText(story as Story)
   for (const line of [
-    'Why: The leader key of n1 was gone. Its agent may have been stopped or killed, or its host or its way to the store lost: its journal cannot be read now.',
+    'Why: The leader key of n1 was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.',
     'Up to 20.0 s: before that, waiting for the lease of n1 to end',
     'Rule: promote-by-acquiring at n2 ("promoted self to leader by acquiring session lock")',
     'n1 does not answer (as n2 saw it)',
@@ -138,7 +138,7 @@ test('a demotion without a successor, a restart and a refusal are stories of the
       ['refusal', 'n1'],
     ],
   )
-  assert.match(storyText(stories[0] as Story), /Why: n1 got no answer from the store/)
+  assert.match(storyText(stories[0] as Story), /Why: n1 got no answer from the DCS/)
   assert.match(storyText(stories[2] as Story), /refused a request to switch over from n1 to n2: no good candidates/)
   assert.match(storyText(stories[2] as Story), /n2 is too far behind: 8 bytes/)
 })
@@ -309,7 +309,7 @@ test('a leader that is lost without a successor is a story of its own, with the 
     ],
   )
   const text = storyText(stories.at(-1) as Story)
-  assert.match(text, /^Leader lost, nobody took over at .*: n2\n {2}Why: n2 did not renew its lease/)
+  assert.match(text, /^Leader lost, no failover at .*: n2\n {2}Why: n2 did not renew its lease/)
   assert.match(text, /^ {4}n1 did not stand for leader: its tag nofailover forbids it$/m)
   assert.match(
     text,
@@ -419,7 +419,7 @@ test('an outage of the store is what matters, not the start of an agent after it
   const started = { ...db1, records: db1.records.map((one) => ({ ...one, entries: one.entries.slice(0, 1) })) }
   const main = lastThatMatters(told(db3, started))
   assert.equal(main?.subject, 'db3')
-  assert.match(storyText(main), /Why: db3 got no answer from the store, .* \(1 of 3 voters answers\)\./)
+  assert.match(storyText(main), /Why: db3 got no answer from the DCS, .* \(1 of 3 voters answers\)\./)
 })
 
 test('a step of a newer agent is shown as it is', () => {
@@ -447,7 +447,7 @@ test('a primary that kept its key through an outage of the store is told until i
         0,
         'demoted-store-inaccessible',
         'demoted self because DCS is not accessible and I was a leader',
-        step(-20, 'asked', 'renew lock', { answer: 'unknown', reason: 'raft: nobody leads the group' }),
+        step(-20, 'asked', 'renew lock', { answer: 'unknown', reason: 'raft: no leader elected' }),
         step(-10, 'did', 'demote', { mode: 'offline' }),
       ),
       cycle(
@@ -480,7 +480,7 @@ test('a primary that kept its key through an outage of the store is told until i
     ],
   )
   const text = storyText(lastThatMatters(stories) as Story)
-  assert.match(text, /Why: db1 got no answer from the store, .* \(raft: nobody leads the group\)\.$/m)
+  assert.match(text, /Why: db1 got no answer from the DCS, .* \(raft: no leader elected\)\.$/m)
   assert.match(text, /Took 1 min 31 s: until db1 was a primary again$/m)
 })
 
@@ -533,7 +533,7 @@ test('a server that was adopted has had no failover', () => {
   const [story] = told({ member: 'n1', records: [cycle(120, 'acquired-lock', text, entry)] })
   const shown = storyText(story as Story)
   assert.match(shown, /^Leader key taken by a running primary at .*: n1\n/)
-  assert.match(shown, /Why: n1 ran as a primary already, and nobody had the leader key\./)
+  assert.match(shown, /Why: n1 ran as a primary already, and no member had the leader key\./)
 })
 
 test('planned work replaces the failover that it looks like, and hides no real one', () => {

@@ -20,7 +20,7 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
   upgrade: 'Major upgrade',
   restore: 'Restore',
   stall: 'Stall',
-  leaderless: 'Leader lost, nobody took over',
+  leaderless: 'Leader lost, no failover',
 }
 
 export function storyTitle(story: Story): string {

@@ -43,13 +43,13 @@ function firstSign(story: Story): string {
   // What the former leader did when it came back is no reason.
   const events = story.events.filter(({ at }) => !leaders || at <= anchor.at)
   if (story.kind === 'bootstrap') return 'There was no cluster yet.'
-  if (isTakenOverRunning(story)) return `${subject} ran as a primary already, and nobody had the leader key.`
+  if (isTakenOverRunning(story)) return `${subject} ran as a primary already, and no member had the leader key.`
   if (story.kind === 'refusal') return `${anchor.member} ${stepWords(anchor) ?? ''}.`
   return (
     revocationWords(story.events) ??
     ofMember(leaders ? leaders.before : subject, events, story) ??
     lossWords(story, events) ??
-    (leaders ? 'Nobody had the leader key.' : 'The journal does not say.')
+    (leaders ? 'No member had the leader key.' : 'The journal does not say.')
   )
 }
 
@@ -67,7 +67,7 @@ function ofMember(member: string | null, events: readonly JournalEvent[], story:
   const { kind } = story
   const own = events.filter((event) => event.member === member)
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown')))
-    return `The agent of ${member} was told to end.`
+    return `The agent of ${member} received a stop signal.`
   if (kind === 'restart') return `A restart of ${member} was asked for.`
   const purpose = onPurpose(own)
   if (purpose !== null) return purpose
@@ -77,7 +77,7 @@ function ofMember(member: string | null, events: readonly JournalEvent[], story:
   const unreachable = own.find((event) => isStoreSilent(event) && (!demoted || event.at <= demoted.at))
   if (unreachable) {
     const reason = 'reason' in unreachable.detail ? textOf(unreachable.detail.reason) : null
-    return `${member} got no answer from the store, so it could not know that its lock was still its own${reason ? ` (${reason})` : ''}.`
+    return `${member} got no answer from the DCS, so it could not know that its lock was still its own${reason ? ` (${reason})` : ''}.`
   }
   const stopped = own.find((event) => isStep(event, 'saw', 'PostgreSQL is not running'))
   if (stopped && isStep(stopped, 'saw', 'PostgreSQL is not running')) {
@@ -119,8 +119,8 @@ function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): 
   const ttl = numberOf(gone.detail.ttlMs)
   const lease = ttl === null ? 'its lease' : `its lease of ${ttl / 1000} s`
   return isFormerSilent
-    ? `The leader key of ${leader} was gone. Its agent may have been stopped or killed, or its host or its way to the store lost: its journal cannot be read now.`
-    : `${leader} did not renew ${lease}: its agent, its host or its way to the store was gone.`
+    ? `The leader key of ${leader} was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.`
+    : `${leader} did not renew ${lease}: its agent, its host or its connection to the DCS was gone.`
 }
 
 /** The rule by which it was decided, with its words: how the very cycle ended in which it happened. */

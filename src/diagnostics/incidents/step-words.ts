@@ -17,7 +17,7 @@ const WORDS: StepWords = {
       const before = textOf(from)
       if (textOf(to) !== null) return `saw that ${textOf(to)} has the leader key${before ? `, after ${before}` : ''}`
       const ttl = numberOf(ttlMs)
-      return `saw that the leader key of ${before ?? 'nobody'} is gone${ttl === null ? '' : ` (leases last ${ttl / 1000} s)`}`
+      return `saw that the leader key of ${before ?? 'an unknown member'} is gone${ttl === null ? '' : ` (leases last ${ttl / 1000} s)`}`
     },
     'PostgreSQL is not running': ({ role, holdsLock }) =>
       `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader key' : ''})`,
@@ -32,15 +32,15 @@ const WORDS: StepWords = {
     'promotion finished': () => 'finished its promotion',
     'peer lease expired': ({ because: reason, lost }) =>
       `the lease guard had suspended PostgreSQL (${plain(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,
-    'store unreachable': ({ reason }) => `got no answer from the store${because(reason)}`,
+    'store unreachable': ({ reason }) => `got no answer from the DCS${because(reason)}`,
     problems: ({ texts }) => {
       const told = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
-      return told.length > 0 ? `needs help: ${told.join('; ')}` : 'has no problem any more that a person has to mend'
+      return told.length > 0 ? `needs help: ${told.join('; ')}` : 'no longer has a problem that needs manual action'
     },
     'REST request': (detail) => `was asked by ${askerWords(detail)}: ${plain(detail.request)}`,
     'failover request': ({ leader, member }) => `saw the request${aimed(leader, member)}`,
     'no initialize key, yet there may be data': ({ member }) =>
-      `makes no new cluster: the store knows of none, but ${textOf(member) ?? 'another member'} may have data`,
+      `makes no new cluster: the DCS knows of none, but ${textOf(member) ?? 'another member'} may have data`,
   },
   asked: {
     'acquire lock': (detail) => storeWords(detail, TAKE_LOCK),
@@ -87,7 +87,7 @@ const WORDS: StepWords = {
     },
     'stop PostgreSQL': ({ mode, outcome, tookMs }) =>
       `${stopped(outcome)} (${textOf(mode) ?? ''}, ${duration(numberOf(tookMs) ?? 0)})`,
-    'stop PostgreSQL for shutdown': ({ outcome }) => `its agent was told to end: ${stopped(outcome)}`,
+    'stop PostgreSQL for shutdown': ({ outcome }) => `its agent received a stop signal: ${stopped(outcome)}`,
     'revoke leader key': ({ leader, voters, silentMs }) =>
       `revoked the leader key of ${plain(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of all voters (${Array.isArray(voters) ? voters.map(plain).join(', ') : ''})`,
     'delete leader key': ({ outcome }) =>
@@ -102,7 +102,7 @@ const WORDS: StepWords = {
     'undo ALTER SYSTEM': ({ parameter, value }) => `undid ALTER SYSTEM SET ${plain(parameter)} = '${plain(value)}'`,
     'reserve timeline': ({ timeline, outcome }) =>
       isDone(outcome) ? `reserved timeline ${plain(timeline)}` : `could not reserve timeline ${plain(timeline)}`,
-    'win initialize': () => 'may make the new cluster: it was the first to say so in the store',
+    'win initialize': () => 'may make the new cluster: it was the first to say so in the DCS',
     'open new cluster': ({ systemIdentifier }) =>
       `opened the new cluster, system identifier ${plain(systemIdentifier)}`,
     clone: ({ source, cloned }) =>
@@ -119,7 +119,7 @@ const WORDS: StepWords = {
       if (phase === 'upgraded') return `upgraded its data in place, from PostgreSQL ${plain(from)} to ${plain(to)}`
       return phase === 'returned'
         ? `took the cluster back from PostgreSQL ${plain(to)} to ${plain(from)}, with the data that it had kept`
-        : `called the upgrade to PostgreSQL ${plain(to)} off${because(reason)}`
+        : `aborted the upgrade to PostgreSQL ${plain(to)}${because(reason)}`
     },
     'admit clients': ({ isOpen }) =>
       isOpen === true
@@ -127,9 +127,9 @@ const WORDS: StepWords = {
         : 'closed this cluster, so that clients can move to the other cluster of the upgrade',
     'keep the data': ({ because: reason }) => `kept its data and made no new copy${because(reason)}`,
     'ask failsafe': ({ asked, accepted }) =>
-      `asked ${list(asked)} whether it may go on without the store; agreed: ${list(accepted) || 'nobody'}`,
+      `asked ${list(asked)} whether it may go on without the DCS; agreed: ${list(accepted) || 'none'}`,
     'write sync key': ({ leader, voters, outcome }) =>
-      `${isDone(outcome) ? 'noted in the store' : 'could not note in the store'} who has every commit: ${[textOf(leader), list(voters)].filter(Boolean).join(', ')}`,
+      `${isDone(outcome) ? 'noted in the DCS' : 'could not note in the DCS'} who has every commit: ${[textOf(leader), list(voters)].filter(Boolean).join(', ')}`,
     'set synchronous_standby_names': ({ text }) => `set synchronous_standby_names to ${textOf(text) ?? 'nothing'}`,
   },
 }
@@ -169,7 +169,7 @@ function storeWords(
 ): string {
   if (isDone(answer)) return done
   if (answer === 'refused') return `${refused}${because(reason)}`
-  return `asked the store to ${wish} and got no usable answer${because(reason)}`
+  return `asked the DCS to ${wish} and got no usable answer${because(reason)}`
 }
 
 const isDone = (outcome: Json | undefined): boolean => outcome === 'done'
@@ -189,7 +189,7 @@ export function actionText({ text, action }: Told<{ readonly action: string; rea
 
 /** How a primary demotes itself (spec ha.md 9). */
 const MODES: Readonly<Record<string, string>> = {
-  graceful: ' in good order',
+  graceful: ' cleanly',
   immediate: ' at once, and gives the leader key away',
   'immediate-nolock': ' at once, for it no longer has the leader key',
   'demote-cluster': ' to a standby leader',
@@ -213,7 +213,7 @@ const list = (value: Json | undefined): string => (Array.isArray(value) ? value.
 const VERDICTS: Readonly<Record<Verdict, (bytes: number | null, timeline: number | null) => string>> = {
   fit: () => 'could take over',
   unreachable: () => 'does not answer',
-  primary: () => 'is a primary that still runs: nobody may take over',
+  primary: () => 'is a primary that still runs: no member may take over',
   'passed-over': () => 'is on a timeline that was passed over: nothing was acknowledged there',
   ahead: (bytes) => (bytes === null ? 'is ahead' : `is ${bytes} bytes ahead`),
   behind: (bytes) => (bytes === null || bytes === 0 ? 'is behind' : `is ${bytes} bytes behind`),

@@ -45,7 +45,7 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
     : {
         name: 'pause',
         label: 'Turn automatic failover off',
-        consequence: 'From then on nobody takes over when the leader is lost, until you turn it on again.',
+        consequence: 'There is no automatic failover until you turn it on again.',
         command: commandLine`matriarchctl pause ${scope}`,
         confirmation: null,
         request: { method: 'PATCH', path: 'config', body: { pause: true } },
@@ -83,7 +83,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
     actions.push({
       name: 'failover',
       label: `Make ${name} the leader now`,
-      consequence: `Commits that ${name} has not received are lost, though clients were told that they are written.`,
+      consequence: `Commits that ${name} has not received are lost, even if they were acknowledged.`,
       command: commandLine`matriarchctl failover ${scope} --candidate ${name}`,
       confirmation: scope,
       request: { method: 'POST', path: 'failover', body: { candidate: name } },
@@ -101,7 +101,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   if (member.answers && !member.isLeader && leader)
     actions.push({
       name: 'reinitialize',
-      label: `Copy ${name} anew`,
+      label: `Reinitialize ${name}`,
       consequence: `Deletes all data on ${name} and copies them again from another member. Until then it cannot take over.`,
       command: commandLine`matriarchctl reinit ${scope} ${name}`,
       confirmation: name,

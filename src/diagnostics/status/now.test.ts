@@ -101,7 +101,7 @@ test('no takeover is promised without the store, and no winner among equals', ()
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(
     stateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
-    'If n1 were lost now: n2 could not take over until it reaches the store again.',
+    'If n1 were lost now: n2 could not take over until it reaches the DCS again.',
   )
   assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
 })
@@ -183,11 +183,11 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'the leader hears neither the store nor another member': [
     { members: { n1: leader({}, { store_heard_ms_ago: 12_000 }), n2: null, n3: null } },
-    'not-known: n1 leads by its own word. For 12 s it has heard neither the store nor another member.',
+    'not-known: n1 reports itself as leader. For 12 s it has reached neither the DCS nor another member.',
   ],
   'the leader goes on without the store': [
     { members: { n1: leader({ failsafe_mode_is_active: true }) } },
-    'writable-without-store: n1 leads without the store, because all members agree. The loss of any member ends it.',
+    'writable-without-store: n1 leads without the DCS, because all members agree. The loss of any member ends it.',
   ],
   'the leader has no connection slot for clients': [
     { members: { n1: leader(stalled('connections_full')) } },
@@ -210,7 +210,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
       members: { n1: null, n2: replica({ replication_state: '' }), n3: replica({ replication_state: '' }) },
       keys: NOBODY,
     },
-    'no-primary: Nobody has the lock. n2 or n3 can take over by itself now.',
+    'no-primary: No member has the lock. n2 or n3 can take over by itself now.',
   ],
   'the last leader has stepped down without the store': [
     { members: { n1: replica({}, { store_silent: true }), n3: null }, config: { failsafe_mode: true } },
@@ -243,7 +243,7 @@ describe('can clients write', () => {
     assert.deepEqual(stateOf(cutOff).verdict, {
       code: 'not-known',
       sentence:
-        'n2 cannot tell whether there is a primary. n1 and n3 do not answer. The store has not answered for 40 s.',
+        'n2 cannot tell whether there is a primary. n1 and n3 do not answer. The DCS has not answered for 40 s.',
     })
   })
 
@@ -290,9 +290,9 @@ describe('what is to be done', () => {
     [
       'a store that is away',
       { facts: { storeHeardMsAgo: 40_000 } },
-      ['error -: n2 has heard nothing from the store for 40 s'],
+      ['error -: n2 has heard nothing from the DCS for 40 s'],
     ],
-    ['no successor', { fit: [] }, ['error -: nobody could take over now']],
+    ['no successor', { fit: [] }, ['error -: no member could take over now']],
     ['a pause', { config: { pause: true } }, ['warning -: automatic failover is off: the cluster is paused']],
     [
       'what the member says itself',
@@ -330,7 +330,7 @@ describe('what is to be done', () => {
           ),
         },
       },
-      ['error n1: slot b has lost WAL that it needs', 'warning n1: slot a is used by nobody and holds 20 GB of WAL'],
+      ['error n1: slot b has lost WAL that it needs', 'warning n1: slot a is inactive and holds 20 GB of WAL'],
     ],
     [
       'a disk that fills up',
@@ -356,7 +356,7 @@ describe('what is to be done', () => {
     [
       'another member that has lost the store',
       { members: { n1: leader({}, { store_heard_ms_ago: 15_000 }) } },
-      ['error n1: it has heard nothing from the store for 15 s'],
+      ['error n1: it has heard nothing from the DCS for 15 s'],
     ],
     [
       'a standby whose server hangs',
@@ -510,8 +510,8 @@ test('a name stays one word in the commands that a person copies', () => {
 test('a silent store is named before loop_wait is over, for the teller and for another member', () => {
   const silent = replica({}, { store_heard_ms_ago: 3_000, store_silent: true })
   const told = (scene: Scene) => stateOf(factsOf(scene)).problems.map(({ member, text }) => [member, text])
-  assert.deepEqual(told({ members: { n3: silent } }), [['n3', 'it has heard nothing from the store for 3 s']])
+  assert.deepEqual(told({ members: { n3: silent } }), [['n3', 'it has heard nothing from the DCS for 3 s']])
   assert.deepEqual(told({ members: { n2: silent }, facts: { storeHeardMsAgo: 3_000 } }), [
-    [null, 'n2 has heard nothing from the store for 3 s'],
+    [null, 'n2 has heard nothing from the DCS for 3 s'],
   ])
 })

@@ -78,7 +78,7 @@ function silent({ at }: ClusterFacts, { silentForMs, silentBecause: because, may
   return {
     severity: 'error',
     text: `has not answered${since}${because === null ? '' : ` (${because})`}`,
-    todo: 'Look at its host and at its agent. When they are back, it joins by itself.',
+    todo: 'Check its host and its agent. It rejoins automatically when they are back.',
     command: 'systemctl status matriarch',
   }
 }
@@ -93,10 +93,10 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
       ? null
       : {
           severity: 'error',
-          text: `${facts.teller} has heard nothing from the store for ${spanText(facts.storeHeardMsAgo)}`,
+          text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
           todo: facts.settings.failsafeMode
-            ? 'Bring the store back. Until then the primary works only while all members agree.'
-            : 'Bring the store back. Without it no primary may work for longer than its lease.',
+            ? 'Restore access to the DCS. Until then the primary works only while all members agree.'
+            : 'Restore access to the DCS. Without it no primary may work for longer than its lease.',
         },
   (facts) => {
     const others = facts.members.length - 1
@@ -105,7 +105,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
     const why = facts.candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
     return {
       severity: 'error',
-      text: 'nobody could take over now',
+      text: 'no member could take over now',
       todo: `If the leader is lost, there is no primary. ${why.join('; ')}.`,
     }
   },
@@ -142,7 +142,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
       ? {
           severity: 'error',
           text: 'its PostgreSQL does not answer its agent',
-          todo: 'Look at the processes, the disks and the log of PostgreSQL on its host.',
+          todo: 'Check the processes, the disks and the PostgreSQL log on its host.',
         }
       : null,
   ({ report }, facts) =>
@@ -162,7 +162,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
       ? {
           severity: 'warning',
           text: 'its replay of WAL is paused',
-          todo: 'Go on with it there.',
+          todo: 'Resume replay there.',
           command: 'SELECT pg_wal_replay_resume()',
         }
       : null,
@@ -173,7 +173,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
       ? {
           severity: 'warning',
           text: 'its watchdog does not work',
-          todo: 'Look at the watchdog device and who may open it: see watchdog in the configuration.',
+          todo: 'Check the watchdog device and its permissions: see watchdog in the configuration.',
         }
       : null,
   ({ name, report }, { scope }) =>
@@ -182,14 +182,14 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
       : {
           severity: 'note',
           text: `a restart of PostgreSQL is pending for ${report.pendingRestart.join(', ')}`,
-          todo: 'Restart it when it suits.',
+          todo: 'Restart it at a convenient time.',
           command: commandLine`matriarchctl restart ${scope} ${name} --pending`,
         },
   ({ report }, { at }) => {
     const offMs = report.wallMs === null ? 0 : Math.abs(report.wallMs - at)
     if (offMs < CLOCKS_APART_MS) return null
     const text = `its clock is ${spanText(offMs)} off`
-    return { severity: 'warning', text, todo: 'Look at the time service of its host.' }
+    return { severity: 'warning', text, todo: 'Check NTP on its host.' }
   },
 ]
 
@@ -207,8 +207,8 @@ function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found
   if (storeHeardMsAgo === null || !(hearsStore(facts) || isTellerStalled(facts)) || hearsStore(facts, name)) return null
   return {
     severity: 'error',
-    text: `it has heard nothing from the store for ${spanText(storeHeardMsAgo)}`,
-    todo: `${hasStall(report, 'disk_stalled') ? 'Repair its disk first: the embedded Raft cannot work without it' : 'Look at the network between its host and the store'}. Until then it can neither renew the lock nor take it.`,
+    text: `it has heard nothing from the DCS for ${spanText(storeHeardMsAgo)}`,
+    todo: `${hasStall(report, 'disk_stalled') ? 'Repair its disk first: the embedded Raft cannot work without it' : 'Check the network between its host and the DCS'}. Until then it can neither renew the lock nor take it.`,
   }
 }
 
@@ -256,14 +256,14 @@ function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Foun
     return {
       severity: 'error',
       text: `slot ${name} has lost WAL that it needs`,
-      todo: 'Who uses it has to begin anew. Drop the slot.',
+      todo: 'Drop the slot and resynchronize its consumer.',
       command: `SELECT pg_drop_replication_slot(${quoteLiteral(name)})`,
     }
   if (isActive || (heldBytes ?? 0) < SLOT_HELD_MOST) return null
   return {
     severity: 'warning',
-    text: `slot ${name} is used by nobody and holds ${bytesText(heldBytes ?? 0)} of WAL`,
-    todo: 'Start who uses it, or drop it before the disk is full.',
+    text: `slot ${name} is inactive and holds ${bytesText(heldBytes ?? 0)} of WAL`,
+    todo: 'Start its consumer, or drop it before the disk is full.',
   }
 }
 
@@ -277,7 +277,7 @@ function diskProblem({ of, freeBytes, totalBytes, fullInMs }: DiskReport): Found
   return {
     severity: freeBytes < totalBytes * 0.01 ? 'error' : 'warning',
     text: `the disk of ${of === 'wal' ? 'its WAL' : 'its data'} has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}${soon}`,
-    todo: 'Make room, or PostgreSQL ends when it is full. Never delete files in pg_wal.',
+    todo: 'Free up space, or PostgreSQL stops when it is full. Never delete files in pg_wal.',
   }
 }
 
@@ -287,9 +287,9 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const [next] = successors(facts)
   if (leader === null || next === undefined) return null
   const { settings, members } = facts
-  if (settings.paused) return `If ${leader.name} were lost now: nobody takes over by itself, for the cluster is paused.`
+  if (settings.paused) return `If ${leader.name} were lost now: no automatic failover, because the cluster is paused.`
   if (!hearsStore(facts, next))
-    return `If ${leader.name} were lost now: ${next} could not take over until it reaches the store again.`
+    return `If ${leader.name} were lost now: ${next} could not take over until it reaches the DCS again.`
   const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
   const rank = (name: string): string =>
     `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})}`

@@ -159,14 +159,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     if (!isAlone || (!report.isStoreSilent && heard <= facts.settings.loopWaitMs + 1_000)) return null
     return say(
       'not-known',
-      `${name} leads by its own word. For ${spanText(heard)} it has heard neither the store nor another member.`,
+      `${name} reports itself as leader. For ${spanText(heard)} it has reached neither the DCS nor another member.`,
     )
   }),
   ofLeader('the leader goes on without the store', ({ name, report }) =>
     report.failsafeActive
       ? say(
           'writable-without-store',
-          `${name} leads without the store, because all members agree. The loss of any member ends it.`,
+          `${name} leads without the DCS, because all members agree. The loss of any member ends it.`,
         )
       : null,
   ),
@@ -208,9 +208,9 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       const isSure = heard.length === facts.members.length || (isFree(facts) && !isFed(facts))
       if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
       if (facts.view.initialize === null || facts.view.initialize === '')
-        return say('no-primary', 'The cluster is being made: no member has data yet.')
+        return say('no-primary', 'The cluster is being initialized: no member has data yet.')
       const next = successors(facts)
-      if (facts.settings.paused) return say('no-primary', 'Automatic failover is off: nobody takes over by itself.')
+      if (facts.settings.paused) return say('no-primary', 'Automatic failover is off: no member takes over by itself.')
       if (!heard.some(({ name }) => hearsStore(facts, name)))
         return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
       if (next.length === 0 && facts.view.status.shutdownLsn !== undefined)
@@ -219,8 +219,8 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
           `${facts.view.status.leader?.name ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL. Start it again, or accept the loss with matriarchctl failover.`,
         )
       return next.length > 0
-        ? say('no-primary', `Nobody has the lock. ${namesText(next, 'or')} can take over by itself now.`)
-        : say('no-primary', 'Nobody has the lock, and no member may take over: see why below.')
+        ? say('no-primary', `No member has the lock. ${namesText(next, 'or')} can take over by itself now.`)
+        : say('no-primary', 'No member has the lock, and no member may take over: see why below.')
     },
   },
   {
@@ -269,7 +269,7 @@ export function verdictOf(facts: ClusterFacts): Verdict {
   }
   const silent = facts.members.filter(({ report }) => report === null).map(({ name }) => name)
   const unheard = silent.length === 0 ? '' : ` ${namesText(silent)} ${silent.length === 1 ? 'does' : 'do'} not answer.`
-  const store = hearsStore(facts) ? '' : ` The store has not answered for ${spanText(facts.storeHeardMsAgo)}.`
+  const store = hearsStore(facts) ? '' : ` The DCS has not answered for ${spanText(facts.storeHeardMsAgo)}.`
   return paused(facts, say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`))
 }
 

@@ -12,7 +12,7 @@ import { siteRanks } from './site-preference.ts'
 
 export const bestCopy: RaceRule = {
   name: 'the member with the best copy leads',
-  prevents: 'A member is promoted while another one has more of what clients were told is written.',
+  prevents: 'A member is promoted while another one has more acknowledged commits.',
   judge: (facts) => compareWith(facts, withEveryCommit(facts, otherMembers(facts)), formerLeader(facts)),
 }
 

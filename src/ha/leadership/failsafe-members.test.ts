@@ -19,7 +19,7 @@ function scene(record: readonly string[], more: JsonObject = {}): Scene {
 const ANSWERS: readonly (readonly [title: string, answer: Partial<PeerStatus>, rule: string])[] = [
   ['is a standby', {}, 'promote-by-acquiring'],
   ['is a primary', { inRecovery: false }, 'follow-not-healthiest'],
-  ['runs without a store, or consented that somebody does', { failsafeActive: true }, 'follow-not-healthiest'],
+  ['runs without a DCS, or consented that somebody does', { failsafeActive: true }, 'follow-not-healthiest'],
   ['does not answer', { kind: 'unreachable' }, 'follow-not-healthiest'],
   ['says that its server is stopped', { kind: 'unreachable', stopped: true }, 'promote-by-acquiring'],
 ]
@@ -68,11 +68,14 @@ test('12.4 a candidate that may not take over says so and takes the request back
   const sync = scene(['a'], { synchronous_mode: true }).request({ leader: 'b', member: 'a' })
   sync.keys.set('sync', printJson({ leader: 'b', quorum: 0, sync_standby: 'c' }))
   for (const [s, because] of [
-    [leftOut, 'the failsafe record of the last leader does not name it, and c may be a primary without a store'],
+    [leftOut, 'the failsafe record of the last leader does not name it, and c may be a primary without a DCS'],
     [sync, 'it is no synchronous standby'],
   ] as const) {
     assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
-    assert.ok(s.said(`WARNING switchover: I do not take over, because ${because}; anybody else may`), s.log.join('\n'))
+    assert.ok(
+      s.said(`WARNING switchover: I do not take over, because ${because}; any other member may`),
+      s.log.join('\n'),
+    )
     assert.equal(s.keys.get('failover'), '{}')
   }
 })

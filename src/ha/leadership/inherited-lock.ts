@@ -19,7 +19,7 @@ interface InheritedLockFacts extends AgeFacts {
 const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
   {
     name: 'an inherited lock is given back where another member is a primary',
-    prevents: 'An old copy of the store makes a second primary.',
+    prevents: 'An old copy of the DCS makes a second primary.',
     judge({ answers }) {
       const alive = answers.find((peer) => peer.kind === 'reachable' && !peer.inRecovery)
       if (!alive) return null
@@ -35,7 +35,7 @@ const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
       const newer = answers.find(
         (peer) => peer.kind === 'reachable' && peer.timeline !== null && timeline !== null && peer.timeline > timeline,
       )
-      const because = `${newer?.name} is on a newer timeline, somebody has been a primary since`
+      const because = `${newer?.name} is on a newer timeline, another member has been a primary since`
       return newer ? { verdict: 'stand-back', because } : null
     },
   },

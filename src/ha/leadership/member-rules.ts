@@ -31,7 +31,7 @@ export interface DataFacts extends ClusterFacts {
 export const ABILITY_RULES: readonly MemberRule<PeerStatus>[] = [
   {
     name: 'unreachable',
-    prevents: 'A leader gives up for a member whose server is down, and nobody is primary.',
+    prevents: 'A leader gives up for a member whose server is down, and there is no primary.',
     objection: (member) => (member.kind === 'unreachable' ? { rule: 'unreachable' } : null),
   },
   {
@@ -48,7 +48,7 @@ export const ABILITY_RULES: readonly MemberRule<PeerStatus>[] = [
 
 export const tooFarBehind: MemberRule<DataFacts> = {
   name: 'too-far-behind',
-  prevents: 'More than maximum_lag_on_failover of what clients were told is written is lost with a failover.',
+  prevents: 'More than maximum_lag_on_failover of acknowledged commits is lost with a failover.',
   objection({ position, view, settings }) {
     const shortBytes = bytesShortOfShutdown({ view, settings }, position)
     const lostBytes = shortBytes || lostBytesIfPromoted({ view, settings }, position)

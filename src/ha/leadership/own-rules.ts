@@ -64,7 +64,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   },
   {
     name: 'a primary keeps its role',
-    prevents: 'A healthy primary is stopped because its key has vanished from the store.',
+    prevents: 'A healthy primary is stopped because its key has vanished from the DCS.',
     judge: ({ server }) => (server.kind === 'primary' ? { verdict: 'lead' } : null),
   },
   {

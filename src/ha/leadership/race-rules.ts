@@ -16,14 +16,14 @@ export const consentFromBeforeTheStart: RaceRule = {
   name: 'an agent that was just started waits for a primary that it may have consented to',
   // Leader A has lost the store and goes on with the consent of B. B's agent is restarted, has forgotten that, reaches the store,
   // and finds the lock free.
-  prevents: 'It takes the lock beside a primary that goes on without the store, on the consent of this very member.',
+  prevents: 'It takes the lock beside a primary that goes on without the DCS, on the consent of this very member.',
   judge(facts) {
     const { name, settings, view, agentStartedAt, now, answers } = facts
     const isOver = later(agentStartedAt, settings.ttlMs)
     if (!settings.failsafeMode || failsafeMembers(view) === null || now >= isOver) return null
     const unsure = possiblePrimaryWithoutStore(facts, name, answers)
     if (unsure === null) return null
-    const text = `Was started less than ttl ago: ${unsure} may be a primary without a store, on what this member promised`
+    const text = `Was started less than ttl ago: ${unsure} may be a primary without a DCS, on what this member promised`
     const because = `${unsure} may run as a primary in failsafe mode, on its consent from before it was started`
     const lookAgainAt = later(now, Math.min(LOOK_AGAIN_MS, elapsedMs(now, isOver)))
     return { verdict: 'stand-back', because, notes: [{ level: 'info', text }], lookAgainAt }
@@ -71,7 +71,7 @@ const SIGNS: Readonly<Record<Exclude<SignOfPrimary, 'lease-may-run'>, string>> =
 export const primaryWithLease: RaceRule = {
   name: 'a primary whose agent is silent is left alone until its lease has ended',
   // Consul ends the session of leader A, whose agent hangs. The lock is free at once, and A takes writes until its guard stops it.
-  prevents: 'Two servers take writes, because the store has ended a lock before its time.',
+  prevents: 'Two servers take writes, because the DCS has ended a lock before its time.',
   judge({ unattended, answers, settings, now }) {
     if (unattended?.sign !== 'lease-may-run') return null
     const { name, role, suspectedMs, hasLeaseLeft = false } = unattended
@@ -91,7 +91,7 @@ export const primaryWithLease: RaceRule = {
 
 export const workingWatchdog: RaceRule = {
   name: 'a member whose watchdog does not work does not race',
-  prevents: 'Two members whose watchdogs fail hand the lock to and fro as fast as the store can.',
+  prevents: 'Two members whose watchdogs fail hand the lock to and fro as fast as the DCS can.',
   judge({ watchdogWorks, fenceFailedAt, now, settings }) {
     const hasJustFailed = fenceFailedAt !== null && elapsedMs(fenceFailedAt, now) < settings.loopWaitMs
     if (watchdogWorks && !hasJustFailed) return null
@@ -102,7 +102,7 @@ export const workingWatchdog: RaceRule = {
 
 export const synchronousStandby: Rule<Pick<RaceFacts, 'view' | 'settings' | 'name'>> = {
   name: 'with synchronous replication only members that the sync key names lead',
-  prevents: 'Commits are lost that clients were told are safe: they are on the synchronous standbys alone.',
+  prevents: 'Synchronously acknowledged commits are lost: they are on the synchronous standbys alone.',
   judge: ({ view, settings, name }) =>
     isSyncActive({ view, settings }) && !isSyncMember(view.sync, name)
       ? { verdict: 'stand-back', because: 'it is no synchronous standby' }
@@ -119,14 +119,14 @@ export const failsafeRecord: RaceRule = {
   name: 'a member that the failsafe record leaves out waits for the members in it',
   // Leader A has lost the store and asks B, which the record names. B consents. Member C joined a moment ago, is not in the
   // record, and is not asked.
-  prevents: 'It takes the lock beside a primary that goes on without the store and did not have to ask it.',
+  prevents: 'It takes the lock beside a primary that goes on without the DCS and did not have to ask it.',
   judge(facts) {
     const { name, answers } = facts
     if (!isLeftOut(facts, name)) return null
     // The record may be the work of a leader that was gone before it was a primary, and only this member may have the data.
     const unsure = possiblePrimaryWithoutStore(facts, name, answers)
     if (unsure === null) return null
-    const because = `the failsafe record of the last leader does not name it, and ${unsure} may be a primary without a store`
+    const because = `the failsafe record of the last leader does not name it, and ${unsure} may be a primary without a DCS`
     return { verdict: 'stand-back', because }
   },
 }
@@ -140,7 +140,7 @@ export const knownPosition: RaceRule = {
 
 export const enoughWal: RaceRule = {
   name: 'a member that is more than maximum_lag_on_failover behind does not race',
-  prevents: 'More of what clients were told is written is lost than the operator allows.',
+  prevents: 'More acknowledged commits are lost than the operator allows.',
   judge({ position, view, settings }) {
     const objection = position && tooFarBehind.objection({ view, settings, position })
     if (objection?.rule !== 'too-far-behind') return null

@@ -189,7 +189,7 @@ test('12.4 and 14.3 an ordered failover waits for the lease of a primary that wa
   s.peer('c', { failsafeActive: true })
   s.nowMs = seenAt + 30_000
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
-  assert.ok(s.said('WARNING c has consented that a primary goes on without the store'))
+  assert.ok(s.said('WARNING c has consented that a primary goes on without the DCS'))
   s.peer('c')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
@@ -213,7 +213,9 @@ test('12.4 a candidate of a switchover that did not get what the leader wrote la
   assert.equal((await scene(1100).cycle()).rule, 'promote-by-acquiring')
   const late = scene(1101)
   assert.equal((await late.cycle()).rule, 'follow-not-healthiest')
-  assert.ok(late.said('WARNING switchover: I am 101 bytes behind what the leader has left, anybody may take over now'))
+  assert.ok(
+    late.said('WARNING switchover: I am 101 bytes behind what the leader has left, any member may take over now'),
+  )
   assert.equal(late.keys.get('failover'), '{}')
 })
 
@@ -274,7 +276,7 @@ test('6.2 and 14.3 who was started a moment ago does not know what it promised a
   }
   const s = scene()
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
-  assert.ok(s.said('INFO Was started less than ttl ago: b may be a primary without a store'))
+  assert.ok(s.said('INFO Was started less than ttl ago: b may be a primary without a DCS'))
   assert.equal(s.ha.alarm.at, s.nowMs + 1000, 'b may say at any time that it has stopped')
   s.nowMs += 29_500
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')

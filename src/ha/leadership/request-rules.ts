@@ -22,7 +22,7 @@ export function orGivesRequestBack(rule: RaceRule): RaceRule {
     judge(facts) {
       const ruling = rule.judge(facts)
       if (ruling?.verdict !== 'stand-back') return ruling
-      const text = `switchover: I do not take over, because ${ruling.because}; anybody else may`
+      const text = `switchover: I do not take over, because ${ruling.because}; any other member may`
       return { ...ruling, withdrawsRequest: true, notes: [...(ruling.notes ?? []), warning(text)] }
     },
   }
@@ -39,7 +39,7 @@ export const candidateHasLastWal: RaceRule = {
       objection?.rule === 'too-far-behind'
         ? `I am ${objection.lostBytes} bytes behind what the leader has left`
         : 'PostgreSQL does not say how far it is'
-    const notes = [warning(`switchover: ${because}, anybody may take over now`)]
+    const notes = [warning(`switchover: ${because}, any member may take over now`)]
     return { verdict: 'stand-back', because: 'it lacks what the old leader wrote last', withdrawsRequest: true, notes }
   },
 }
@@ -47,12 +47,12 @@ export const candidateHasLastWal: RaceRule = {
 export const candidateHasVotes: RaceRule = {
   name: 'where votes count the candidate of a switchover needs them too',
   // Between the request and now the candidate may have been away, and other members may have confirmed commits.
-  prevents: 'Commits are lost that clients were told are safe: a quorum without the candidate has confirmed them.',
+  prevents: 'Synchronously acknowledged commits are lost: a quorum without the candidate has confirmed them.',
   judge(facts) {
     if (!isQuorumActive(facts)) return null
     const ruling = compareWith(facts, facts.view.members.map(knownMember), facts.request?.leader ?? null)
     if (ruling.verdict !== 'stand-back') return ruling
-    const text = 'switchover: too few members confirm that I have every commit, anybody may take over now'
+    const text = 'switchover: too few members confirm that I have every commit, any member may take over now'
     return { ...ruling, withdrawsRequest: true, notes: [...(ruling.notes ?? []), warning(text)] }
   },
 }
@@ -128,7 +128,7 @@ export const noSecondPrimary: RaceRule = {
     }
     const consenting = answers.find((peer) => peer.kind === 'reachable' && peer.failsafeActive === true)
     if (consenting) {
-      const text = `${consenting.name} has consented that a primary goes on without the store`
+      const text = `${consenting.name} has consented that a primary goes on without the DCS`
       return { verdict: 'stand-back', because: `${text}; that ends within ttl`, notes: [warning(text)] }
     }
     const answer = answers.find(({ name }) => name === primarySeen?.name)
@@ -151,7 +151,7 @@ function passedOverByOrder(facts: RaceFacts): ReturnType<RaceRule['judge']> {
     verdict: 'undecided',
     notes: unsure.map(({ name }) =>
       warning(
-        `manual failover: ${name} does not answer and may be a primary without a store; I take over because it was ordered`,
+        `manual failover: ${name} does not answer and may be a primary without a DCS; I take over because it was requested`,
       ),
     ),
     considered: unsure.map(({ name }) => ({ member: name, verdict: 'unreachable' })),

@@ -135,7 +135,7 @@ export class Configuration implements ServerConfiguration {
     const ownFile = mainFilePath(files.config())
     const rows = await sql.rows(LIVE_PARAMETERS, [ownFile, [...ENFORCED_PARAMETERS, MAIN_FILE]], signal)
     if (!rows) {
-      log.error('The running server does not tell its parameters; its configuration is left as it is for now')
+      log.error('The running server does not report its parameters; its configuration is left as it is for now')
       return
     }
     const live = new Map(
@@ -213,7 +213,7 @@ export class Configuration implements ServerConfiguration {
     const names = [...candidateNames(files.compute().parameters, previous), SYNC_NAMES, ...WAL_BUFFER_FACTS]
     const rows = await this.#settingRows(names, signal)
     if (!rows && this.#isSyncUnknown()) {
-      log.warning('The configuration was not applied: the server does not tell for which standbys it waits')
+      log.warning('The configuration was not applied: the server does not report for which standbys it waits')
       return
     }
     this.#takeOverSyncNames(rows?.find((row) => row.name === SYNC_NAMES)?.setting)

@@ -41,7 +41,7 @@ async function checkDirectory(path: string, dataDir: string): Promise<string | n
       () => 'the directory is not writable',
     )
   }
-  if (found !== 'ENOENT') return "couldn't look at the directory"
+  if (found !== 'ENOENT') return "couldn't inspect the directory"
   return makeDirectory(path, (await dataDirectoryModes(dataDir)).directory).then(
     () => null,
     () => "couldn't create the directory",

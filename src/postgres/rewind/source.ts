@@ -190,7 +190,7 @@ function rowsOf(outcome: SqlOutcome): readonly SqlRow[] {
 function identified(rows: readonly SqlRow[]): { readonly timeline: Timeline; readonly lsn: Lsn } {
   const timeline = parseTimeline(rows[0]?.['timeline'])
   const lsn = parseLsn(rows[0]?.['xlogpos'])
-  if (timeline === null || lsn === null) throw new NoAnswer('it does not tell its timeline and position')
+  if (timeline === null || lsn === null) throw new NoAnswer('it does not report its timeline and position')
   return { timeline, lsn }
 }
 
@@ -198,6 +198,6 @@ function identified(rows: readonly SqlRow[]): { readonly timeline: Timeline; rea
 function historyOf(rows: readonly SqlRow[]): TimelineSwitch[] {
   const content = rows[0]?.['content']
   const text = content instanceof Uint8Array ? Buffer.from(content).toString('utf8') : content
-  if (typeof text !== 'string') throw new NoAnswer('it does not tell its history')
+  if (typeof text !== 'string') throw new NoAnswer('it does not report its history')
   return parseTimelineHistory(text)
 }

@@ -195,7 +195,7 @@ export class ServerSlots implements ReplicationSlots {
       this.#failed(`Failed to create logical replication slot '${name}' plugin='${plugin}'`, outcome)
     else if (isOfUpgrade && outcome.rows.length === 0)
       this.#parts.log.error(
-        `The slot '${name}' is lost. A new one would hide that the other side of the upgrade lacks rows`,
+        `The slot '${name}' is lost. A new one would hide that the other cluster of the upgrade lacks rows`,
       )
   }
 

@@ -36,7 +36,7 @@ export class Joining {
   #hasJoined = false
   /** Partners' addresses at which this member's own address answers: they lead back here, or the files have it twice. */
   #mirrors: readonly string[] = []
-  #arrival: Arrival = { kind: 'on the way', reason: 'raft: nobody was asked yet' }
+  #arrival: Arrival = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
 
   constructor(deps: JoiningDeps) {
     this.#deps = deps

@@ -106,7 +106,7 @@ export class RaftNode implements KeyAccess {
     if (secret === null && tls === null) {
       const place = `${bind.host ?? '*'}:${bind.port}`
       deps.log.warning(
-        `raft: no password: whoever reaches ${place} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
+        `raft: no password: any client that reaches ${place} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
       )
     }
     const node = new RaftNode(options, deps, opened, { secret, tls })
@@ -138,7 +138,7 @@ export class RaftNode implements KeyAccess {
   async leave(budget: Budget): Promise<string | null> {
     const remove: Request = { do: 'remove', address: this.#options.selfAddress, hops: 0 }
     let leader: NodeId | null = null
-    let reason = 'raft: nobody leads the group'
+    let reason = 'raft: no leader elected'
     while (this.#mayTry(budget)) {
       const { raft } = this.replica
       if (raft.isLeader) await this.#handOn()
@@ -183,7 +183,7 @@ export class RaftNode implements KeyAccess {
   async #attempt(command: Command, budget: Budget): Promise<SubmitOutcome> {
     const { raft } = this.replica
     const { leader } = raft
-    if (leader === null) return { kind: 'unknown', reason: 'raft: nobody leads the group' }
+    if (leader === null) return { kind: 'unknown', reason: 'raft: no leader elected' }
     if (raft.isLeader) {
       const submitted = await this.#own(command, budget)
       if (submitted.kind === 'applied') return { kind: 'result', result: submitted.result }
@@ -245,7 +245,7 @@ export class RaftNode implements KeyAccess {
     }
     return (
       this.failure ??
-      (this.replica.raft.leader === null ? 'raft: nobody leads the group' : 'raft: the leader does not answer')
+      (this.replica.raft.leader === null ? 'raft: no leader elected' : 'raft: the leader does not answer')
     )
   }
 
@@ -339,7 +339,7 @@ export class RaftNode implements KeyAccess {
     this.#leadership = new AbortController()
     if (this.#end.signal.aborted) this.#leadership.abort()
     const { log } = this.#deps
-    if (leader === null) log.info('raft: nobody leads the group')
+    if (leader === null) log.info('raft: no leader elected')
     else log.info(`raft: ${addressOf(leader)} leads the group in term ${this.replica.raft.term}`)
     for (const listener of this.#leaderListeners) listener(leader)
   }

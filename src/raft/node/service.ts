@@ -90,7 +90,7 @@ export class Service {
         done(
           confirmed
             ? { keys: replica.kvs.withPrefix(prefix).map((kv) => ({ ...kv })) }
-            : { failed: 'nobody leads the group at the moment' },
+            : { failed: 'no leader is elected at the moment' },
         )
       })
       return forget
@@ -101,7 +101,7 @@ export class Service {
     const { raft } = this.#driver.replica
     const { leader } = raft
     if (raft.isLeader) return this.#lead(request)
-    if (leader === null) return notNow('nobody leads the group at the moment')
+    if (leader === null) return notNow('no leader is elected at the moment')
     if (request.hops <= 0) return notNow('this member does not lead')
     const time = withinMs(this.#deps.clock, LIMIT_MS)
     const outcome = await this.#deps.call(addressOf(leader), { ...request, hops: 0 }, time.budget)

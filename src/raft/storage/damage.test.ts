@@ -74,7 +74,7 @@ for (const lastIsVote of [true, false]) {
         const opened = await Storage.open(tried, ID)
         if (opened.kind === 'unusable') {
           assert.match(opened.text, /damaged|missing|there is no beginning/)
-          assert.match(opened.text, /move the folder away/)
+          assert.match(opened.text, /move the directory away/)
           return
         }
         await opened.storage.close()

@@ -119,7 +119,7 @@ test('damage to what was written is never taken for a torn tail: the member refu
     const result = await Storage.open(folder, ID)
     if (result.kind === 'unusable') {
       refused += 1
-      assert.match(result.text, /damaged at byte .* move the folder away/)
+      assert.match(result.text, /damaged at byte .* move the directory away/)
     } else await result.storage.close()
     // The length of the very last record made longer than the file: nothing tells that from a torn write.
     writeFileSync(logFile(folder), good)

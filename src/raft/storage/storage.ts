@@ -206,7 +206,7 @@ function readSnapshot(content: Buffer): Snapshot | 'damaged' {
 
 function damaged(folder: string, what: string): Opened {
   const help =
-    'This member does not take part, since it may have forgotten what it voted for. To let it begin anew with the data ' +
-    'of the others, move the folder away and start it again.'
+    'This member does not take part, since it may have forgotten what it voted for. To let it start over with the data ' +
+    'of the others, move the directory away and start it again.'
   return { kind: 'unusable', text: `${folder}: ${what}. ${help}` }
 }

@@ -19,6 +19,6 @@ export function openTls(
   const files = TlsFiles.open(paths, (text) => log.warning(`raft: ${text}`))
   if (typeof files === 'string') return files
   const expired = files.expiredSince(clock.wallMs())
-  if (expired !== null) log.warning(`raft: the certificate in ${paths.cert} expired on ${expired}: nobody accepts it`)
+  if (expired !== null) log.warning(`raft: the certificate in ${paths.cert} expired on ${expired}: no peer accepts it`)
   return files
 }

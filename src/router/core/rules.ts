@@ -38,7 +38,7 @@ export const RULES: readonly Rule[] = [
   },
   {
     name: 'made anew',
-    without: 'after a cluster was made anew with the same primary, clients do not follow its next switchover',
+    without: 'after a cluster was recreated with the same primary, clients do not follow its next switchover',
     judge: ({ members, route: { target } }) => {
       const [only, ...others] = writable(members)
       if (!only || others.length > 0 || only.member !== target?.member || only.epoch !== target.epoch) return null

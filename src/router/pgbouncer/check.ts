@@ -24,7 +24,7 @@ const RULES: readonly Rule[] = [
     key: 'server_login_retry',
     isBad: (value) => seconds(value) > 0.5,
     severity: 'error',
-    text: 'after one failed connection nobody is connected for so many seconds, also when the new primary is long there: set 0.1',
+    text: 'after one failed connection no client is connected for so many seconds, even if the new primary is up: set 0.1',
   },
   {
     key: 'pool_mode',
@@ -60,7 +60,7 @@ const RULES: readonly Rule[] = [
   {
     key: 'pidfile',
     isBad: (value) => value === '',
-    text: 'without it nobody lets clients go on if the router is killed while they wait',
+    text: 'without it nothing resumes clients if the router is killed while they wait',
   },
 ]
 

@@ -103,7 +103,7 @@ const CASES: readonly Case[] = [
     { weight: 'stops', what: /wait for their end: tx1/ },
     { preparedTransactions: some('tx1') },
   ],
-  ['other consumers', { weight: 'differs', what: /by slots: debezium/ }, { consumers: some('debezium') }],
+  ['other consumers', { weight: 'differs', what: /logical slots: debezium/ }, { consumers: some('debezium') }],
   ['superusers', { weight: 'differs', what: /connected as superusers: app/ }, { superusers: some('app') }],
   ['an old transaction', { weight: 'differs', what: /open for 7200 s/ }, { oldestTransactionSeconds: 7200 }],
   [
@@ -146,7 +146,7 @@ const CASES: readonly Case[] = [
   ],
   [
     'definitions that the new release refuses',
-    { weight: 'stops', what: /17.12 does not take over .*: type abstime/ },
+    { weight: 'stops', what: /Schema restore failed on PostgreSQL 17.12: type abstime/ },
     {},
     {
       trial: {
@@ -158,7 +158,7 @@ const CASES: readonly Case[] = [
   ],
   [
     'no trial',
-    { weight: 'differs', what: /was not tried: root/ },
+    { weight: 'differs', what: /was not tested: root/ },
     {},
     { trial: { kind: 'impossible', reason: 'root' } },
   ],

@@ -28,7 +28,7 @@ const SCHEDULERS = ['pg_cron', 'pg_timetable']
 export function findingsOf(source: SourceFacts, target: TargetFacts): readonly Finding[] {
   const found = [
     ...ofTarget(source, target),
-    ...ofCollation(source, target, 'The new cluster builds them anew before clients come; that takes time'),
+    ...ofCollation(source, target, 'The new cluster rebuilds them before the cutover; that takes time'),
     ...ofServer(source),
     ...source.databases.flatMap((database) => [
       ...ofDatabase(database),
@@ -49,7 +49,7 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts): reado
   const subscribers = source.databases.filter(({ subscriptions }) => subscriptions.count > 0)
   return [
     ...ofTarget(source, target),
-    ...ofCollation(source, target, 'Build them anew: reindexdb --all --concurrently'),
+    ...ofCollation(source, target, 'Rebuild them: reindexdb --all --concurrently'),
     ...ofAnyWay(source),
     ...source.databases.flatMap((database) => ofExtensions(database, target)),
     ...source.databases.flatMap(ofStoredResults),
@@ -71,14 +71,13 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
   if (target.kind === 'missing')
     return [
       stops(null, `PostgreSQL ${target.major} is not installed on this host: ${target.searched.join(', ')}`, [
-        `Install it, or name its folder: --bin-dir. On Debian: apt-get install postgresql-${target.major}`,
+        `Install it, or name its directory: --bin-dir. On Debian: apt-get install postgresql-${target.major}`,
       ]),
     ]
   const found: Finding[] = []
   const { trial } = target
   if (trial?.kind === 'tried') found.push(...ofTrial(trial.errors, target.release))
-  if (trial?.kind === 'impossible')
-    found.push(differs(null, `Whether it takes over the definitions was not tried: ${trial.reason}`, []))
+  if (trial?.kind === 'impossible') found.push(differs(null, `The schema restore was not tested: ${trial.reason}`, []))
   return found
 }
 
@@ -92,7 +91,7 @@ function ofTrial(errors: readonly TrialError[], release: string): readonly Findi
   const others = errors
     .filter((error) => !unknown.includes(error))
     .map(({ database, message }) =>
-      stops(database, `PostgreSQL ${release} does not take over the definitions: ${message}`, [
+      stops(database, `Schema restore failed on PostgreSQL ${release}: ${message}`, [
         'Change or drop what it names. If it names nothing that you have made, install a newer minor release',
       ]),
     )
@@ -184,7 +183,7 @@ function ofServer(source: SourceFacts): readonly Finding[] {
   if (source.superusers.count > 0)
     found.push(
       differs(null, `Clients are connected as superusers: ${named(source.superusers)}`, [
-        'Nothing keeps a superuser out of the side that is closed. Give applications roles of their own',
+        'Nothing keeps a superuser out of the closed cluster. Give applications roles of their own',
       ]),
     )
   if (source.oldestTransactionSeconds > OLD_TRANSACTION_S)
@@ -212,8 +211,8 @@ function ofAnyWay(source: SourceFacts): readonly Finding[] {
     )
   if (source.consumers.count > 0)
     found.push(
-      differs(null, `Somebody else reads changes by slots: ${named(source.consumers)}`, [
-        'They do not move. Make them anew on the new version after the switch, before clients write',
+      differs(null, `Other consumers use logical slots: ${named(source.consumers)}`, [
+        'They do not move. Recreate them on the new version after the switch, before clients write',
       ]),
     )
   return found
@@ -258,7 +257,7 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
   if (subscriptions.count > 0)
     found.push(
       stops(name, `It follows another database: ${named(subscriptions)}`, [
-        'Both sides would apply these changes. End the subscription first, or upgrade in place',
+        'Both clusters would apply these changes. End the subscription first, or upgrade in place',
       ]),
     )
   if (unloggedTables.count > 0)
@@ -290,7 +289,7 @@ function ofPolicies({ name, forcedPolicies }: DatabaseFacts, target: TargetFacts
   if (target.major < 16 || forcedPolicies.count === 0) return []
   return [
     stops(name, `Rows cannot be replicated into tables with FORCE ROW LEVEL SECURITY: ${named(forcedPolicies)}`, [
-      'Upgrade in place. Or give these tables to a role with NOLOGIN BYPASSRLS, and GRANT the former owner its rights',
+      'Upgrade in place. Or give these tables to a role with NOLOGIN BYPASSRLS, and GRANT the former owner its privileges',
     ]),
   ]
 }

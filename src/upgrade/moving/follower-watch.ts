@@ -17,6 +17,6 @@ export class FollowerWatch {
     )
     this.#awaySince = away.length === 0 ? null : (this.#awaySince ?? now)
     if (this.#awaySince === null || elapsedMs(this.#awaySince, now) < AWAY_MS) return null
-    return 'the other side of the upgrade does not follow, and WAL piles up here: see matriarchctl upgrade status'
+    return 'the other cluster of the upgrade does not follow, and WAL piles up here: see matriarchctl upgrade status'
   }
 }

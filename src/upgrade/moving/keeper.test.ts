@@ -88,7 +88,7 @@ function agent(section: JsonObject, scope: string) {
 test('clients wait before the side that they leave is closed, and it follows when they have gone', async () => {
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
-  assert.deepEqual(await keeper.follow(signal), { ok: true, text: 'step 2: this side is closed' })
+  assert.deepEqual(await keeper.follow(signal), { ok: true, text: 'step 2: this cluster is closed' })
   assert.deepEqual(done, ['hold', 'close'])
   world.record = moveDone(world.record)
   world.follows = false
@@ -124,7 +124,7 @@ test('who cannot read the record changes nothing, nor does a member that does no
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   world.storeAnswers = false
-  assert.deepEqual(await keeper.follow(signal), { ok: false, text: 'the store does not answer: timed out' })
+  assert.deepEqual(await keeper.follow(signal), { ok: false, text: 'the DCS does not answer: timed out' })
   world.storeAnswers = true
   world.leads = false
   assert.equal((await keeper.follow(signal)).ok, true)

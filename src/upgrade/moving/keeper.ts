@@ -150,7 +150,7 @@ export class UpgradeKeeper {
     const pointer = parseUpgradePointer(section)
     const home = await tree(pointer?.of ?? scope, budget)
     const read = await readRecord(home, budget)
-    if (read.kind !== 'done') return `the store does not answer: ${read.reason}`
+    if (read.kind !== 'done') return `the DCS does not answer: ${read.reason}`
     if (!read.value) return pointer ? this.#objectionWithoutRecord(home, budget) : null
     const { record } = read.value
     if (record.clients !== (pointer ? 'new' : 'old')) return this.#unlessClosedSince(closedSince(record))
@@ -163,7 +163,7 @@ export class UpgradeKeeper {
   /** After an abort the old cluster has the clients. If that cluster was removed, this one may have them. */
   async #objectionWithoutRecord(home: Tree, budget: Budget): Promise<string | null> {
     const loaded = await home.load(budget)
-    if (loaded.kind !== 'done') return `the store does not answer: ${loaded.reason}`
+    if (loaded.kind !== 'done') return `the DCS does not answer: ${loaded.reason}`
     const abortedAt = parseUpgradePointer(loaded.value.config?.document['upgrade'])?.finishedAt ?? null
     return abortedAt === null ? null : this.#unlessClosedSince(abortedAt - 1)
   }
@@ -172,7 +172,7 @@ export class UpgradeKeeper {
   async #unlessClosedSince(step: number): Promise<string | null> {
     const found = await this.#parts.server.state()
     if (found && !found.isOpen && found.step >= step) return null
-    return 'it has missed that the clients moved to the other side, and would let them write. Start the former leader'
+    return 'it has missed that the clients moved to the other cluster, and would let them write. Start the former leader'
   }
 
   #tell(answer: RequestAnswer): RequestAnswer {
@@ -199,7 +199,7 @@ export class UpgradeKeeper {
     const home = await tree(pointer?.of ?? scope, budget)
     const read = await readRecord(home, budget)
     // Who does not know changes nothing.
-    if (read.kind !== 'done') return { ok: false, text: `the store does not answer: ${read.reason}` }
+    if (read.kind !== 'done') return { ok: false, text: `the DCS does not answer: ${read.reason}` }
     if (!read.value) return this.#withoutRecord(pointer?.of ?? scope)
     const { record, view } = read.value
     const isHere = isOpen(record, side)
@@ -227,7 +227,7 @@ export class UpgradeKeeper {
       void this.#otherSide(side, record, view, budget).then((other) => other && this.#learnMembers(record, other))
     }
     if (cause === 'cycle') await this.#watchFollowers(record, isHere)
-    return { ok: true, text: `step ${record.step}: this side is ${isHere ? 'open' : 'closed'}` }
+    return { ok: true, text: `step ${record.step}: this cluster is ${isHere ? 'open' : 'closed'}` }
   }
 
   /** The upgrade was aborted, or the old cluster removed: this side stays as its server last was. */
@@ -264,7 +264,9 @@ export class UpgradeKeeper {
     this.#hosts = hosts
     await this.#parts.server.setHosts(record, servers).catch((error: unknown) => {
       this.#hosts = []
-      this.#parts.log.warning(`Upgrade: the subscriptions do not know all members of the other side: ${String(error)}`)
+      this.#parts.log.warning(
+        `Upgrade: the subscriptions do not know all members of the other cluster: ${String(error)}`,
+      )
     })
   }
 
@@ -322,7 +324,7 @@ export class UpgradeKeeper {
     }
     if (this.#moving?.step !== record.step) this.#moving = { step: record.step, since: clock.now() }
     if (elapsedMs(this.#moving.since, clock.now()) < ABANDONED_MS) return false
-    log.warning('Upgrade: nobody brings the move to its end: clients go on where they were')
+    log.warning('Upgrade: the cutover was abandoned: clients continue where they were')
     // Whoever else changes it at the same time wins, or we do: never both.
     await writeRecord(home, stored, moveCalledOff(record), budget)
     return true

@@ -73,8 +73,8 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
       inStore(move, (budget) => writeRecord(tree, stored, begun, budget)),
     )
     if (written.kind === 'refused')
-      return { kind: 'called off', reason: 'somebody else has changed the configuration of the cluster: try again' }
-    if (written.kind === 'unknown') throw new Obstacle(`the store does not answer: ${written.reason}`)
+      return { kind: 'called off', reason: 'another client has changed the configuration of the cluster: try again' }
+    if (written.kind === 'unknown') throw new Obstacle(`the DCS does not answer: ${written.reason}`)
     const seen = await step('ready', ready(move, to, begun))
     held = clock.now()
     const deadline = later(held, limitMs)
@@ -118,7 +118,7 @@ async function ready(move: Move, to: MovingSide, begun: UpgradeRecord): Promise<
   // The new record has woken the agents of the old cluster.
   await move.clock.sleep(CALM_MS, move.signal)
   const own = await inStore(move, (budget) => readRecord(move.tree, budget))
-  if (own.kind !== 'done') throw new Obstacle(`the store does not answer: ${own.reason}`)
+  if (own.kind !== 'done') throw new Obstacle(`the DCS does not answer: ${own.reason}`)
   if (own.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has called it off')
   return own.value
 }
@@ -164,13 +164,13 @@ async function drained(
  */
 async function turned(from: SideServer, to: SideServer, begun: UpgradeRecord): Promise<void> {
   const position = await to.closedPosition(begun.step)
-  if (position === null) throw new Obstacle('the other side is not at this step')
+  if (position === null) throw new Obstacle('the other cluster is not at this step')
   await Promise.all([to.setFollowing(begun, false), from.followFrom(begun, position)])
 }
 
 async function sameLeaders(...sides: readonly SideServer[]): Promise<void> {
   const changed = await Promise.all(sides.map((side) => side.hasNewLeader()))
-  if (changed.includes(true)) throw new Obstacle('one side has a new leader, and rows may be missing')
+  if (changed.includes(true)) throw new Obstacle('one cluster has a new leader, and rows may be missing')
 }
 
 /** Counts only when the other side has applied everything: a TRUNCATE that is still on its way restarts sequences there. */
@@ -200,7 +200,7 @@ async function settle(move: Move, begun: UpgradeRecord): Promise<'moved' | 'call
     await clock.sleep(100, new AbortController().signal)
   }
   throw new Error(
-    'The store does not answer. The agents let clients go on as soon as it does: matriarchctl upgrade status',
+    'The DCS does not answer. The agents let clients go on as soon as it does: matriarchctl upgrade status',
   )
 }
 

@@ -116,7 +116,7 @@ export class UpgradeWorld {
     const sides = { old: this.#movingSide(process, 'old'), new: this.#movingSide(process, 'new') }
     await moveClients({ clock, tree, sides, limitMs: 300, endsTransactions: false, signal }, read.value).catch(
       (error: unknown) => {
-        const isTold = error instanceof ServerRefused || String(error).includes('The store does not answer')
+        const isTold = error instanceof ServerRefused || String(error).includes('The DCS does not answer')
         if (!isTold) this.checks.violations.add(String(error))
       },
     )

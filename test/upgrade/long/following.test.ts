@@ -81,7 +81,7 @@ told('check names all that following would break or lose, with what to do', asyn
   for (const named of [
     /1 large object/,
     /lacks the extensions adminpack/,
-    /by slots: debezium/,
+    /logical slots: debezium/,
     /will be empty: public.cache/,
   ])
     assert.match(stdout, named)
@@ -162,7 +162,7 @@ told(
   async (scene) => {
     const [old, next] = await leaders(scene)
     await old.sql("ALTER ROLE app PASSWORD 'changed'")
-    await ends(scene.newer.upgrade('switch'), 1, /roles: the definitions of both sides differ/)
+    await ends(scene.newer.upgrade('switch'), 1, /roles: the schemas of the two clusters differ/)
     const [role] = await old.sql("SELECT rolpassword FROM pg_authid WHERE rolname = 'app'")
     await insist(next, `ALTER ROLE app PASSWORD '${String(role?.['rolpassword'])}'`)
     for (const side of [next, old])

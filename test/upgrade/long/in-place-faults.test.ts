@@ -18,7 +18,7 @@ async function converts({ dataDir }: Member, command: Promise<CtlResult>): Promi
 told('pg_upgrade refuses the data: the old version goes on, and clients see no error', async (scene) => {
   const leader = await readyForUpgrade(scene.cluster)
   await leader.sql('CREATE TABLE handlers (handler regproc)')
-  await ends(scene.newer.inPlace(), 1, /called off.*reg\* data types/)
+  await ends(scene.newer.inPlace(), 1, /was aborted.*reg\* data types/)
   await nothingIsLost(scene)
   assert.deepEqual(scene.clients.errors, [])
   assert.equal(await scene.cluster.healthy(LIMIT_MS), leader)
@@ -34,7 +34,7 @@ told('the kept replica lacks the last WAL: it would be no way back, so the old v
   const pids = [Number(receiver?.['pid'])]
   signalAll(pids, 'SIGSTOP')
   await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1', [kept.name])
-  await ends(command, 1, /called off.*db3, the way back, does not have all WAL/).finally(() =>
+  await ends(command, 1, /was aborted.*db3, the way back, does not have all WAL/).finally(() =>
     signalAll(pids, 'SIGCONT'),
   )
   await nothingIsLost(scene)
@@ -49,7 +49,7 @@ told(
     leader.signalAgent('SIGKILL')
     await leader.agentEnd()
     await leader.start()
-    await ends(command, 1, /called off/)
+    await ends(command, 1, /was aborted/)
     await nothingIsLost(scene)
     await scene.cluster.healthy(LIMIT_MS)
     assert.equal(existsSync(`${leader.dataDir}.upgrade`), false)
@@ -61,7 +61,7 @@ told('the host is lost while it converts: a replica takes over, and the old lead
   const command = scene.newer.inPlace()
   await converts(leader, command)
   await leader.killHost()
-  await ends(command, 1, /called off.*has lost the lock/)
+  await ends(command, 1, /was aborted.*has lost the lock/)
   await nothingIsLost(scene)
   await leader.start()
   assert.notEqual(await scene.cluster.healthy(LIMIT_MS), leader)
@@ -87,7 +87,7 @@ told(
 told('after finish all members have the new version, and any can lead', async (scene) => {
   const { cluster, newer } = scene
   await ends(newer.upgrade('finish'), 1, /Type the name of the cluster/)
-  await ends(newer.upgrade('finish', '--force'), 0, /is copied anew/)
+  await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
   const leader = await cluster.healthy(LIMIT_MS)
   for (const member of cluster.members) assert.equal(await majorOf(member), NEWER.major)
   await ends(newer.upgrade('back', '--force'), 1, /no way back/)

@@ -62,7 +62,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
       ? 'There is no replica: the only way back is a backup.'
       : `${kept} stops and keeps the old data as the way back.`,
     copied.length > 0
-      ? `Copied anew: ${copied.join(', ')}. Until then no member can take over from ${leader}.`
+      ? `Reinitialized: ${copied.join(', ')}. Until then no member can take over from ${leader}.`
       : `No member can take over from ${leader} before the upgrade is finished.`,
   ]
   terminal.write(`\n${lines.join('\n')}\n`)

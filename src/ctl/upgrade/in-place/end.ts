@@ -47,7 +47,7 @@ export async function finishInPlace(session: Session, upgrade: InPlace, force: b
     await confirmName(session.terminal, scope)
   }
   await change(session, upgrade, { phase: 'finished' })
-  const copy = record.kept === null ? '' : `. ${record.kept} is copied anew: matriarchctl list ${scope}`
+  const copy = record.kept === null ? '' : `. ${record.kept} is reinitialized: matriarchctl list ${scope}`
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n`)
 }
 

@@ -36,7 +36,7 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
   )
   if (written.kind === 'refused') throw new CtlError(`The configuration of ${scope} has changed meanwhile: try again`)
   if (written.kind === 'unknown')
-    throw new CtlError(`The store did not answer: ${written.reason}. See matriarchctl upgrade status ${scope}`)
+    throw new CtlError(`The DCS did not answer: ${written.reason}. See matriarchctl upgrade status ${scope}`)
 }
 
 /** Tells each phase, until the agents have done their work and a primary runs. They do not need this tool for it. */
@@ -98,7 +98,7 @@ function phaseText({ scope, record, group: { view } }: InPlace): string {
     case 'finished':
       return `${scope} was upgraded in place to ${next}`
     case 'called off':
-      return `The upgrade was called off, and ${scope} stays on ${old}: ${record.reason ?? 'no reason is known'}`
+      return `The upgrade was aborted, and ${scope} stays on ${old}: ${record.reason ?? 'no reason is known'}`
     case 'returning':
       return `${next} stops, and ${kept} takes over with ${old}`
     case 'returned':

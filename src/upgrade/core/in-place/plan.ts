@@ -38,11 +38,11 @@ function obstacleOf({ members, config }: ClusterView, settings: ClusterSettings)
   const others = members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
   if (others.length > 0) return `These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`
   if (settings.paused) return 'The cluster is paused: matriarchctl resume'
-  if (settings.standbyCluster) return 'This is a standby cluster: upgrade its source, then copy it anew'
+  if (settings.standbyCluster) return 'This is a standby cluster: upgrade its source, then reinitialize it'
   if (settings.synchronousModeStrict)
-    return 'With synchronous_mode_strict each commit would wait until a replica is copied anew: switch it off for the upgrade'
+    return 'With synchronous_mode_strict each commit would wait until a replica is reinitialized: switch it off for the upgrade'
   const beside = config?.document['upgrade'] ?? null
   if (beside !== null && (parseUpgradePointer(beside)?.finishedAt ?? null) === null)
-    return 'This cluster is one side of another upgrade: see matriarchctl upgrade status'
+    return 'This cluster is part of another upgrade: see matriarchctl upgrade status'
   return null
 }
