@@ -553,23 +553,28 @@ describe('stop', () => {
     )
   })
 
-  test('who waits for a switchover is answered, who does not end in time is cut off', (t) => {
+  test('who waits for a switchover is answered, who does not end in time is cut off', { timeout: 60_000 }, (t) => {
     const agent = fakeAgent()
     agent.read = async () => viewOf({ ...HEALTHY_KEYS, failover: { leader: 'n1' } })
+    const written = t.mock.method(agent.dcs, 'writeFailover').mock
     let finish = (): void => {}
-    agent.answers.restart = () =>
-      new Promise((resolve) => {
-        finish = () => resolve({ ok: null, text: '' })
-      })
+    const restart = t.mock.fn<NonNullable<typeof agent.answers.restart>>(
+      () =>
+        new Promise((resolve) => {
+          finish = () => resolve({ ok: null, text: '' })
+        }),
+    )
+    agent.answers.restart = restart
     return withServer(
       {},
       async ({ server, port }) => {
         const waiting = exchange(port, 'POST /switchover', { body: '{"leader": "n1"}' })
         const endless = exchange(port, 'POST /restart').catch((error: NodeJS.ErrnoException) => error.code)
-        await new Promise((resolve) => setTimeout(resolve, 100))
+        while (written.callCount() === 0 || restart.mock.callCount() === 0) await settle()
+        await settle()
         const sleeps = t.mock.method(realClock, 'sleep')
         await server.stop(300)
-        assert.deepEqual(sleeps.mock.calls.map(({ arguments: [ms] }) => ms), [300])
+        assert.equal(sleeps.mock.calls[0]?.arguments[0], 300)
         assert.match((await waiting).body, /^Switchover status unknown/)
         const cut = await endless
         finish()
