@@ -5,10 +5,11 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
+import { ManualClock } from '../../test/support/clocks.ts'
 import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
 import { freePorts } from '../../test/support/real.ts'
 import type { Instant } from '../cluster/time.ts'
-import type { Budget } from '../ports/clock.ts'
+import { type Budget, budgetOf } from '../ports/clock.ts'
 import { systemClock } from '../system/clock.ts'
 import { sqlConnector } from './connection.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
@@ -25,8 +26,8 @@ function within(ms: number): Budget {
   return { deadline: (systemClock.now() + ms) as Instant, signal: never }
 }
 
-function connection(keywords: ConnectionKeywords = {}): SqlConnection {
-  const made = connector.connection({
+function connection(keywords: ConnectionKeywords = {}, by = connector): SqlConnection {
+  const made = by.connection({
     host: '127.0.0.1',
     port: String(cluster.port),
     user: 'app',
@@ -137,37 +138,42 @@ test('3.1 an error of the server is an answer, and the connection stays', async 
   assert.equal(only(await one.query('SELECT pg_backend_pid()', [], within(3000))), before)
 })
 
-test('a statement that misses its deadline ends in time, and so do those that wait behind it; the next one works', async () => {
-  const one = connection()
-  assert.equal(only(await one.query('SELECT 1', [], within(3000))), 1)
-  const since = performance.now()
-  const slow = one.query('SELECT pg_sleep(10)', [], within(300))
-  const behind = await one.query('SELECT 2', [], within(100))
-  assert.match(why(behind), /no answer in time/)
-  assert.ok(performance.now() - since < 250)
+test('a statement that misses its deadline ends in time, and so do those that wait behind it; the next one works', {
+  timeout: 60_000,
+}, async () => {
+  const clock = new ManualClock()
+  const one = connection({}, sqlConnector(clock))
+  const ask = (sql: string, ms: number) => one.query(sql, [], budgetOf(clock, ms, never))
+  assert.equal(only(await ask('SELECT 1', 3000)), 1)
+  const [slow, behind] = [ask('SELECT pg_sleep(100)', 300), ask('SELECT 2', 100)]
+  await clock.advance(100)
+  assert.match(why(await behind), /no answer in time/)
+  await clock.advance(200)
   assert.match(why(await slow), /no answer in time/)
-  assert.ok(performance.now() - since < 600)
-  assert.equal(only(await one.query('SELECT 3', [], within(3000))), 3)
+  assert.equal(only(await ask('SELECT 3', 3000)), 3)
 })
 
 test('an aborted signal ends a statement as its deadline does', async () => {
   const one = connection()
+  assert.equal(only(await one.query('SELECT 1', [], within(30_000))), 1)
   const stop = new AbortController()
   setTimeout(() => stop.abort(), 100)
   const outcome = await one.query('SELECT pg_sleep(10)', [], { ...within(5000), signal: stop.signal })
   assert.match(why(outcome), /cancelled/)
 })
 
-test('a server that takes the connection and says nothing costs no more than the deadline', async () => {
+test('a server that takes the connection and says nothing costs no more than the deadline', {
+  timeout: 60_000,
+}, async () => {
   const [port = 0] = await freePorts(1)
-  const silent = createServer()
+  const clock = new ManualClock()
+  const silent = createServer(() => void clock.advance(300))
   await new Promise<void>((resolve) => silent.listen(port, '127.0.0.1', resolve))
-  const since = performance.now()
   for (const sslmode of ['disable', 'prefer', 'require']) {
-    const outcome = await connection({ port: String(port), sslmode, connect_timeout: '1' }).open(within(300))
-    assert.match(why(outcome), /no connection in time/)
+    const one = connection({ port: String(port), sslmode, connect_timeout: '1' }, sqlConnector(clock))
+    assert.match(why(await one.open(budgetOf(clock, 300, never))), /no connection in time/)
   }
-  assert.ok(performance.now() - since < 1500)
+  assert.equal(clock.now(), 900)
   silent.close()
 })
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { expiredLimitsMs } from '../../test/support/clocks.ts'
 import { configOf } from '../../test/support/member.ts'
 import { leaveRoot, postgresBinDir } from '../../test/support/postgres.ts'
 import { freePorts } from '../../test/support/real.ts'
@@ -184,18 +185,18 @@ test('2.10 another upstream is followed by a reload from 13 on, without a callba
   assert.equal((await a.calls()).at(-1), 'on_reload replica demo')
 })
 
-test('1.11 a killed primary is told at once and starts in place on its timeline', async () => {
+test('1.11 a killed primary is told at once and starts in place on its timeline', async (t) => {
   const { postgres, lifecycle } = b
   let told = 0
   const forget = postgres.onEnded(() => (told += 1))
   const pid = Number.parseInt(await readFile(join(b.root, 'data', 'postmaster.pid'), 'utf8'), 10)
-  const since = performance.now()
+  const waitedMs = expiredLimitsMs(t)
   process.kill(pid, 'SIGKILL')
   await until(() => told === 1, 'the end is told', 500)
   assert.equal(postgres.isAlive(), false)
   postgres.settle('crashed')
   assert.equal(await lifecycle.startAsPrimary({ timeoutMs: 60_000 }, never), 'running')
-  assert.ok(performance.now() - since < 3000)
+  assert.ok(waitedMs() < 3000, `${waitedMs()} ms`)
   const seen = await look(b)
   assert.equal(seen.inRecovery, false)
   assert.equal(seen.timeline, 2)

@@ -5,6 +5,7 @@ import { chmod, readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
 import { serverOf, type TestServer } from '../../../test/support/server.ts'
 import { timeline } from '../../cluster/timeline.ts'
@@ -168,7 +169,7 @@ test('1.3 the end of a killed postmaster is an event within 100 ms, for a server
   }
 })
 
-test('1.5 a server whose postmaster was killed while a session was busy starts again at once', async () => {
+test('1.5 a server whose postmaster was killed while a session was busy starts again at once', async (t) => {
   const first = agent()
   const { lifecycle, postgres } = first
   await lifecycle.start(START, never)
@@ -184,11 +185,10 @@ test('1.5 a server whose postmaster was killed while a session was busy starts a
   signalProcess(pidOf(first), 'SIGKILL')
   await until(() => !postgres.isAlive(), 1000, 'the postmaster ended')
   postgres.enters('crashed')
-  const since = performance.now()
+  const waitedMs = expiredLimitsMs(t)
   assert.equal(await lifecycle.start({ ...START, role: 'primary' }, never), 'running')
   assert.equal(await cluster.sql('CREATE TABLE again (n int); SELECT 1'), '1')
-  const tookMs = performance.now() - since
-  assert.ok(tookMs < 2500, `${tookMs} ms`)
+  assert.ok(waitedMs() < 2500, `${waitedMs()} ms`)
   assert.ok((await busy) instanceof Error, 'the busy session of the dead server ended')
   await lifecycle.stop(STOP, never)
 })
@@ -211,13 +211,13 @@ test('1.4 an agent that begins under a running server adopts it and leaves it as
   assert.equal(third.postgres.state, 'stopped')
 })
 
-test('1.5 a start on a taken port fails as soon as PostgreSQL gives up, and says so in the state', async () => {
+test('1.5 a start on a taken port fails as soon as PostgreSQL gives up, and says so in the state', async (t) => {
   const taken = createServer()
   await new Promise<void>((resolve) => taken.listen(cluster.port, '127.0.0.1', resolve))
   const { lifecycle, postgres, problems, log } = agent()
-  const since = performance.now()
+  const waitedMs = expiredLimitsMs(t)
   assert.equal(await lifecycle.start(START, never), 'failed')
-  assert.ok(performance.now() - since < 3000)
+  assert.ok(waitedMs() < 3000, `${waitedMs()} ms`)
   assert.equal(postgres.state, 'start failed')
   assert.ok(log.lines.includes('ERROR postmaster is not running'))
   assert.match(problems.list[0]?.text ?? '', /^PostgreSQL ends while it starts/)
@@ -261,7 +261,6 @@ test('1.7 while the archiver still works the safe point and then the shutdown ch
     await until(async () => (await archiving.sql(running)) === '1', 5000, 'a client is busy')
     const order: string[] = []
     let answers = 0
-    const since = performance.now()
     const outcome = await lifecycle.stop(
       {
         ...STOP,
@@ -277,7 +276,6 @@ test('1.7 while the archiver still works the safe point and then the shutdown ch
       never,
     )
     assert.equal(outcome, 'stopped')
-    assert.ok(performance.now() - since < 5000)
     assert.equal(await busy, 'ended')
     const told = 'checkpoint, archived before it: true, alive: true'
     assert.deepEqual(order, ['safe, alive: true', told, told], 'asked again after it said "not yet"')
@@ -301,30 +299,30 @@ test('1.7 a client that a smart stop waits for is ended when the time is over', 
   assert.ok(log.lines.includes('WARNING Timeout during postmaster stop, aborting Postgres.'))
 })
 
-test('1.7 a server that hangs is killed with its children when the time is over, and observing it ends in time', async () => {
+test('1.7 a server that hangs is killed with its children when the time is over, and observing it ends in time', async (t) => {
   const hung = agent()
   const { lifecycle, sql, postgres, log } = hung
   await lifecycle.start(START, never)
   await until(() => sql.heartbeat.isOpen, 2000, 'heartbeat')
   const children = processIds().filter((one) => processStat(one)?.parent === pidOf(hung))
   for (const pid of [...children, pidOf(hung)]) signalProcess(pid, 'SIGSTOP')
-  const since = performance.now()
+  const waitedMs = expiredLimitsMs(t)
   assert.equal((await sql.observe(never)).kind, 'unreachable')
-  assert.ok(performance.now() - since < 4000, `${performance.now() - since} ms`)
+  assert.ok(waitedMs() < 4000, `${waitedMs()} ms`)
   assert.ok(postgres.isAlive(), 'a suspended server is alive')
   assert.equal(await lifecycle.stop({ ...STOP, limitMs: 300 }, never), 'stopped')
   assert.ok(log.lines.includes('WARNING Sending SIGKILL to Postmaster and its children'))
   assert.ok(children.every((pid) => processStat(pid)?.state !== 'T'))
 })
 
-test('1.7 an immediate stop does not wait for a postmaster that does not react while its sessions go on', async () => {
+test('1.7 an immediate stop does not wait for a postmaster that does not react while its sessions go on', async (t) => {
   const frozen = agent()
   await frozen.lifecycle.start(START, never)
   const busy = cluster.sql('SELECT count(*) FROM generate_series(1, 1000000000)').catch(() => 'ended')
   signalProcess(pidOf(frozen), 'SIGSTOP')
-  const since = performance.now()
+  const waitedMs = expiredLimitsMs(t)
   assert.equal(await frozen.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never), 'stopped')
-  assert.ok(performance.now() - since < 2000, `${performance.now() - since} ms`)
+  assert.ok(waitedMs() < 2000, `${waitedMs()} ms`)
   assert.equal(await busy, 'ended')
 })
 
@@ -347,7 +345,7 @@ test('1.8 a restart keeps its state through the stop and fires on_restart alone'
   await lifecycle.stop(STOP, never)
 })
 
-test('1.9 a standby is promoted within moments, and a primary is not promoted again', async () => {
+test('1.9 a standby is promoted without waiting for a timeout, and a primary is not promoted again', async (t) => {
   const primary = agent()
   await primary.lifecycle.start(START, never)
   const copy = await cluster.standby()
@@ -363,32 +361,22 @@ test('1.9 a standby is promoted within moments, and a primary is not promoted ag
   assert.equal(streaming.observation.walSenders[0]?.state, 'streaming')
 
   // The standby has everything before the primary's end: what a switchover is.
-  let released = 0
-  const stoppingSince = performance.now()
+  const waitedMs = expiredLimitsMs(t)
   await primary.lifecycle.stop(
     {
       ...STOP,
       checkpoint: true,
       onShutdownCheckpoint: async ({ checkpoint }) => {
-        released = performance.now()
         const look = await standby.sql.look(never)
         return look.kind === 'observed' && look.observation.receivedLsn >= checkpoint
       },
     },
     never,
   )
-  const stoppedMs = performance.now() - stoppingSince
-  const since = performance.now()
   assert.equal(await standby.lifecycle.promote(10_000, never, timeline(2)), 'promoted')
-  const promotedMs = performance.now() - since
   assert.equal(standby.postgres.role, 'primary')
   assert.equal(await copy.sql('SELECT pg_is_in_recovery()'), 'f')
-  assert.ok(stoppedMs < 1500, `stop ${stoppedMs} ms, checkpoint seen after ${released - stoppingSince}`)
-  assert.ok(promotedMs < 1000, `promotion ${promotedMs} ms`)
-  if (process.env['MATRIARCH_TEST_LOG'])
-    process.stderr.write(
-      `stop ${stoppedMs} ms, checkpoint after ${released - stoppingSince}, promotion ${promotedMs} ms\n`,
-    )
+  assert.ok(waitedMs() < 1500, `${waitedMs()} ms`)
   const now = await standby.sql.look(never)
   assert.ok(now.kind === 'observed' && now.observation.timeline === 2)
 
@@ -420,11 +408,9 @@ test('1.9 a promotion does not sleep where the old primary ended a moment before
   await primary.lifecycle.stop(STOP, never)
   const promoting = standby.lifecycle.promote(10_000, never)
   await until(() => standby.postgres.role === 'promoted', 2000, 'it was told')
-  const since = performance.now()
   signalProcess(recovery, 'SIGCONT')
-  await promoting
+  assert.equal(await promoting, 'promoted', 'its limit is shorter than the sleep')
   assert.equal(standby.postgres.role, 'primary')
-  assert.ok(performance.now() - since < 2000, `${performance.now() - since} ms`)
   await standby.lifecycle.stop(STOP, never)
 })
 

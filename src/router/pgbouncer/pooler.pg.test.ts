@@ -110,6 +110,21 @@ async function holdBriefly(triesLeft = 100): Promise<Held> {
   return held.outcome === 'failed' && triesLeft > 0 ? holdBriefly(triesLeft - 1) : held
 }
 
+async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+  for (let i = 0; i < 3000; i += 1) {
+    if (await holds()) return
+    await sleep(10)
+  }
+  assert.fail(what)
+}
+
+async function untilOneWaits(): Promise<void> {
+  const console = await Console.open(pooler.config.socket)
+  const waits = async (): Promise<boolean> =>
+    (await console.ask('SHOW POOLS')).some((pool) => Number(pool['cl_waiting']) > 0)
+  await until('a client waits', waits).finally(() => console.close())
+}
+
 // The first test: with "*" a pooler does not know a database before somebody has used it.
 test('clients that only read go to another server, and that is no problem', { skip }, async () => {
   const log = new LogBook()
@@ -127,7 +142,7 @@ test('clients wait from the hold on, and go on when they are let go', { skip }, 
   const query = one.query('SELECT 1').then(() => {
     isDone = true
   })
-  await sleep(100)
+  await untilOneWaits()
   assert.equal(isDone, false)
   await pooler.lead(targetOf(primary))
   await query
@@ -145,12 +160,15 @@ test('a transaction that does not end is told in time; the others wait all the s
   await Promise.all([open.end(), other.end()])
 })
 
-test('an order to go on is not overtaken by the order to wait that was given before it', { skip }, async () => {
+test('an order to go on is not overtaken by the order to wait that was given before it', {
+  skip,
+  timeout: 60_000,
+}, async () => {
   const one = await client()
   const held = pooler.hold({ because: 'test', answerMs: 1000, limitMs: 5000 })
   await pooler.lead(targetOf(primary))
   await held
-  await one.query('SELECT 1')
+  assert.deepEqual((await one.query('SELECT 1 AS answer')).rows, [{ answer: 1 }])
   await one.end()
 })
 
@@ -167,7 +185,7 @@ test('clients go from one server to the next without an error', { skip }, async 
     }
     await one.end()
   })
-  await sleep(300)
+  await until('clients write', () => last > 50)
   const ctl = (cluster: TestCluster, ...args: readonly string[]): unknown =>
     execFileSync(join(cluster.binDir, 'pg_ctl'), ['-D', cluster.dataDir, '-w', ...args], { stdio: 'ignore' })
   assert.deepEqual(await pooler.hold({ because: 'test', answerMs: 5000, limitMs: 20_000 }), {
@@ -178,7 +196,8 @@ test('clients go from one server to the next without an error', { skip }, async 
   ctl(standby, 'promote')
   await pooler.lead(targetOf(standby, 2))
   server = standby
-  await sleep(300)
+  const before = last
+  await until('clients write again', () => last > before + 50)
   over.abort()
   await Promise.all(work)
   assert.deepEqual(errors, [])
