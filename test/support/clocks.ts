@@ -9,7 +9,7 @@ export { ManualClock } from '../../src/api/testing/clocks.ts'
  * @returns the sum of the limits that have run out so far; of limits that overlap, the overlap counts once
  */
 export function expiredLimitsMs(t: TestContext): () => number {
-  const { deadline } = systemClock
+  const deadline = systemClock.deadline.bind(systemClock)
   let sumMs = 0
   let countedTo = 0
   t.mock.method(systemClock, 'deadline', (at: Instant, parent?: AbortSignal) => {

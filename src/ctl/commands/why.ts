@@ -110,7 +110,7 @@ function nowWords({ groups }: Snapshot): string {
   const problems = groups.flatMap(({ view }) =>
     view.members.flatMap(({ name, data }) => data.problems.map((problem) => problemWords(name, problem))),
   )
-  return [`${[leader || 'nobody leads', ...others].join(', ')}.`, ...problems].join('\n')
+  return [`${[leader || 'no leader', ...others].join(', ')}.`, ...problems].join('\n')
 }
 
 function problemWords(name: string, { text }: MemberProblem): string {
