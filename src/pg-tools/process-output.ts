@@ -45,7 +45,8 @@ export function collect(stream: NodeJS.ReadableStream | null, keep: 'first' | 'l
     if (keep === 'first' && size >= bytes) return
     chunks.push(chunk)
     size += chunk.length
-    while (keep === 'last' && size - (chunks[0]?.length ?? 0) >= bytes) size -= chunks.shift()?.length ?? 0
+    if (keep === 'first') return
+    while (size - (chunks[0]?.length ?? 0) >= bytes) size -= chunks.shift()?.length ?? 0
   })
   return { text: () => Buffer.concat(chunks).toString('utf8'), done: closed(stream) }
 }
