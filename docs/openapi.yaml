@@ -2293,6 +2293,83 @@ paths:
         '200': {description: 'The code of GET. No headers, no body.'}
         default: {description: 'The code of GET. No headers, no body.'}
     x-501-methods: [DELETE, PATCH, POST, PUT]
+  /dashboard/history:
+    get:
+      tags: [read]
+      operationId: get_dashboard_history
+      summary: WAL rate and replication lag of the last 24 hours, as one member measured them
+      parameters:
+      - name: member
+        in: query
+        required: false
+        description: This member where it is not given
+        schema: {type: string}
+      - name: since
+        in: query
+        required: false
+        description: Only samples after this time, in milliseconds since 1970
+        schema: {type: string}
+      security:
+      - {}
+      responses:
+        '200':
+          description: One sample per HA cycle; those before the newest 400 are merged
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WalHistory'}
+        '400':
+          description: since is no number
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '404':
+          description: There is no such member
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '504':
+          description: That member does not answer
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [read]
+      operationId: head_dashboard_history
+      summary: The code of GET alone
+      security:
+      - {}
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    options:
+      tags: [read]
+      operationId: options_dashboard_history
+      summary: The code of GET alone
+      security:
+      - {}
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    x-501-methods: [DELETE, PATCH, POST, PUT]
   /dashboard/journal:
     get:
       tags: [read]
@@ -3435,6 +3512,42 @@ components:
             diverged_wal: {type: array, items: {type: object}, description: 'Commits that a rewind or a new copy discarded, as in `report.json`'}
             slots: {type: array, items: {type: object}}
             disks: {type: array, items: {type: object}}
+            work: {type: array, items: {$ref: '#/components/schemas/WorkProgress'}, description: Long operations in progress}
+    WorkProgress:
+      type: object
+      required: [step, elapsed_ms, done_bytes, total_bytes, bytes_per_second, seconds_left]
+      properties:
+        operation: {type: string}
+        step: {type: string, description: The other fields describe this step}
+        elapsed_ms: {type: integer}
+        done_bytes: {type: [integer, 'null'], description: Null where nothing measures the step}
+        total_bytes: {type: [integer, 'null'], description: An estimate; null where it is unknown}
+        bytes_per_second: {type: [integer, 'null']}
+        seconds_left: {type: [integer, 'null']}
+    WalHistory:
+      type: object
+      required: [name, samples]
+      properties:
+        name: {type: string}
+        samples:
+          type: array
+          items:
+            type: object
+            required: [at, ms, walBytes, isPrimary, lag]
+            properties:
+              at: {type: integer, description: 'End of the interval, in milliseconds since 1970'}
+              ms: {type: integer, description: Length of the interval}
+              walBytes: {type: integer, description: 'Written by a primary, received by a replica'}
+              isPrimary: {type: boolean}
+              lag:
+                type: array
+                description: WAL not yet replayed; the peak in a merged sample
+                items:
+                  type: object
+                  required: [member, bytes]
+                  properties:
+                    member: {type: string}
+                    bytes: {type: integer}
     Journal:
       type: object
       required: [name, scope, now, earlier, records]
@@ -3548,8 +3661,17 @@ components:
           type: [object, 'null']
           required: [work, since]
           properties:
+            progress: {$ref: '#/components/schemas/WorkProgress'}
             work: {type: string, enum: [full, incremental, test]}
             since: {type: string}
+        requested:
+          type: object
+          description: The last work that `POST /backups` began on this agent; absent before the first
+          required: [work, state, reason]
+          properties:
+            work: {type: string, enum: [full, incremental, test]}
+            state: {type: string, enum: [running, done, failed]}
+            reason: {type: [string, 'null']}
         failure:
           type: [object, 'null']
           required: [work, at, reason]

@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib'
 import { rolldown } from 'rolldown'
 
 /** Somebody may open it over a phone. */
-const COMPRESSED_MAX = 30 * 1024
+const COMPRESSED_MAX = 40 * 1024
 
 /**
  * @param root of the checkout
@@ -25,7 +25,12 @@ export async function buildPage(root) {
   const [{ code, moduleIds }] = output
   // The end of an element must not stand in its text.
   const script = code.trim().replaceAll('</script', '<\\/script')
-  const style = readFileSync(join(folder, 'page.css'), 'utf8').replaceAll(/\s+/g, ' ').trim()
+  const style = ['page.css', 'charts.css']
+    .map((name) => readFileSync(join(folder, name), 'utf8'))
+    .join('')
+    .replaceAll(/\/\*.*?\*\//gs, '')
+    .replaceAll(/\s+/g, ' ')
+    .trim()
   const policy = [
     "default-src 'none'",
     `script-src ${hashOf(script)}`,

@@ -4,9 +4,11 @@ import { roleClass } from '../cluster/instance.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { standbyStall } from '../cluster/progress.ts'
 import { publishedTags } from '../cluster/tags.ts'
+import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
 import { type ClusterView, memberNamed } from '../cluster/view.ts'
 import { saveCache } from '../config/cache.ts'
+import { WalHistory } from '../diagnostics/status/wal-history.ts'
 import { createHa } from '../ha/create.ts'
 import { FastFailover } from '../ha/fast-failover/fast-failover.ts'
 import { isLeader } from '../ha/lease.ts'
@@ -57,6 +59,7 @@ export class Agent {
   readonly #formation: Formation
   readonly #disks: Disks
   readonly #lost = new LostMembers()
+  readonly #history = new WalHistory()
   readonly #backups: BackupKeeper
   readonly #upgrade: UpgradeKeeper
   readonly #inPlace: InPlaceUpgrade
@@ -204,6 +207,9 @@ export class Agent {
       insight: createInsight(this.#ha, {
         disks: this.#disks,
         lost: this.#lost,
+        history: this.#history,
+        work: () =>
+          [server.ports.copies.running, this.#backups.running, this.#inPlace.running].filter((one) => one !== null),
         probe: new StoreProbe({ clock, log: log.log('api'), open: this.#parts.openQuietClient, signal }),
         postmaster,
         activity: new ActivityWatch({
@@ -334,8 +340,18 @@ export class Agent {
     this.#parts.problems.report('router_fails', this.#routing.watchRouters())
     const { memory } = this.#ha
     this.#lost.note(memory.store.view, this.#parts.clock.now())
+    this.#noteHistory()
     await this.#withDisk(() => this.#followConfiguration())
     await this.#inPlace.notice()
+  }
+
+  #noteHistory(): void {
+    const { name, memory, clock } = this.#ha
+    const seen = this.#parts.server.ports.sql.lastObserved
+    if (!seen) return
+    const wallMs = clock.wallMs() - elapsedMs(seen.at, clock.now())
+    const members = memory.store.view?.members ?? []
+    this.#history.note(seen, { name, members, loopWaitMs: memory.settings.loopWaitMs, wallMs })
   }
 
   async #followConfiguration(): Promise<void> {

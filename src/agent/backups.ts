@@ -44,8 +44,8 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
       }
     },
     tool: (plan, scope) => backupTool(plan, plan.stanza ?? scope),
-    test: (tool, backup, source, signal) =>
-      testRestore({ tool, backup, source, binDir: config().postgresql.binDir, clock }, signal),
+    test: (tool, backup, source, signal, onProgress) =>
+      testRestore({ tool, backup, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),
   })
 }

@@ -1,5 +1,6 @@
 import { elapsedMs } from '../cluster/time.ts'
 import { EMPTY_VIEW, memberNamed } from '../cluster/view.ts'
+import type { WalHistory } from '../diagnostics/status/wal-history.ts'
 import { previewSuccession } from '../ha/leadership/preview.ts'
 import type { Ha } from '../ha/world.ts'
 import { readPeerStatus } from '../peers/peers.ts'
@@ -13,6 +14,8 @@ import type { StoreProbe } from './store-probe.ts'
 interface InsightParts {
   readonly disks: Disks
   readonly lost: LostMembers
+  readonly history: Pick<WalHistory, 'since'>
+  readonly work: Insight['work']
   readonly probe: StoreProbe
   readonly activity: ActivityWatch
   /** Its process id. */
@@ -23,7 +26,7 @@ interface InsightParts {
 /** What those see who look at the cluster through this agent. */
 export function createInsight(
   { memory, clock, recovery }: Ha,
-  { disks, lost, probe, activity, ask, postmaster }: InsightParts,
+  { disks, lost, history, work, probe, activity, ask, postmaster }: InsightParts,
 ): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
   const startedAt = clock.now()
@@ -41,6 +44,8 @@ export function createInsight(
       return pid !== null && processStat(pid)?.state === 'T'
     },
     disks: () => disks.found,
+    walHistory: (sinceMs) => history.since(sinceMs),
+    work,
     activity: () => activity.look(),
     ask,
     async serverRole(name, { signal }) {

@@ -268,3 +268,26 @@ test('a backup that fails beside a broken repository names that one first', asyn
     /failed: repo2: Permission denied\. .*pgbackrest.conf\. WAL segment/,
   )
 })
+
+test('the report tells what came of a requested backup: running, done, or cancelled by a demotion', async () => {
+  const site = new Site()
+  const member = site.member()
+  const { keeper } = member
+  const budget = { deadline: 0 as Instant, signal: new AbortController().signal }
+  const requested = async () => (await keeper.report(budget))?.['requested']
+  keeper.begin('full')
+  await settled()
+  assert.deepEqual(await requested(), { work: 'full', state: 'running', reason: null })
+  assert.equal(keeper.running?.operation, 'full backup')
+  await site.finish()
+  assert.deepEqual([await requested(), keeper.running], [{ work: 'full', state: 'done', reason: null }, null])
+  site.hasRoom = false
+  keeper.begin('test')
+  await settled()
+  assert.match(JSON.stringify(await requested()), /"failed".*1 MB free/)
+  keeper.begin('incremental')
+  await settled()
+  member.facts.leads = false
+  await site.cycle(member)
+  assert.match(JSON.stringify(await requested()), /"incremental".*"failed".*cancelled/)
+})

@@ -4,12 +4,13 @@ import type { JsonObject } from '../cluster/json.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import { printUtcSeconds } from '../cluster/timestamp.ts'
+import { ProgressMeter, type ReportProgress, type RunningWork } from '../cluster/work-progress.ts'
 import type { BackupDesk, BackupFigures, BackupWork } from '../ports/backups.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { RequestAnswer } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
 import { dueBackup, dueTest, mismatch } from './core/due.ts'
-import { backupReport } from './core/report.ts'
+import { backupReport, type RequestedWork } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
 import type { TestOutcome } from './test-restore.ts'
 import type { BackupSource, BackupTool } from './tools/port.ts'
@@ -39,7 +40,13 @@ export interface KeeperParts {
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
   /** @returns why the WAL that was written until now is not in the archive; `null`: it is */
   readonly archiveWal: (signal: AbortSignal) => Promise<string | null>
-  readonly test: (tool: BackupTool, backup: Backup, source: BackupSource, signal: AbortSignal) => Promise<TestOutcome>
+  readonly test: (
+    tool: BackupTool,
+    backup: Backup,
+    source: BackupSource,
+    signal: AbortSignal,
+    onProgress: ReportProgress,
+  ) => Promise<TestOutcome>
 }
 
 /** The repository is asked at least so often; and when something comes due. */
@@ -54,6 +61,8 @@ const UNNOTED_PAUSE_MS = 7 * 86_400_000
 
 /** So long another host may take for a backup that is due. */
 const ELSEWHERE_MS = 12 * 3_600_000
+
+const CANCELLED = 'cancelled: the member has changed its role, or is stopping'
 
 interface TestTrouble {
   readonly reason: string
@@ -72,7 +81,9 @@ interface Task {
  */
 export class BackupKeeper implements BackupDesk {
   readonly #parts: KeeperParts
+  readonly #meter: ProgressMeter
   #task: Task | null = null
+  #requested: RequestedWork | null = null
   #wasAtWork = false
   #duty = ''
   #lookAt: Instant = LONG_AGO
@@ -89,6 +100,13 @@ export class BackupKeeper implements BackupDesk {
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
+    this.#meter = new ProgressMeter(parts.clock)
+  }
+
+  get running(): RunningWork | null {
+    const [work, progress] = [this.#task?.work ?? 'look', this.#meter.current]
+    if (work === 'look' || !progress) return null
+    return { operation: work === 'test' ? 'test restore' : `${work} backup`, ...progress }
   }
 
   /** To be called in each cycle: begins what is due, and ends what is not this member's business any more. Never waits. */
@@ -124,6 +142,7 @@ export class BackupKeeper implements BackupDesk {
     if (work !== 'test' && !leads) return { ok: false, text: 'only the leader makes backups' }
     if (this.#task && this.#task.work !== 'look') return { ok: false, text: `${WORDS[this.#task.work]} is under way` }
     this.#ordered = work
+    this.#requested = { work, state: 'running', reason: null }
     this.#wasAtWork = true
     if (!this.#task) void this.#run(this.#parts.facts(), plan)
     return { ok: true, text: `${WORDS[work]} has begun` }
@@ -152,6 +171,8 @@ export class BackupKeeper implements BackupDesk {
       repository: this.#repository,
       askedMs: this.#askedMs,
       running: this.#task && this.#task.work !== 'look' ? { work: this.#task.work, sinceMs: this.#task.sinceMs } : null,
+      progress: this.#meter.current,
+      requested: this.#requested,
       failure: this.#failure,
       archiving,
     })
@@ -181,6 +202,7 @@ export class BackupKeeper implements BackupDesk {
     this.#testTrouble = null
     this.#expiryTrouble = null
     this.#isMadeElsewhere = false
+    if (this.#ordered !== null) this.#requested = { work: this.#ordered, state: 'failed', reason: CANCELLED }
     this.#ordered = null
     this.#parts.problems.report('backup_fails', null)
   }
@@ -194,13 +216,24 @@ export class BackupKeeper implements BackupDesk {
     const ordered = this.#ordered
     begin(ordered ?? 'look')
     this.#ordered = null
+    const failures = this.#failures
     try {
       await this.#step(facts, plan, ordered, begin, abort.signal)
     } catch (error) {
       this.#failed(this.#task?.work ?? 'look', error instanceof Error ? error.message : String(error))
     } finally {
       this.#task = null
+      this.#meter.end()
     }
+    if (ordered === null) return
+    const failure = this.#failures > failures ? (this.#failure?.reason ?? null) : null
+    const reason = abort.signal.aborted ? CANCELLED : (failure ?? (ordered === 'test' ? this.#testFailure() : null))
+    this.#requested = { work: ordered, state: reason === null ? 'done' : 'failed', reason }
+  }
+
+  #testFailure(): string | null {
+    const newest = this.#repository?.backups.at(-1)
+    return newest ? (newest.test?.problem ?? null) : 'there is no backup to test'
   }
 
   async #step(
@@ -220,7 +253,10 @@ export class BackupKeeper implements BackupDesk {
     if (facts.leads && type !== null && ordered !== 'test' && !(this.#isExternal(plan) && ordered === null)) {
       begin(type)
       log.info(`${WORDS[type]} begins`)
-      const outcome = await tool.backup(type, facts.source, signal)
+      const { report } = this.#meter
+      report(tool.name)
+      const outcome = await tool.backup(type, facts.source, signal, (amount) => report(tool.name, amount))
+      this.#meter.end()
       if (signal.aborted) return
       if (outcome.kind === 'failed') return this.#failed(type, withBrokenRepository(outcome.reason, repository))
       this.#isMadeElsewhere = outcome.kind === 'elsewhere'
@@ -266,7 +302,7 @@ export class BackupKeeper implements BackupDesk {
   /** @returns what kept it from being made or noted; what is wrong with the backup itself is noted with it */
   async #test(tool: BackupTool, backup: Backup, facts: BackupFacts, signal: AbortSignal): Promise<TestTrouble | null> {
     const { clock, log } = this.#parts
-    const outcome = await this.#parts.test(tool, backup, facts.source, signal)
+    const outcome = await this.#parts.test(tool, backup, facts.source, signal, this.#meter.report)
     const trouble = (reason: string, pauseMs: number): TestTrouble | null => {
       if (signal.aborted) return null
       this.#failures += 1

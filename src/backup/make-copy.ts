@@ -2,10 +2,12 @@ import { existsSync } from 'node:fs'
 import { chmod, readdir, rmdir } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import type { ReportProgress } from '../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy } from '../pg-tools/copy.ts'
-import { startIsolated, tablespaceObstacle } from '../pg-tools/isolation.ts'
+import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
+import { recoverWatched, restoreWatched } from './restore-progress.ts'
 import type { BackupTool, RecoveryEnd } from './tools/port.ts'
 
 export interface CopyRequest {
@@ -13,6 +15,7 @@ export interface CopyRequest {
   readonly backup: Backup
   readonly until: RecoveryEnd
   readonly place: CopyPlace
+  readonly onProgress: ReportProgress
   /** The member on this host, whose superuser looks at the copy; `null`: there is none. */
   readonly member: { readonly dataDir: string; readonly superuser: string; readonly password: string | null } | null
 }
@@ -74,16 +77,17 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
 
 /** @returns why the copy does not run; `null`: it does */
 async function recover(
-  { tool, backup, until, place, member }: CopyRequest,
+  { tool, backup, until, place, member, onProgress }: CopyRequest,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
   await makeFolder(place.dataDir)
   // PostgreSQL refuses a folder that others may enter, and an empty one that was there before often is such a one.
   await chmod(place.dataDir, 0o700)
-  const restored = await tool.restore({ into: place.dataDir, backup, until }, signal)
+  const watched = { clock, signal, onProgress }
+  const restored = await restoreWatched(tool, { into: place.dataDir, backup, until }, watched)
   if (restored.kind !== 'done') return restored.reason
-  return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? startIsolated(place, clock, signal)
+  return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWatched(place, watched)
 }
 
 /** Deletes a copy whose server does not run. A folder that is a mount point, or in one that is not ours, stays empty. */

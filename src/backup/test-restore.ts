@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { ReportProgress } from '../cluster/work-progress.ts'
 import {
   askCopy,
   type CopyPlace,
@@ -10,11 +11,12 @@ import {
   stopCopy,
   withSocketFolder,
 } from '../pg-tools/copy.ts'
-import { startIsolated, tablespaceObstacle } from '../pg-tools/isolation.ts'
+import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import { withoutTimeoutsOf } from '../pg-tools/timeouts.ts'
 import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
+import { recoverWatched, restoreWatched, type Watched } from './restore-progress.ts'
 import type { BackupSource, BackupTool } from './tools/port.ts'
 
 export interface TestRestore {
@@ -24,6 +26,7 @@ export interface TestRestore {
   readonly source: Pick<BackupSource, 'dataDir' | 'user'>
   readonly binDir: string
   readonly clock: Clock
+  readonly onProgress: ReportProgress
 }
 
 /** `not made`: nothing is known about the backup by that. */
@@ -39,7 +42,8 @@ const DAY_MS = 86_400_000
  * away. The folder has a name that nothing else has, so that what a killed agent left there can be removed.
  */
 export async function testRestore(request: TestRestore, signal: AbortSignal): Promise<TestOutcome> {
-  const { tool, backup, source, binDir, clock } = request
+  const { tool, backup, source, binDir, clock, onProgress } = request
+  const watched = { clock, signal, onProgress }
   const folder = `${source.dataDir}.restore-test`
   const dataDir = join(folder, 'data')
   await removeTree(folder)
@@ -47,7 +51,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   if (obstacle !== null) return { kind: 'not made', reason: obstacle }
   try {
     await makeFolder(dataDir)
-    const restored = await tool.restore({ into: dataDir, backup, until: { kind: 'consistent' } }, signal)
+    const restored = await restoreWatched(tool, { into: dataDir, backup, until: { kind: 'consistent' } }, watched)
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
@@ -66,7 +70,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         logFile: join(folder, 'log'),
       }
       try {
-        const failure = (await startIsolated(place, clock, signal)) ?? (await examine(place, source.user, signal))
+        const failure = (await recoverWatched(place, watched)) ?? (await examine(place, source.user, watched))
         if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
       } finally {
@@ -79,7 +83,8 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
 }
 
 /** @returns what is wrong with the data; `null`: nothing that was found */
-async function examine(place: CopyPlace, user: string, signal: AbortSignal): Promise<string | null> {
+async function examine(place: CopyPlace, user: string, { signal, onProgress }: Watched): Promise<string | null> {
+  onProgress('pg_amcheck')
   const { binDir, socketDir, port } = place
   const seen = await askCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)
   if ('problem' in seen) return seen.problem

@@ -303,7 +303,40 @@ export interface MemberReport {
     readonly diverged_wal?: ReadonlyArray<Readonly<Record<string, unknown>>>
     readonly slots: ReadonlyArray<Readonly<Record<string, unknown>>>
     readonly disks: ReadonlyArray<Readonly<Record<string, unknown>>>
+    /** Long operations in progress */
+    readonly work?: readonly WorkProgress[]
   }
+}
+
+export interface WorkProgress {
+  readonly operation?: string
+  /** The other fields describe this step */
+  readonly step: string
+  readonly elapsed_ms: number
+  /** Null where nothing measures the step */
+  readonly done_bytes: number | null
+  /** An estimate; null where it is unknown */
+  readonly total_bytes: number | null
+  readonly bytes_per_second: number | null
+  readonly seconds_left: number | null
+}
+
+export interface WalHistory {
+  readonly name: string
+  readonly samples: ReadonlyArray<{
+    /** End of the interval, in milliseconds since 1970 */
+    readonly at: number
+    /** Length of the interval */
+    readonly ms: number
+    /** Written by a primary, received by a replica */
+    readonly walBytes: number
+    readonly isPrimary: boolean
+    /** WAL not yet replayed; the peak in a merged sample */
+    readonly lag: ReadonlyArray<{
+      readonly member: string
+      readonly bytes: number
+    }>
+  }>
 }
 
 export interface Journal {
@@ -411,9 +444,16 @@ export interface Backups {
     readonly version: string
   } | null
   readonly running: {
+    readonly progress?: WorkProgress
     readonly work: 'full' | 'incremental' | 'test'
     readonly since: string
   } | null
+  /** The last work that `POST /backups` began on this agent; absent before the first */
+  readonly requested?: {
+    readonly work: 'full' | 'incremental' | 'test'
+    readonly state: 'running' | 'done' | 'failed'
+    readonly reason: string | null
+  }
   readonly failure: {
     readonly work: 'full' | 'incremental' | 'test' | 'look'
     readonly at: string

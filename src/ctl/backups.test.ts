@@ -53,3 +53,28 @@ test('backups orders a backup from the leader, a test restore from a replica, an
   )
   assert.match((await world.run('backups')).err, /No member reports backups \(db\d: no section backup\)/)
 })
+
+test('backups --wait prints progress lines into a pipe, and ends as the backup does', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const progress = { step: 'pgbackrest', done_bytes: 1e9, total_bytes: 4e9, bytes_per_second: 1e8 }
+  const running = { work: 'full', since: '2030-05-01T10:14:00Z', progress }
+  const run = (requested: JsonObject | null) => {
+    let polls = 0
+    world.answer = ({ method }) => {
+      if (method === 'POST') return answered(202, 'it has begun')
+      polls += 1
+      return answered(200, JSON.stringify(polls < 25 ? { running, requested: { state: 'running' } } : { requested }))
+    }
+    return world.run('backups', '--make', 'full', '--wait')
+  }
+  const line = 'pgbackrest: 1.0 GB of 4.0 GB (25%), 100 MB/s, 30 s left\n'
+  const out = 'Success: the full backup on db1 is complete\n'
+  assert.deepEqual(await run({ state: 'done' }), { code: 0, out, err: line.repeat(2) })
+  const failed = await run({ state: 'failed', reason: 'the disk is full' })
+  assert.deepEqual([failed.code, failed.out], [1, ''])
+  assert.match(failed.err, /Failed on db1: the disk is full/)
+  assert.match((await run(null)).err, /its agent was restarted/)
+  assert.match((await world.run('backups', '--wait')).err, /--wait needs --make or --test/)
+  world.answer = () => answered(200, JSON.stringify({ ...REPORT, running }))
+  assert.ok((await world.run('backups')).out.includes(line))
+})

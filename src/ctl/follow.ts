@@ -1,10 +1,10 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
 import { parseProblems } from '../cluster/member-problem.ts'
-import { bytesText } from '../cluster/quantities.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { isTruthy, textForm } from '../cluster/values.ts'
+import { ProgressMeter, parseAmount, progressText } from '../cluster/work-progress.ts'
 import { callMember, QUICK_MS } from './calls.ts'
-import { LiveLine } from './progress.ts'
+import { ProgressDisplay } from './progress-display.ts'
 import { nameList } from './selection.ts'
 import type { Session } from './session.ts'
 import type { Target } from './snapshot.ts'
@@ -27,7 +27,8 @@ const SILENCE_LIMIT_MS = 300_000
 /** Waits until every member has finished, and tells how it goes. Those that do not are named on standard error. */
 export async function follow(session: Session, members: readonly Target[], work: Work): Promise<void> {
   const { terminal, clock, log, signal } = session
-  const line = new LiveLine(terminal)
+  const line = new ProgressDisplay(session)
+  const meters = new Map<Target, ProgressMeter>()
   const began = clock.now()
   const heard = new Map(members.map((target) => [target, began]))
   let open = members
@@ -56,13 +57,15 @@ export async function follow(session: Session, members: readonly Target[], work:
       } else {
         left.push(target)
         warnOfProblems(target.name, status)
-        details.push(`${target.name}: ${status ? describe(status) : 'no answer'}`)
+        const meter = meters.get(target) ?? new ProgressMeter(clock)
+        meters.set(target, meter)
+        details.push(`${target.name}: ${status ? describe(status, meter) : 'no answer'}`)
       }
     }
     open = left
     const elapsed = elapsedMs(began, clock.now())
-    if (open.length > 0)
-      line.show(`${details.join('; ')} (${Math.round(elapsed / 1000)} s of at most ${work.limitMs / 1000} s)`)
+    const waited = ` (${Math.round(elapsed / 1000)} s of at most ${work.limitMs / 1000} s)`
+    if (open.length > 0) line.show(details.map((text, i) => (i === details.length - 1 ? text + waited : text)))
     if (open.length > 0 && elapsed >= work.limitMs) {
       line.clear()
       giveUp(`Not finished after ${work.limitMs / 1000} seconds: ${details.join('; ')}. It goes on by itself`)
@@ -100,19 +103,15 @@ async function statusOf(session: Session, target: Target): Promise<JsonObject | 
   return isObject(document) && typeof document['state'] === 'string' ? document : null
 }
 
-function describe(status: JsonObject): string {
-  const words = ['role', 'state', 'replication_state'].flatMap((key) =>
-    isTruthy(status[key]) ? [textForm(status[key])] : [],
-  )
-  return [...words, ...copied(status['clone'])].join(', ')
-}
-
-/** Of a base backup under way: `1.2 GB of 4.8 GB (25%)`. */
-function copied(clone: Json | undefined): readonly string[] {
-  if (!isObject(clone) || typeof clone['done_bytes'] !== 'number') return []
-  const { done_bytes: done, total_bytes: total } = clone
-  if (typeof total !== 'number' || total === 0) return [bytesText(done)]
-  return [`${bytesText(done)} of ${bytesText(total)} (${Math.floor((done / total) * 100)}%)`]
+/** With a copy under way: `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
+function describe(status: JsonObject, meter: ProgressMeter): string {
+  const amount = parseAmount(status['clone'])
+  if (amount) meter.report('copy', amount)
+  else meter.end()
+  const progress = meter.current
+  const keys = progress ? ['state'] : ['role', 'state', 'replication_state']
+  const words = keys.flatMap((key) => (isTruthy(status[key]) ? [textForm(status[key])] : []))
+  return [...words, ...(progress ? [progressText(progress)] : [])].join(', ')
 }
 
 /** Runs, and as a replica gets WAL. */

@@ -249,8 +249,8 @@ test('8.12 while a member is copied a live line tells how far it is, and until w
   }
   const { out, err } = await world.run('reinit', 'orders', 'db2', '--force', '--wait')
   assert.match(out, /Reinitialize is completed on: db2\n$/)
-  assert.match(err, /db2: replica, creating replica, 0 B \(\d+ s of at most 86400 s\)/)
-  assert.match(err, /db2: replica, creating replica, 1\.6 GB of 6\.4 GB \(25%\) \(\d+ s of at most 86400 s\)/)
+  assert.match(err, /db2: creating replica, 0 B, total unknown \(\d+ s of at most 86400 s\)/)
+  assert.match(err, /db2: creating replica, 1\.6 GB of 6\.4 GB \(25%\), \d+ MB\/s, \d+ s left \(/)
 })
 
 test('8.12 waiting ends after the time that was given for it, and says that the copy goes on', async () => {
@@ -271,8 +271,9 @@ test('8.12 waiting ends after the time that was given for it, and says that the 
   )
   assert.match(
     err,
-    /Not finished after 20 seconds: db2: creating replica, 2\.0 kB of 4\.0 kB \(50%\)\. It goes on by itself\n$/,
+    /Not finished after 20 seconds: db2: creating replica, 2\.0 kB of 4\.0 kB \(50%\), 0 B\/s\. It goes on by itself\n$/,
   )
+  assert.match(err, /^db2: creating replica, 2\.0 kB of 4\.0 kB \(50%\), 0 B\/s \(10 s of at most 20 s\)\n/)
   assert.equal(code, 3)
 })
 

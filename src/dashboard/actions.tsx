@@ -53,13 +53,9 @@ export function Dialog({ model: { asked, access } }: { readonly model: Model }) 
         <p>
           In a terminal: <code>{action.command}</code>
         </p>
-        {access === 'open' && (
-          <p>
-            This page does nothing itself while the members know nobody: set restapi.authentication, or use the command.
-          </p>
-        )}
+        {access === 'open' && <p>Actions need authentication: set restapi.authentication, or use the command.</p>}
         {access === 'guarded' && !isOver && <Fields asked={asked} />}
-        <p role="alert">{step === 'running' ? 'Under way …' : answer}</p>
+        <p role="alert">{step === 'running' ? 'In progress …' : answer}</p>
         <p class="actions">
           {access === 'guarded' && !isOver && (
             <button type="submit" class="do" disabled={step === 'running'}>
@@ -117,10 +113,10 @@ async function run(action: Action): Promise<void> {
   if (current().asked?.action !== action) return
   if (answer === null)
     return change({
-      asked: { action, step: 'refused', answer: 'No answer: it may have been done, or may still be done.' },
+      asked: { action, step: 'refused', answer: 'No answer: the action may have run, or may still run.' },
     })
   if (answer.status === 401)
-    return change({ asked: { action, step: 'password', answer: 'The members want a name and a password.' } })
+    return change({ asked: { action, step: 'password', answer: 'Enter the user name and password of the REST API.' } })
   const step = answer.status < 300 ? 'done' : 'refused'
   change({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : plain(answer.text) } })
 }

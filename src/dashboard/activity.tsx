@@ -37,7 +37,7 @@ export function HostAndSessions({
           </p>
           {activity.needsPassword && (
             <form onSubmit={submit}>
-              <p>Queries may hold secrets: the members want a name and a password.</p>
+              <p>Queries may contain secrets. Enter the user name and password of the REST API.</p>
               <SignIn />
               <button type="submit">Show</button>
             </form>
@@ -83,10 +83,10 @@ function Found({
         <table>
           <thead>
             <tr>
-              <th scope="col">Process</th>
-              <th scope="col">What it does</th>
+              <th scope="col">PID</th>
+              <th scope="col">Activity</th>
               <th scope="col" class="wide">
-                Processor
+                CPU
               </th>
               <th scope="col" class="wide">
                 Memory
@@ -100,9 +100,7 @@ function Found({
           </tbody>
         </table>
       )}
-      {isOpen && rows.length > 0 && (
-        <p>Queries are not shown while the members know nobody: set restapi.authentication.</p>
-      )}
+      {isOpen && rows.length > 0 && <p>Query texts need authentication: set restapi.authentication.</p>}
     </>
   )
 }
@@ -118,7 +116,7 @@ function Row({ row }: { readonly row: Placed<Session> }) {
         {pid}
       </th>
       <td>
-        {below > 0 && <b>holds up {below}, </b>}
+        {below > 0 && <b>blocks {below}, </b>}
         {sessionWords(session)}
         <small>
           {user} in {database}
@@ -128,7 +126,7 @@ function Row({ row }: { readonly row: Placed<Session> }) {
         {query !== null && query !== '' && <small class="query">{query}</small>}
         {command !== null && (
           <>
-            To end it: <code>{command}</code>
+            To terminate it: <code>{command}</code>
           </>
         )}
       </td>
@@ -140,19 +138,16 @@ function Row({ row }: { readonly row: Placed<Session> }) {
 
 function hostFacts(host: HostActivity): readonly (readonly [string, string])[] {
   const { processors, busy, load, memory, stalled } = host
-  const stolen = busy && busy.stolen > 0.01 ? `, ${percent(busy.stolen)} taken by other machines of its host` : ''
+  const stolen = busy && busy.stolen > 0.01 ? `, ${percent(busy.stolen)} steal` : ''
   return [
-    [
-      'Processors',
-      `${processors}${busy ? `, ${percent(busy.work)} busy, ${percent(busy.disk)} idle for the disk${stolen}` : ''}`,
-    ],
-    ['Load', `${load.join(', ')} (1, 5 and 15 minutes)`],
+    ['CPUs', `${processors}${busy ? `, ${percent(busy.work)} busy, ${percent(busy.disk)} I/O wait${stolen}` : ''}`],
+    ['Load average', `${load.join(', ')} (1, 5 and 15 minutes)`],
     ...(memory ? [['Memory', `${bytesText(memory.freeBytes)} free of ${bytesText(memory.totalBytes)}`] as const] : []),
     ...(stalled
       ? [
           [
-            'Had to wait',
-            `for a processor ${percent(stalled.cpu)}, for the disk ${percent(stalled.disk)}, for memory ${percent(stalled.memory)} of the last 10 s`,
+            'Pressure',
+            `CPU ${percent(stalled.cpu)}, I/O ${percent(stalled.disk)}, memory ${percent(stalled.memory)} (last 10 s)`,
           ] as const,
         ]
       : []),

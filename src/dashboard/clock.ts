@@ -1,4 +1,4 @@
 /** The time of day where the reader is. */
 export function clock(ms: number): string {
-  return new Date(ms).toLocaleTimeString(undefined, { hour12: false })
+  return new Date(ms).toTimeString().slice(0, 8)
 }

@@ -24,7 +24,7 @@ let isReading = false
 export async function followJournals(): Promise<void> {
   const { state } = current()
   if (!state || isReading) return
-  const changed = `${state.verdict.code} ${state.lockOwner} ${state.members.filter(({ answers }) => answers).length}`
+  const changed = `${state.verdict.code} ${state.lockOwner} ${state.members.map((one) => one.state).join()}`
   if (changed !== known) changedAt = Date.now()
   known = changed
   if (Date.now() - readAt < (Date.now() - changedAt < SETTLING_MS ? WHILE_SETTLING_MS : AGAIN_MS)) return
@@ -35,9 +35,10 @@ export async function followJournals(): Promise<void> {
   )
   readAt = Date.now()
   isReading = false
-  const stories = findStories(mergedEvents(journals)).filter(({ until }) => until >= sinceMs)
-  const lanes = journals.map((journal) => ({ member: journal.member, lane: laneOf(journal, sinceMs) }))
-  change({ stories, lanes })
+  const events = mergedEvents(journals)
+  const stories = findStories(events).filter(({ until }) => until >= sinceMs)
+  const lanes = new Map(journals.map((journal) => [journal.member, laneOf(journal, events)]))
+  change({ stories, events, lanes })
 }
 
 async function journalOf(member: string, sinceMs: number): Promise<MemberJournal> {

@@ -5,6 +5,7 @@ import { current, type Model, onChange } from './model.ts'
 import { watchClusters } from './overview.tsx'
 import { Page } from './page.tsx'
 import { TONES, toneOf } from './tone.ts'
+import { followWalHistory } from './wal-history.ts'
 import { Watch } from './watch.ts'
 
 const root = document.querySelector('main')
@@ -14,6 +15,7 @@ else if (root) {
     render(<Page model={model} />, root)
     tellTab(model)
     void followJournals()
+    void followWalHistory()
   })
   render(<Page model={current()} />, root)
   new Watch().start()

@@ -17,11 +17,11 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
             </th>
             <th scope="col">State</th>
             <th scope="col" class="wide">
-              Gets WAL from
+              Upstream
             </th>
-            <th scope="col">Behind</th>
+            <th scope="col">Lag</th>
             <th scope="col" class="wide">
-              WAL
+              WAL rate
             </th>
             <th scope="col">Could take over</th>
           </tr>
@@ -63,7 +63,7 @@ function Row({
   readonly depth: number
 }) {
   const { name, role, answers, silentForMs, isLeader, upstream, takeover, timeline, address } = member
-  const silent = silentForMs === null ? 'silent' : `silent for ${spanText(silentForMs)}`
+  const silent = silentForMs === null ? 'unreachable' : `unreachable for ${spanText(silentForMs)}`
   return (
     <tr class={answers ? '' : 'gone'}>
       <th scope="row">
@@ -102,7 +102,7 @@ function rateText(rate: number | null): string {
 /** What it has not received, and what it has not replayed; when it will have caught up. */
 function behindText({ receivedBehind, replayedBehind }: MemberState, rate: number | null, leader: number): string {
   if (receivedBehind === null) return ''
-  if (receivedBehind === 0 && (replayedBehind ?? 0) === 0) return 'nothing'
+  if (receivedBehind === 0 && (replayedBehind ?? 0) === 0) return '0 B'
   const gain = (rate ?? 0) - leader
   const eta = receivedBehind > 1_000_000 && gain > 0 ? `, caught up in ${spanText((receivedBehind / gain) * 1000)}` : ''
   const replayed =

@@ -1,7 +1,9 @@
-import type { Stretch } from '../diagnostics/incidents/lanes.ts'
+import type { JournalEvent } from '../diagnostics/incidents/events.ts'
+import type { Span, Stretch } from '../diagnostics/incidents/lanes.ts'
 import type { Story } from '../diagnostics/incidents/story.ts'
 import type { Action } from '../diagnostics/status/actions.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
+import type { Histories } from '../diagnostics/status/wal-series.ts'
 import type { Activity } from '../ports/activity.ts'
 
 /** What the page shows. */
@@ -14,12 +16,22 @@ export interface Model {
   /** How those who act are known here; `open`: by nothing, so the page does not act. */
   readonly access: 'open' | 'guarded'
   readonly stories: readonly Story[]
-  readonly lanes: readonly { readonly member: string; readonly lane: readonly Stretch[] }[]
+  readonly events: readonly JournalEvent[]
+  /** Of the members whose journals were read. */
+  readonly lanes: ReadonlyMap<string, readonly Stretch[]>
+  readonly histories: Histories
+  /** `null`: the user has not chosen one. */
+  readonly zoom: Zoom | null
+  /** Where the pointer is on the time axis, from 0 to 1. */
+  readonly cursor: number | null
   readonly asked: Asked | null
   /** `null`: that part is closed. */
   readonly activity: ShownActivity | null
   readonly copied: string | null
 }
+
+/** The time axis shows the recent past, or an incident. */
+export type Zoom = { readonly lastMs: number } | Span
 
 /** What one member and its host do. */
 export interface ShownActivity {
@@ -44,7 +56,11 @@ let model: Model = {
   rates: new Map(),
   access: 'open',
   stories: [],
-  lanes: [],
+  events: [],
+  lanes: new Map(),
+  histories: new Map(),
+  zoom: null,
+  cursor: null,
   asked: null,
   activity: null,
   copied: null,

@@ -48,7 +48,7 @@ export async function watchClusters(show: (page: VNode) => void): Promise<never>
       shown = clusters ?? shown
       show(
         <>
-          {!clusters && <p role="alert">matriarchctl dashboard does not answer. What follows is old.</p>}
+          {!clusters && <p role="alert">matriarchctl dashboard does not answer. The data below is stale.</p>}
           {shown && <Overview clusters={shown} />}
         </>,
       )

@@ -10,6 +10,8 @@ import { HostAndSessions } from './activity.tsx'
 import { BASE } from './ask.ts'
 import { clock } from './clock.ts'
 import { Details } from './details.tsx'
+import { Diagram } from './diagram.tsx'
+import { History, zoomTo } from './history.tsx'
 import { Members } from './members.tsx'
 import { change, type Model } from './model.ts'
 import { TONES, toneOf } from './tone.ts'
@@ -18,23 +20,27 @@ import { otherPages } from './watch.ts'
 /** What somebody needs who was just woken, in the order in which he asks. */
 export function Page({ model }: { readonly model: Model }) {
   const { state } = model
-  if (!state) return <p>{model.silentMs > 2_000 ? 'This member does not answer.' : 'Asking the members …'}</p>
+  if (!state) return <p>{model.silentMs > 2_000 ? 'This member is unreachable.' : 'Loading …'}</p>
   return (
     <>
       <header>
         <h1>{state.scope}</h1>
         {BASE !== '/' && <a href={`${BASE}../clusters`}>All clusters</a>}
         <p>
-          seen by {state.teller} at {clock(state.at)}
+          reported by {state.teller} at {clock(state.at)}
         </p>
       </header>
       <Verdict model={model} state={state} />
       <div class={model.silentMs > 5_000 ? 'old' : ''}>
-        <ToDo state={state} />
-        <Last model={model} />
+        <div class="pair">
+          <ToDo state={state} />
+          <Last model={model} />
+        </div>
+        <Diagram members={state.members} lockOwner={state.lockOwner} maximumLag={state.settings.maximumLag} />
+        <History model={model} state={state} />
         <Members model={model} state={state} />
         <ClusterActions state={state} />
-        <Details model={model} state={state} />
+        <Details state={state} />
         <HostAndSessions model={model} state={state} />
       </div>
       <Dialog model={model} />
@@ -56,7 +62,7 @@ function Verdict({ model, state }: { readonly model: Model; readonly state: Clus
       </strong>
       <p>
         {isLost
-          ? `${state.teller} has not answered for ${spanText(model.silentMs)}. What follows is old.`
+          ? `${state.teller} has not answered for ${spanText(model.silentMs)}. The data below is stale.`
           : state.verdict.sentence}
       </p>
       {isLost && <OtherPages state={state} />}
@@ -67,7 +73,7 @@ function Verdict({ model, state }: { readonly model: Model; readonly state: Clus
 function OtherPages({ state }: { readonly state: ClusterState }) {
   return (
     <p>
-      The other members:{' '}
+      Other members:{' '}
       {otherPages(state).map((origin) => (
         <a key={origin} href={`${origin}/dashboard`}>
           {origin}
@@ -113,15 +119,15 @@ function Last({ model: { stories, copied, state } }: { readonly model: Model }) 
     .slice(0, 20)
   return (
     <section aria-labelledby="last">
-      <h2 id="last">{canWrite ? 'What happened last' : 'What happened before'}</h2>
+      <h2 id="last">{canWrite ? 'Last incident' : 'Previous incident'}</h2>
       <p>
         <b>{storyTitle(last)}</b>
         <br />
         {reasonWords(last)}
       </p>
-      <Whole story={last} title="The whole story" />
+      <Whole story={last} title="Details" />
       <button type="button" onClick={() => void copy(chatText(state, last))}>
-        Copy for the chat
+        Copy summary
       </button>{' '}
       <span role="log">{copied}</span>
       {others.length > 0 && (
@@ -141,6 +147,9 @@ function Whole({ story, title }: { readonly story: Story; readonly title: string
     <details>
       <summary>{title}</summary>
       <pre tabIndex={0}>{storyText(story)}</pre>
+      <a href="#history" onClick={() => zoomTo(story)}>
+        Show on the timeline
+      </a>
     </details>
   )
 }

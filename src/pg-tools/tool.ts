@@ -20,6 +20,11 @@ export interface ToolOptions {
   readonly inBackground?: boolean
   /** The line with which the reason of a failure begins, where that is not the first ERROR or FATAL. */
   readonly reasonAt?: RegExp
+  /** Given each line of its standard output. A line that it takes (`true`) is no part of the outcome. */
+  readonly onOutputLine?: (line: string) => boolean
+  /** The same for its standard error. */
+  readonly onErrorLine?: (line: string) => boolean
+  readonly onStarted?: (pid: number) => void
 }
 
 const KEEP_BYTES = { stdout: 32 * 1024 * 1024, stderr: 64 * 1024 }
@@ -33,18 +38,29 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   const terminate = (): void => signalGroup(group, 'SIGTERM')
   const started = (pid: number): Started => {
     group = pid
+    options.onStarted?.(pid)
     if (options.inBackground) trySetPriority(pid)
     return { terminate, kill: () => signalGroup(pid, 'SIGKILL') }
   }
   // Ctrl-C ends matriarchctl at once: what it began must not fill the disk for hours.
   process.prependOnceListener('exit', terminate)
-  const { code, stdout, stderr, failure } = await runProcess(
+  const untaken = { stdout: '', stderr: '' }
+  const onOutputLine = (line: string): void => {
+    if (!options.onOutputLine?.(line) && untaken.stdout.length < KEEP_BYTES.stdout) untaken.stdout += `${line}\n`
+  }
+  const onErrorLine = (line: string): boolean => {
+    if (!options.onErrorLine?.(line)) untaken.stderr = `${untaken.stderr}${line}\n`.slice(-KEEP_BYTES.stderr)
+    return true
+  }
+  const readers = { ...(options.onOutputLine && { onOutputLine }), ...(options.onErrorLine && { onErrorLine }) }
+  const { code, failure, ...collected } = await runProcess(
     argv,
-    { env, stdin: input, signal: limit.signal },
+    { env, stdin: input, signal: limit.signal, ...readers },
     { clock: systemClock, keepBytes: KEEP_BYTES, ownGroup: true, started },
   )
   process.removeListener('exit', terminate)
   limit.done()
+  const [stdout, stderr] = [collected.stdout || untaken.stdout, collected.stderr || untaken.stderr]
   if (failure === 'not-started') return { kind: 'failed', reason: stderr }
   if (limit.signal.aborted) {
     const cancelled = limit.signal.reason === options.signal.reason

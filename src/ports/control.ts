@@ -13,6 +13,7 @@ import type { Tags } from '../cluster/tags.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 import type { ClusterView } from '../cluster/view.ts'
+import type { Amount } from '../cluster/work-progress.ts'
 import type { BackupDesk, BackupFigures } from './backups.ts'
 import type { CoordinatorDesk } from './citus.ts'
 import type { Budget } from './clock.ts'
@@ -24,11 +25,7 @@ import type { ObservationOutcome } from './postgres-sql.ts'
 import type { RoutingDesk } from './routers.ts'
 
 /** How far a base backup is. */
-export interface CloneProgress {
-  readonly doneBytes: number
-  /** An estimate; `null`: not known. */
-  readonly totalBytes: number | null
-}
+export type CloneProgress = Amount
 
 /** The end of the WAL by the control file of a stopped server, or a position before it. */
 export interface WalOnDisk {

@@ -1,5 +1,6 @@
 import type { Position, Verdict } from '../cluster/journal-event.ts'
 import type { ClusterView } from '../cluster/view.ts'
+import type { RunningWork } from '../cluster/work-progress.ts'
 import type { Activity } from './activity.ts'
 import type { Budget } from './clock.ts'
 import type { ServerRole } from './postgres-recovery.ts'
@@ -36,6 +37,22 @@ export interface LostMember {
   readonly goneForMs: number
 }
 
+export interface MemberLag {
+  readonly member: string
+  /** WAL that it had not replayed. */
+  readonly bytes: number
+}
+
+/** What one member measured over the `ms` milliseconds before `at` (milliseconds since 1970). */
+export interface WalSample {
+  readonly at: number
+  readonly ms: number
+  /** Written by a primary, received by a replica. */
+  readonly walBytes: number
+  readonly isPrimary: boolean
+  readonly lag: readonly MemberLag[]
+}
+
 /** What the page and `matriarchctl status` need of the agent besides the state of this member. Nothing is noted in the journal. */
 export interface Insight {
   /** As the store showed the cluster last, also while it is away; `null`: it has not been read yet. */
@@ -53,6 +70,10 @@ export interface Insight {
   /** The postmaster stands still: open sessions work, that of the agent too, and new ones hang. */
   isServerSuspended(): boolean
   disks(): readonly DiskSpace[]
+  /** Up to a day, oldest first. */
+  walHistory(sinceMs: number): readonly WalSample[]
+  /** The long operations that this member is running. */
+  work(): readonly RunningWork[]
   /** Collected for this question alone, at most once a second. */
   activity(): Promise<Activity>
   /** With the certificates and the password with which members call each other. */

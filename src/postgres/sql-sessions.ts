@@ -58,6 +58,8 @@ export class SqlSessions implements ServerSql {
   #seen: Promise<ObservationOutcome> | null = null
   /** Told of what the loop sees. */
   onObserved: (seen: Observation, signal: AbortSignal) => Promise<void> = async () => {}
+  /** The newest result of `observe`, for readers that must not cause a query. */
+  lastObserved: Observation | null = null
   /** While it is, each attempt to connect would hold up the cycle until its time limit. */
   isPostmasterSilent: () => boolean = () => false
 
@@ -158,7 +160,9 @@ export class SqlSessions implements ServerSql {
   async observe(signal: AbortSignal): Promise<ObservationOutcome> {
     this.#seen ??= this.#observeNow(signal)
     const seen = await this.#seen
-    if (seen.kind === 'observed') await this.onObserved(seen.observation, signal)
+    if (seen.kind !== 'observed') return seen
+    this.lastObserved = seen.observation
+    await this.onObserved(seen.observation, signal)
     return seen
   }
 

@@ -73,6 +73,11 @@ shown('names and texts with markup in them are text', async () => {
     state: bad,
     answers: true,
     isLeader: true,
+    hasPage: true,
+    isStreaming: true,
+    upstream: `${bad}:5432`,
+    stalls: [bad],
+    work: [{ operation: bad, step: bad, amount: { doneBytes: 1e9, totalBytes: 4e9 }, bytesPerSecond: 1e8 }],
     slots: [{ name: bad, isActive: true }],
   }
   const state = {
@@ -83,6 +88,7 @@ shown('names and texts with markup in them are text', async () => {
     problems: [{ severity: 'error', member: bad, text: bad, todo: bad, command: bad }],
     members: [member],
   }
+  const sample = { at: state.at, ms: 2000, walBytes: 8e6, isPrimary: true, lag: [{ member: bad, bytes: 3e6 }] }
   const mistakes: string[] = []
   const page = await browser.newPage({ viewport: PHONE })
   page.on('pageerror', (error) => mistakes.push(error.message))
@@ -90,10 +96,14 @@ shown('names and texts with markup in them are text', async () => {
   await page.route('**/*', (route) => {
     const { pathname } = new URL(route.request().url())
     if (pathname === '/dashboard') return route.fulfill({ contentType: 'text/html', body: html })
+    if (pathname === '/dashboard/history') return route.fulfill({ json: { samples: [sample] } })
     return pathname === '/dashboard/state' ? route.fulfill({ json: state }) : route.abort()
   })
   await page.goto('http://127.0.0.1:1/dashboard')
   await verdict(page, 'WRITABLE')
+  await page.getByRole('figure', { name: 'Replication lag' }).getByText(`${bad} last 3.0 MB, peak 3.0 MB`).waitFor()
+  await page.getByRole('figure', { name: 'WAL rate' }).getByText('last 4.0 MB/s').waitFor()
+  await page.getByText('1.0 GB of 4.0 GB (25%), 100 MB/s, 30 s left').waitFor()
   assert.equal(await page.locator('img').count(), 0)
   assert.ok((await page.getByText(bad).count()) >= 6)
   assert.deepEqual([mistakes, await isAsWideAsThePhone(page)], [[], true])
@@ -109,10 +119,10 @@ shown('a switchover with the keyboard alone, on a phone', async () => {
   assert.ok(await isAsWideAsThePhone(page))
   await tabTo(page, `Actions for ${next.name}`)
   await page.keyboard.press('Enter')
-  await tabTo(page, `Make ${next.name} the leader`)
+  await tabTo(page, `Switch over to ${next.name}`)
   await page.keyboard.press('Enter')
   await page.getByRole('dialog').getByText('matriarchctl switchover shown').waitFor()
-  await tabTo(page, `Make ${next.name} the leader`)
+  await tabTo(page, `Switch over to ${next.name}`)
   await page.keyboard.press('Enter')
   await page.getByLabel('User name').waitFor()
   await tabTo(page, 'User name')
@@ -141,12 +151,38 @@ shown('who waits for whom is shown to those who know the password, and queries s
   await page.keyboard.press('Enter')
   await page.getByText(bad).waitFor()
   const waiting = leader.sql('DROP TABLE wanted').catch(() => null)
-  await page.getByText('holds up 1').waitFor()
+  await page.getByText('blocks 1').waitFor()
   await page.getByText(/^waits for \d+ \(Lock: relation\)/).waitFor()
   assert.deepEqual([mistakes, await page.locator('img').count(), await isAsWideAsThePhone(page)], [[], 0, true])
   await page.close()
   await leader.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'DO $$BEGIN LOCK%'")
   await Promise.all([held, waiting])
+})
+
+shown('the diagram and the plots show a replica that falls behind', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const slow = cluster.members.find((member) => member !== leader) as Member
+  const mistakes: string[] = []
+  const page = await opened(`${slow.apiUrl}/dashboard`, mistakes)
+  await slow.sql('SELECT pg_wal_replay_pause()')
+  await leader.sql("CREATE TABLE bulk AS SELECT repeat('x', 1000) FROM generate_series(1, 4000)")
+  const replicas = page.getByRole('list', { name: `Replicas of ${leader.name}` }).getByRole('listitem')
+  await replicas
+    .filter({ hasText: slow.name })
+    .filter({ hasText: /async ?lag [\d.]+ MB/ })
+    .waitFor()
+  await page
+    .getByRole('figure', { name: 'Replication lag' })
+    .getByText(new RegExp(`${slow.name} last [\\d.]+ MB`))
+    .waitFor()
+  await page
+    .getByRole('figure', { name: 'WAL rate' })
+    .getByText(/peak [\d.]+ [kM]B\/s/)
+    .waitFor()
+  assert.deepEqual([mistakes, await replicas.count(), await isAsWideAsThePhone(page)], [[], 2, true])
+  await page.close()
+  await slow.sql('SELECT pg_wal_replay_resume()')
+  await cluster.healthy(LIMIT_MS)
 })
 
 shown('whoever watches sees the failover, though the host that showed the page is the one that is lost', async () => {
@@ -162,7 +198,18 @@ shown('whoever watches sees the failover, though the host that showed the page i
     .getByText(new RegExp(`^Failover at .*: ${lost.name} -> n`))
     .first()
     .waitFor()
-  assert.deepEqual(mistakes, [])
+  await page.getByRole('group', { name: lost.name }).getByText('unreachable').waitFor()
+  const lane = page.getByRole('img', { name: new RegExp(`^${lost.name}: .*leader [\\d:]+ to .*, down `) })
+  const shareDown = async (): Promise<number> =>
+    ((await lane.locator('.down').last().boundingBox())?.width ?? 0) / PHONE.width
+  await page.getByRole('button', { name: '24 h' }).click()
+  assert.ok((await shareDown()) < 0.02)
+  await page
+    .getByRole('button', { name: /Failover at/ })
+    .last()
+    .click()
+  assert.ok((await shareDown()) > 0.05, 'the outage is visible after zooming to it')
+  assert.deepEqual([mistakes, await isAsWideAsThePhone(page)], [[], true])
   await page.close()
   await lost.start()
 })

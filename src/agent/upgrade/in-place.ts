@@ -2,6 +2,7 @@ import { longAction } from '../../cluster/long-action.ts'
 import type { Tags } from '../../cluster/tags.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
+import { ProgressMeter, type RunningWork } from '../../cluster/work-progress.ts'
 import { isLeader } from '../../ha/lease.ts'
 import { freshCycle } from '../../ha/view-loading.ts'
 import { deadlineEvent } from '../../ha/waiting.ts'
@@ -45,6 +46,7 @@ const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: t
 export class InPlaceUpgrade {
   readonly #parts: Parts
   readonly #programs: Programs
+  readonly #meter: ProgressMeter
   #view: ClusterView | null = null
   #isPreparing = false
   #prepared: (Prepared & { readonly system: string | null; readonly at: Instant }) | null = null
@@ -57,6 +59,12 @@ export class InPlaceUpgrade {
   constructor(parts: Parts) {
     this.#parts = parts
     this.#programs = new Programs(parts.settings, parts.log)
+    this.#meter = new ProgressMeter(parts.ha.clock)
+  }
+
+  get running(): RunningWork | null {
+    const progress = this.#meter.current
+    return progress && { operation: 'in-place upgrade', ...progress }
   }
 
   /** Routers follow a cluster to another system identifier only when this has grown. */
@@ -195,6 +203,7 @@ export class InPlaceUpgrade {
       log.error(`The in-place upgrade is aborted: ${errorText(error)}`)
       return () => ({ phase: 'called off', reason: `${ha.name}: ${errorText(error)}` }) as const
     })
+    this.#meter.end()
     while (!signal.aborted) {
       const c = await freshCycle(ha, signal)
       if (c) {
@@ -218,6 +227,7 @@ export class InPlaceUpgrade {
       const place = new UpgradeFolder(this.#dataDir)
       await place.settle(null, ha.clock, signal)
       await place.make()
+      this.#meter.report('initdb and checks')
       const prepared = await prepareNewCluster(server, { place, old, target }, signal)
       const { dataDir, superuser } = this.#parts.settings.config.postgresql
       if (record.unchecked) await checkRunning(server, prepared, { dataDir, password: superuser.password }, signal)
@@ -237,12 +247,16 @@ export class InPlaceUpgrade {
     await this.#attempt(record, c.signal, async () => {
       if (silent.length > 0) throw new Error(`these members are busy or do not answer: ${silent.join(', ')}`)
       if (c.postgres.role !== 'primary' || !c.postgres.isAlive()) throw new Error('its primary does not run')
+      this.#meter.report('stopping PostgreSQL')
       await stopServer(c)
       this.#hasStopped = true
       c.postgres.becomes('uninitialized')
       if (record.kept !== null) await awaitWayBack(c, record.kept)
       await new UpgradeFolder(this.#dataDir).takeData()
-      const problem = await this.#whileConverting(c.signal, (signal) => convertInPlace(prepared, signal))
+      this.#meter.report('pg_upgrade')
+      const problem = await this.#whileConverting(c.signal, (signal) =>
+        convertInPlace(prepared, signal, this.#meter.report),
+      )
       if (problem !== null) throw new Error(problem)
       return () =>
         isLeader(c) ? { phase: 'starting' } : { phase: 'called off', reason: `${c.name} has lost the lock` }

@@ -224,3 +224,18 @@ describe('GET /dashboard', () => {
       assert.deepEqual([page.status, asks(page), asks(nameless)], [401, false, true])
     }))
 })
+
+describe('GET /dashboard/history', () => {
+  test("gives the samples since a time, passes on another member's, and refuses a wrong time", async () => {
+    const sample = { at: 6, ms: 1, walBytes: 2, isPrimary: true, lag: [] }
+    const agent = agentWith({
+      walHistory: (sinceMs) => (sinceMs === 5 ? [sample] : []),
+      ask: async (url, { endpoint }) => answered({ url, endpoint }),
+    })
+    const get = (query: string) => ask(`GET /dashboard/history?${query}`, undefined, { agent })
+    assert.deepEqual(JSON.parse((await get('since=5')).body), { name: 'n1', samples: [sample] })
+    const passed = { url: 'http://10.0.0.1:8008/patroni', endpoint: 'dashboard/history?since=5' }
+    assert.deepEqual(JSON.parse((await get('member=n2&since=5')).body), passed)
+    assert.deepEqual([(await get('since=today')).status, (await get('member=n9')).status], [400, 404])
+  })
+})

@@ -22,6 +22,8 @@ export const dashboard: Handler = (request, call) => {
       return memberDocument(call).then((document) => jsonText(200, JSON.stringify(document)))
     case '/dashboard/journal':
       return journalOf(request, call)
+    case '/dashboard/history':
+      return historyOf(request, call)
     default:
       return healthCheck(request, call)
   }
@@ -61,6 +63,15 @@ async function journalOf(request: ApiRequest, call: Call): Promise<ApiResponse> 
     return value !== undefined && /^\d{1,16}$/.test(value) ? [`${key}=${value}`] : []
   })
   return passedOn(call, member, { method: 'GET', endpoint: `journal?${query.join('&')}` }, JOURNAL_LIMIT_MS)
+}
+
+/** The WAL rate and the replication lag that one member has measured. */
+async function historyOf({ query }: ApiRequest, call: Call): Promise<ApiResponse> {
+  const [member = call.status.name, since = '0'] = [query.get('member'), query.get('since')]
+  if (!/^\d{1,16}$/.test(since)) return text(400, 'since: expected milliseconds since 1970')
+  if (member !== call.status.name)
+    return passedOn(call, member, { method: 'GET', endpoint: `dashboard/history?since=${since}` }, JOURNAL_LIMIT_MS)
+  return jsonText(200, JSON.stringify({ name: member, samples: call.control.insight.walHistory(Number(since)) }))
 }
 
 /** What may be asked of one member through another: exactly this. */

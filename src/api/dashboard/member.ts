@@ -1,4 +1,5 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import { progressDocument } from '../../cluster/work-progress.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Call } from '../call.ts'
 import { type Look, statusDocument, takePicture, walHeldFor } from '../picture.ts'
@@ -40,6 +41,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(now.isClosed ? { closed: true } : {}),
       ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
       ...(observation?.replayDelayed ? { replay_delayed: true } : {}),
+      work: insight.work().map((work) => ({ operation: work.operation, ...progressDocument(work) })),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
         of,

@@ -205,6 +205,8 @@ export function fakeAgent(
       isServerSuspended: () => false,
       leaseLeftMs: () => 20_000,
       disks: () => [],
+      walHistory: () => [],
+      work: () => [],
       activity: async () => IDLE,
       ask: async () => ({ kind: 'silent', reason: 'connect ECONNREFUSED' }),
       serverRole: async () => 'unknown',

@@ -2,9 +2,17 @@ import type { Archiving } from '../../cluster/archiving.ts'
 import type { BackupPlan } from '../../cluster/backup-plan.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { printTimestamp, utcTimestamp } from '../../cluster/timestamp.ts'
+import { progressDocument, type WorkProgress } from '../../cluster/work-progress.ts'
 import type { BackupWork } from '../../ports/backups.ts'
 import { dueBackup } from './due.ts'
 import type { Repository } from './repository.ts'
+
+/** The last work that a user asked this agent for, and what came of it. */
+export interface RequestedWork {
+  readonly work: BackupWork
+  readonly state: 'running' | 'done' | 'failed'
+  readonly reason: string | null
+}
 
 export interface ReportFacts {
   readonly stanza: string
@@ -16,6 +24,8 @@ export interface ReportFacts {
   readonly repository: Repository | null
   readonly askedMs: number | null
   readonly running: { readonly work: BackupWork; readonly sinceMs: number } | null
+  readonly progress: WorkProgress | null
+  readonly requested: RequestedWork | null
   readonly failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null
   readonly archiving: Archiving | null
 }
@@ -29,12 +39,14 @@ export function backupReport(facts: ReportFacts): JsonObject {
   const backups = repository?.backups ?? []
   const due = repository ? dueBackup(plan, repository, nowMs) : null
   const first = backups[0]
+  const progress = facts.progress && { progress: progressDocument(facts.progress) }
   return {
     tool: plan.tool,
     stanza: facts.stanza,
     makes_backups: facts.leads,
     asked_at: moment(askedMs),
-    running: running ? { work: running.work, since: moment(running.sinceMs) } : null,
+    running: running ? { work: running.work, since: moment(running.sinceMs), ...progress } : null,
+    ...(facts.requested && { requested: { ...facts.requested } }),
     failure: failure ? { work: failure.work, at: moment(failure.atMs), reason: failure.reason } : null,
     due: due ? nextOf(due) : null,
     archiving: archiving ? { state: archiving.state, last_archived_at: moment(archiving.lastArchivedMs) } : null,

@@ -49,7 +49,10 @@ async function scene(t: TestContext) {
   const restoresNewest = async ({ backups }: Repository, by = tool): Promise<void> => {
     const backup = backups.at(-1)
     assert.ok(backup)
-    const outcome = await testRestore({ tool: by, backup, source, binDir, clock: systemClock }, t.signal)
+    const outcome = await testRestore(
+      { tool: by, backup, source, binDir, clock: systemClock, onProgress: () => {} },
+      t.signal,
+    )
     assert.deepEqual(outcome, { kind: 'good' })
     assert.deepEqual(await by.noteTest(backup, { atMs: 1000, problem: null }, t.signal), DONE)
   }

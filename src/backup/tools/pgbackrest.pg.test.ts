@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { withoutPgBackRest } from '../../../test/support/pgbackrest.ts'
 import { leaveRoot, newCluster, postgresBinDir } from '../../../test/support/postgres.ts'
 import { parseBackupPlan } from '../../cluster/backup-plan.ts'
+import type { Amount } from '../../cluster/work-progress.ts'
 import { dueBackup } from '../core/due.ts'
 import { backupFor } from '../core/restorable.ts'
 import { pgBackRest } from './pgbackrest.ts'
@@ -47,7 +48,12 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
   })
 
   await t.test('a backup in only one of them is no problem, and counts for that one alone', async () => {
-    assert.deepEqual(await second.backup('full', source, signal), DONE)
+    const amounts: Amount[] = []
+    assert.deepEqual(await second.backup('full', source, signal, (amount) => amounts.push(amount)), DONE)
+    const { bytes = 0 } = (await read(second)).backups[0] ?? {}
+    const isNear = (value?: number | null): boolean => Math.abs((value ?? 0) / bytes - 1) < 0.03
+    assert.ok(isNear(amounts[amounts.length >> 1]?.totalBytes), 'the total is known halfway')
+    assert.ok(isNear(amounts.at(-1)?.doneBytes), `${amounts.at(-1)?.doneBytes} of ${bytes} bytes were reported`)
     assert.equal((await read()).problem, null)
     assert.equal(dueBackup(plan, await read(first), Date.now()).kind, 'backup')
     assert.equal(dueBackup(plan, await read(second), Date.now()).kind, 'nothing')

@@ -3,6 +3,7 @@ import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tool
 import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
+import { backupLogReader } from './pgbackrest-progress.ts'
 import {
   type BackupSource,
   type BackupTool,
@@ -42,9 +43,15 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         signal,
         env: password(source),
       }),
-    async backup(type, source, signal) {
+    async backup(type, source, signal, onAmount = () => {}) {
       const words = [...repoOption(target), `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
-      const outcome = await run([...quiet, ...serverOptions(source), ...words], {
+      const read = backupLogReader(onAmount)
+      const levels = ['--log-level-console=detail', '--log-level-stderr=warn']
+      const outcome = await run([...levels, ...serverOptions(source), ...words], {
+        onOutputLine: (line) => {
+          read(line)
+          return /\b(?:INFO|DETAIL): /.test(line)
+        },
         limitMs: TRANSFER_LIMIT_MS,
         signal,
         env: { ...password(source), ...(await withoutTimeoutsOf(source.dataDir)) },

@@ -1,4 +1,5 @@
 import type { BackupToolName, Retention } from '../../cluster/backup-plan.ts'
+import type { Amount } from '../../cluster/work-progress.ts'
 import type { ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Backup, BackupType, Repository } from '../core/repository.ts'
 
@@ -44,7 +45,12 @@ export interface BackupTool {
   list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>
   /** Missing where the repository needs no preparation. */
   createStanza?(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
-  backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<BackupOutcome>
+  backup(
+    type: BackupType,
+    source: BackupSource,
+    signal: AbortSignal,
+    onAmount?: (amount: Amount) => void,
+  ): Promise<BackupOutcome>
   /** Deletes old backups and their WAL. Missing where the tool does that by its own settings. */
   expire?(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome>
   /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */

@@ -2,6 +2,8 @@ import { appendFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Retention } from '../../cluster/backup-plan.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
+import type { Amount } from '../../cluster/work-progress.ts'
+import { whileCountingReads } from '../../pg-tools/bytes-read.ts'
 import { printSettings, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
 import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
@@ -54,11 +56,20 @@ export class WalG implements BackupTool {
     return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
   }
 
-  async backup(type: BackupType, source: BackupSource, signal: AbortSignal): Promise<ToolOutcome> {
+  async backup(
+    type: BackupType,
+    source: BackupSource,
+    signal: AbortSignal,
+    onAmount?: (amount: Amount) => void,
+  ): Promise<ToolOutcome> {
     const base = type === 'full' ? null : await this.#deltaBase(source, signal)
     const words = base ? [`--delta-from-name=${base.label}`, `--walg-delta-max-steps=${DELTAS_MAX}`] : ['--full']
     const env = { ...login(source), ...(await withoutTimeoutsOf(source.dataDir)) }
-    return this.#transfer(['backup-push', source.dataDir, ...words], { signal, env })
+    // WAL-G prints no progress, and how much a delta has to read is not known beforehand.
+    const onRead = (doneBytes: number): void => onAmount?.({ doneBytes, totalBytes: null })
+    return whileCountingReads(onRead, (onStarted) =>
+      this.#transfer(['backup-push', source.dataDir, ...words], { signal, env, onStarted }),
+    )
   }
 
   async expire(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome> {
@@ -143,7 +154,10 @@ export class WalG implements BackupTool {
     return runTool([...this.#command, ...words], { limitMs: QUESTION_LIMIT_MS, signal })
   }
 
-  #transfer(words: readonly string[], options: Pick<ToolOptions, 'signal' | 'env'>): Promise<ToolOutcome> {
+  #transfer(
+    words: readonly string[],
+    options: Pick<ToolOptions, 'signal' | 'env' | 'onStarted'>,
+  ): Promise<ToolOutcome> {
     return runTool([...this.#command, ...words], { ...options, limitMs: TRANSFER_LIMIT_MS, inBackground: true })
   }
 }

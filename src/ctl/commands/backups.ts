@@ -1,12 +1,14 @@
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
 import { lockOwner } from '../../cluster/view.ts'
+import { parseWorkProgress, progressText } from '../../cluster/work-progress.ts'
 import { ago, byteText, shownMoment } from '../../terminal/backup-text.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
-import { callMember, QUICK_MS, reportFailure } from '../calls.ts'
+import { awaitBackup } from '../backup-wait.ts'
+import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, optional, withDefault } from '../cli/options.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, UsageError } from '../errors.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
 import { leaderFirst } from '../roles.ts'
 import type { Session } from '../session.ts'
@@ -20,12 +22,14 @@ export default defineCommand({
   options: {
     make: choice('--make', ['full', 'incremental'], 'Make a backup now'),
     test: flag('--test', 'Restore the newest backup beside the data of a replica, read it and throw it away'),
+    wait: flag('--wait', 'With --make or --test: show the progress, and wait for the result'),
     format: withDefault(choice('-f, --format', ['pretty', 'json'], 'Output format'), 'pretty'),
   },
-  async run(session, args, { make, test, format }) {
+  async run(session, args, { make, test, wait, format }) {
+    if (wait && make === null && !test) throw new UsageError('--wait needs --make or --test.')
     const cluster = clusterName(session, args.cluster)
     const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
-    if (make !== null || test) return begin(session, group, make ?? 'test')
+    if (make !== null || test) return begin(session, group, make ?? 'test', wait)
     const report = await readReport(session, group)
     session.terminal.write(
       format === 'json' ? `${JSON.stringify(report, null, 2)}\n` : reportText(report, session.clock.wallMs(), cluster),
@@ -33,7 +37,7 @@ export default defineCommand({
   },
 })
 
-async function begin(session: Session, group: Group, work: string): Promise<void> {
+async function begin(session: Session, group: Group, work: string, wait: boolean): Promise<void> {
   const members = leaderFirst(group)
   const leader = members.find(({ name }) => name === lockOwner(group.view))
   const replicas = members.filter(({ name, member }) => name !== leader?.name && member.data.state === 'running')
@@ -45,7 +49,12 @@ async function begin(session: Session, group: Group, work: string): Promise<void
     body: { work },
     limitMs: QUICK_MS,
   })
-  if (answer.kind === 'answered' && answer.status === 202)
+  if (wait && isAnswer(answer, 202)) {
+    await awaitBackup(session, target.name, () => ask(session, target))
+    session.terminal.write(
+      `Success: the ${work === 'test' ? 'test restore' : `${work} backup`} on ${target.name} is complete\n`,
+    )
+  } else if (answer.kind === 'answered' && answer.status === 202)
     session.terminal.write(
       `Success: ${answer.body.trim()} on ${target.name}. matriarchctl backups shows what comes of it\n`,
     )
@@ -122,6 +131,8 @@ function footer(report: JsonObject, backups: readonly JsonObject[], nowMs: numbe
   if (report['asked_at'] === null) lines.push('The repository has not been read yet: ask again in a moment')
   else lines.push(last ? `Last backup: ${ago(last['finished_at'], nowMs)}` : 'There is no backup yet')
   if (isObject(running)) lines.push(`Under way: ${text(running['work'])}, begun ${ago(running['since'], nowMs)}`)
+  const progress = isObject(running) ? parseWorkProgress(running['progress']) : null
+  if (progress) lines.push(`  ${progress.step}: ${progressText(progress)}`)
   if (isObject(due))
     lines.push(
       due['is_due'] === true

@@ -6,13 +6,11 @@ import type { CopyPlace } from '../../pg-tools/copy.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { withProgress } from '../progress.ts'
+import { ProgressDisplay } from '../progress-display.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
 import { findOrigin, untilText } from '../restoring.ts'
 import type { Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
-
-const DAY_MS = 86_400_000
 
 export default defineCommand({
   description:
@@ -66,8 +64,9 @@ export default defineCommand({
     if (obstacle !== null) throw new CtlError(obstacle)
     const user = config.member?.superuser ?? 'postgres'
     terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, from the backup ${origin.backup.label}\n`)
-    const made = await withProgress(session, 'Restoring', DAY_MS, () =>
-      makeCopy({ ...origin, place, member: config.member }, clock, signal),
+    const display = new ProgressDisplay(session)
+    const made = await display.during(() =>
+      makeCopy({ ...origin, place, member: config.member, onProgress: display.report }, clock, signal),
     )
     if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
     if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)

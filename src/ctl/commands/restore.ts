@@ -11,7 +11,7 @@ import { flag, required, text } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { follow, isInService } from '../follow.ts'
 import { setPause } from '../pause.ts'
-import { withProgress } from '../progress.ts'
+import { ProgressDisplay } from '../progress-display.ts'
 import { readSnapshot } from '../reading.ts'
 import { findOrigin, untilText } from '../restoring.ts'
 import type { LocalMember, Session } from '../session.ts'
@@ -91,11 +91,12 @@ async function prepare(
   session: Session,
   own: LocalMember,
   place: CopyPlace,
-  request: Omit<Parameters<typeof makeCopy>[0], 'place'>,
+  request: Omit<Parameters<typeof makeCopy>[0], 'place' | 'onProgress'>,
 ): Promise<void> {
   const { terminal, clock, signal } = session
   terminal.write(`Restoring beside ${own.dataDir}, from the backup ${request.backup.label}. Clients go on\n`)
-  const made = await withProgress(session, 'Restoring', DAY_MS, () => makeCopy({ ...request, place }, clock, signal))
+  const display = new ProgressDisplay(session)
+  const made = await display.during(() => makeCopy({ ...request, place, onProgress: display.report }, clock, signal))
   if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
   if (!(await stopCopy(place, 'fast')))

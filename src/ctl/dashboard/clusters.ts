@@ -18,6 +18,7 @@ const ACT_MS = 90_000
 /** What the page of one cluster may ask of its members through this tool: exactly this. */
 const PASSED_ON = new Set([
   'GET dashboard/journal',
+  'GET dashboard/history',
   'GET activity',
   'POST dashboard',
   'POST switchover',

@@ -1,4 +1,5 @@
 import { bytesText, spanText } from '../../cluster/quantities.ts'
+import { progressText } from '../../cluster/work-progress.ts'
 import { storyTitle } from '../../diagnostics/incidents/print.ts'
 import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
@@ -28,6 +29,11 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
     ]),
     '',
     ...memberLines(members),
+    ...members.flatMap(({ name, work }) =>
+      work.flatMap((one) =>
+        wrap(`${name}: ${one.operation}, ${one.step}: ${progressText(one)}`, Math.max(40, width), ''),
+      ),
+    ),
     ...(ifLeaderIsLost === null ? [] : wrap(ifLeaderIsLost, Math.max(40, width), '')),
     ...(planned ? [`Planned: switchover at ${planned.at}${planned.to === null ? '' : ` to ${planned.to}`}`] : []),
     ...(last

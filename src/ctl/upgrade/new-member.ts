@@ -15,6 +15,7 @@ import { sharedParameters } from '../../upgrade/following/compare.ts'
 import { alignSlots, unsubscribed } from '../../upgrade/following/following.ts'
 import { notePosition, setSide } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
+import { ProgressDisplay } from '../progress-display.ts'
 import { readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { LeaderServer, leaderServer } from './leader-server.ts'
@@ -101,7 +102,8 @@ export async function copyCluster(
     const folder = scratchFolder(`${dataDir}.copy`)
     const fresh = join(folder, 'new')
     let position = ''
-    const made = await makeNewData(
+    const display = new ProgressDisplay(session)
+    const making = makeNewData(
       {
         from: copySource(session, group),
         old,
@@ -116,7 +118,11 @@ export async function copyCluster(
         reindexes:
           (source.collationVersion !== null && source.collationVersion !== here) ||
           (await hasOtherIcu(source, server.login, target, signal)),
-        onStep: (step) => session.terminal.writeError(`upgrade copy: ${step}\n`),
+        onStep: (step) => {
+          display.clear()
+          session.terminal.writeError(`upgrade copy: ${step}\n`)
+        },
+        onProgress: display.report,
         finish: async ({ socketDir, port }, superuser) => {
           const own = new LeaderServer(session, { host: socketDir, port, user: superuser, password: null })
           try {
@@ -131,6 +137,7 @@ export async function copyCluster(
       clock,
       signal,
     )
+    const made = await display.during(() => making)
     if (made.kind === 'failed') throw new CtlError(`The copy has failed at ${made.step}: ${made.reason}`)
     await copyAccessFiles(server, fresh)
     await rename(fresh, dataDir)

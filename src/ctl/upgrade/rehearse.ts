@@ -12,6 +12,7 @@ import { findInstallation, type Installation } from '../../upgrade/check/target.
 import { isFree } from '../../upgrade/copy/base-copy.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
 import { CtlError, messageOf } from '../errors.ts'
+import { ProgressDisplay } from '../progress-display.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
 import type { Checked } from './check.ts'
@@ -94,7 +95,8 @@ export async function rehearse(
     `Rehearsing with a copy of ${bytesText(bytes)} from ${from.host}:${from.port} in ${into}. Clients go on\n`,
   )
   try {
-    const made = await makeNewData(
+    const display = new ProgressDisplay(session)
+    const making = makeNewData(
       {
         from,
         old,
@@ -104,7 +106,11 @@ export async function rehearse(
         workDir: join(into, 'old'),
         position: null,
         reindexes: false,
-        onStep: (step) => terminal.write(`  ${step} ...\n`),
+        onStep: (step) => {
+          display.clear()
+          terminal.write(`  ${step} ...\n`)
+        },
+        onProgress: display.report,
         finish: async ({ socketDir, port }, superuser) => {
           const amcheck = join(target.binDir, 'pg_amcheck')
           // It came with PostgreSQL 14.
@@ -122,6 +128,7 @@ export async function rehearse(
       clock,
       signal,
     )
+    const made = await display.during(() => making)
     if (made.kind === 'failed') throw new CtlError(`The rehearsal has failed at ${made.step}: ${made.reason}`)
     for (const { name, tookMs } of made.steps)
       terminal.write(`  ${name.padEnd(12)}${(tookMs / 1000).toFixed(1).padStart(8)} s\n`)

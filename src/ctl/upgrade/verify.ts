@@ -40,9 +40,6 @@ interface Work {
   readonly indexes: readonly (readonly [ClusterSide, readonly Index[]])[]
 }
 
-/** For the progress bar: an empty table takes about as long as reading this. */
-const OVERHEAD_BYTES = 200_000
-
 /**
  * Compares definitions and rows of both clusters and checks their indexes, while clients work.
  * @param limitMs the writers of a table wait so long at most
@@ -97,7 +94,7 @@ async function verifyData(
   const items = plan.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
   const bar = new ProgressBar(
     session,
-    items.reduce((sum, { bytes }) => sum + bytes + OVERHEAD_BYTES, 0),
+    items.reduce((sum, { bytes }) => sum + bytes, 0),
   )
   let result = newVerification(clock.wallMs())
   for (const work of plan) {
@@ -106,7 +103,6 @@ async function verifyData(
     for await (const [name, verdict] of verdictsOf(session, sides, work, { limitMs, bar })) {
       result = withVerdict(result, `${work.database}: ${name}`, verdict)
       if ('reason' in verdict) {
-        bar.clear()
         terminal.write(
           `  ${work.database}: ${name} ${verdict.kind === 'different' ? 'differs' : 'was not checked'}: ${verdict.reason}\n`,
         )
@@ -156,7 +152,7 @@ async function* verdictsOf(
   try {
     await withProgress(session, `Waiting for the replication of ${database}`, CATCH_UP_MS, () => awaitFollower(pair))
     for (const table of tables) {
-      const verdict = await bar.during(`${database}: ${table.name}`, table.bytes + OVERHEAD_BYTES, (onProgress) =>
+      const verdict = await bar.during(`${database}: ${table.name}`, table.bytes, (onProgress) =>
         compareRows(pair, table, { names, onProgress }),
       )
       yield [table.name, verdict]
@@ -168,16 +164,10 @@ async function* verdictsOf(
       if (reason !== null) yield [`each index on ${scope}`, { kind: 'unchecked', reason }]
       for (const index of reason === null ? list : []) {
         const name = `index ${index.name} on ${scope}`
-        yield [
-          name,
-          await bar.during(`${database}: ${name}`, index.bytes + OVERHEAD_BYTES, () =>
-            checkIndex(server, database, index),
-          ),
-        ]
+        yield [name, await bar.during(`${database}: ${name}`, index.bytes, () => checkIndex(server, database, index))]
       }
     }
   } finally {
-    bar.clear()
     locker.close()
   }
 }

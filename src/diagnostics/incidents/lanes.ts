@@ -1,11 +1,16 @@
 import type { CycleRecord } from '../../ports/journal.ts'
-import type { MemberJournal } from './events.ts'
+import { isStep, type JournalEvent, type MemberJournal, textOf } from './events.ts'
+import { isTaking } from './leader-changes.ts'
 
-/** What a member was for a while. `busy`: neither leader nor a healthy follower. Where there is nothing its agent did not run. */
-export interface Stretch {
+/** What a member was for a while. `busy`: neither leader nor a healthy follower. `down`: its agent ran no cycle, or does not answer. */
+export interface Stretch extends Span {
+  readonly part: 'leads' | 'follows' | 'busy' | 'down'
+}
+
+/** Milliseconds since 1970. */
+export interface Span {
   readonly from: number
   readonly until: number
-  readonly part: 'leads' | 'follows' | 'busy'
 }
 
 /** Cycles are ten seconds apart; a member that was silent for longer had no agent, or no time. */
@@ -15,25 +20,84 @@ const LEADS = [
   'leader-with-lock',
   'standby-leader-with-lock',
   'acquired-lock',
+  'promote-by-acquiring',
+  'promote-with-lock',
+  'standby-leader-by-acquiring',
+  'standby-leader-had-lock',
   'failsafe-primary',
   'paused-primary-without-lock',
 ]
 const FOLLOWS = ['following-leader', 'following-standby-leader', 'no-action', 'old-standby-leader']
 
-/** How a member spent the time since then, by its own journal, oldest first. */
-export function laneOf({ records }: MemberJournal, sinceMs: number): readonly Stretch[] {
+/**
+ * How a member spent the time, by its own journal, oldest first.
+ * @param events of all members
+ */
+export function laneOf({ member, records }: MemberJournal, events: readonly JournalEvent[]): readonly Stretch[] {
+  const successions = events.filter((event) => isTaking(event) && event.member !== member)
   const lane: Stretch[] = []
   for (const record of records) {
-    const part = partOf(record)
     const last = lane.at(-1)
-    const from = last && record.at - last.until <= GAP_MS ? last.until : Math.max(sinceMs, record.at)
-    if (record.until < sinceMs || record.until < from) continue
-    if (last?.part === part && from === last.until) lane[lane.length - 1] = { ...last, until: record.until }
-    else lane.push({ from, until: record.until, part })
+    const part = partOf(record)
+    // A cycle that demotes has ended the leadership long before it ends itself.
+    const from = Math.max(last?.until ?? 0, part === 'leads' ? record.at : record.at - record.tookMs)
+    if (last) {
+      const wasDown = from - last.until > GAP_MS || record.entries.some(({ what }) => what === 'start agent')
+      // A frozen leader learns of its successor late: drawn until then, it would look like split-brain.
+      const wasReplaced = last.part === 'leads' && successions.some(({ at }) => at > last.until && at < from)
+      append(lane, { from: last.until, until: from, part: wasDown ? 'down' : wasReplaced ? 'busy' : last.part })
+    }
+    append(lane, { from, until: Math.max(from, record.until), part })
   }
   return lane
 }
 
+function append(lane: Stretch[], next: Stretch): void {
+  const last = lane.at(-1)
+  if (last?.part === next.part && next.from <= last.until) lane[lane.length - 1] = { ...last, until: next.until }
+  else lane.push(next)
+}
+
 function partOf({ rule }: CycleRecord): Stretch['part'] {
   return LEADS.includes(rule) ? 'leads' : FOLLOWS.includes(rule) ? 'follows' : 'busy'
+}
+
+/** What the other members know of one whose journal cannot be read. */
+export interface Hearsay {
+  readonly events: readonly JournalEvent[]
+  readonly lockOwner: string | null
+  /** What their journals cover. */
+  readonly known: Span
+  /** When its upstream measured its lag. */
+  readonly replicated: readonly Span[]
+}
+
+/** The lane of a lost member, from the journals of the others. Where they know nothing it has a gap. */
+export function inferredLane(member: string, { events, lockOwner, known, replicated }: Hearsay): readonly Stretch[] {
+  const changes = events.flatMap((event) => {
+    if (isTaking(event)) return [{ at: event.at, from: null, to: event.member }]
+    if (!isStep(event, 'saw', 'leader')) return []
+    return [{ at: event.at, from: textOf(event.detail.from), to: textOf(event.detail.to) }]
+  })
+  const led: Stretch[] = []
+  let since = (changes[0] ? changes[0].from : lockOwner) === member ? known.from : null
+  for (const { at, to } of changes) {
+    if (to !== member && since !== null) led.push({ from: since, until: at, part: 'leads' })
+    since = to === member ? (since ?? at) : null
+  }
+  if (since !== null) led.push({ from: since, until: known.until, part: 'leads' })
+  const followed: Stretch[] = []
+  for (const { from, until } of replicated)
+    if (!led.some((one) => one.from < until && from < one.until))
+      // Samples join to within the rounding of their times.
+      append(followed, { from: from - 50, until, part: 'follows' })
+  return [...led, ...followed].sort((a, b) => a.from - b.from)
+}
+
+/** Continues a lane to the present. @param downSince `null`: the member answers */
+export function laneUntil(lane: readonly Stretch[], now: number, downSince: number | null): readonly Stretch[] {
+  if (downSince === null) return lane.map((one, i) => (i === lane.length - 1 ? { ...one, until: now } : one))
+  const before = lane.filter(({ from }) => from < downSince)
+  const cut = before.map((one) => ({ ...one, until: Math.min(one.until, downSince) }))
+  return [...cut, { from: downSince, until: now, part: 'down' }]
 }

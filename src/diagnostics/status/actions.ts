@@ -36,16 +36,16 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
   const pause: Action = settings.paused
     ? {
         name: 'resume',
-        label: 'Turn automatic failover on',
-        consequence: 'From then on another member takes over by itself when the leader is lost.',
+        label: 'Resume automatic failover',
+        consequence: 'A replica is promoted automatically when the leader is lost.',
         command: commandLine`matriarchctl resume ${scope}`,
         confirmation: null,
         request: { method: 'PATCH', path: 'config', body: { pause: null } },
       }
     : {
         name: 'pause',
-        label: 'Turn automatic failover off',
-        consequence: 'There is no automatic failover until you turn it on again.',
+        label: 'Pause automatic failover',
+        consequence: 'No replica is promoted when the leader is lost, until you resume.',
         command: commandLine`matriarchctl pause ${scope}`,
         confirmation: null,
         request: { method: 'PATCH', path: 'config', body: { pause: true } },
@@ -53,7 +53,7 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
   if (!planned) return [pause]
   const cancel: Action = {
     name: 'cancel-switchover',
-    label: 'Cancel the planned switchover',
+    label: 'Cancel the scheduled switchover',
     consequence: `The switchover at ${planned.at} does not happen.`,
     command: commandLine`matriarchctl flush ${scope} switchover`,
     confirmation: null,
@@ -73,7 +73,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   if (member.takeover?.can && leader && isVoter)
     actions.push({
       name: 'switchover',
-      label: `Make ${name} the leader`,
+      label: `Switch over to ${name}`,
       consequence: `Writes stop for a moment. Then ${name} leads, and ${leader.name} follows it. Nothing is lost.`,
       command: commandLine`matriarchctl switchover ${scope} --leader ${leader.name} --candidate ${name}`,
       confirmation: null,
@@ -82,8 +82,8 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   if (!leader && member.answers)
     actions.push({
       name: 'failover',
-      label: `Make ${name} the leader now`,
-      consequence: `Commits that ${name} has not received are lost, even if they were acknowledged.`,
+      label: `Fail over to ${name}`,
+      consequence: `Commits that ${name} has not received are lost, although they were acknowledged to clients.`,
       command: commandLine`matriarchctl failover ${scope} --candidate ${name}`,
       confirmation: scope,
       request: { method: 'POST', path: 'failover', body: { candidate: name } },
@@ -92,7 +92,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   if (member.scheduledRestart !== null)
     actions.push({
       name: 'cancel-restart',
-      label: `Cancel the planned restart of ${name}`,
+      label: `Cancel the scheduled restart of ${name}`,
       consequence: `The restart at ${member.scheduledRestart} does not happen.`,
       command: commandLine`matriarchctl flush ${scope} ${name} restart`,
       confirmation: null,
@@ -112,9 +112,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
 
 function restart({ scope }: ClusterState, { name, isLeader, pendingRestart }: MemberState): Action {
   const pending = pendingRestart.length === 0 ? '' : ` It takes effect: ${namesText(pendingRestart)}.`
-  const writes = isLeader
-    ? 'Writes stop until it is up again. To spare clients that, make another member the leader first.'
-    : ''
+  const writes = isLeader ? 'Writes stop until it is up again. To avoid that, switch over first.' : ''
   return {
     name: 'restart',
     label: `Restart PostgreSQL of ${name}`,

@@ -13,6 +13,10 @@ export class Fields {
     this.#document = isObject(value) ? value : {}
   }
 
+  get whole(): JsonObject {
+    return this.#document
+  }
+
   /** In one line, and without characters that steer a terminal. */
   text(key: string): string | null {
     const value = this.#document[key]

@@ -1,4 +1,5 @@
 import type { Json } from '../../cluster/json.ts'
+import type { RunningWork } from '../../cluster/work-progress.ts'
 import { Fields } from './fields.ts'
 import type { Problem, Severity } from './problems.ts'
 import type { ClusterState, MemberState } from './state.ts'
@@ -53,6 +54,19 @@ function readProblem(fields: Fields): Problem | null {
   }
 }
 
+function readWork(fields: Fields): RunningWork | null {
+  const [operation, step] = [fields.text('operation'), fields.text('step')]
+  if (operation === null || step === null) return null
+  const [doneBytes, totalBytes] = [fields.in('amount').number('doneBytes'), fields.in('amount').number('totalBytes')]
+  return {
+    operation,
+    step,
+    elapsedMs: fields.number('elapsedMs') ?? 0,
+    amount: doneBytes === null ? null : { doneBytes, totalBytes },
+    bytesPerSecond: fields.number('bytesPerSecond'),
+  }
+}
+
 function readMember(fields: Fields): MemberState | null {
   const name = fields.text('name')
   if (name === null) return null
@@ -75,6 +89,9 @@ function readMember(fields: Fields): MemberState | null {
     replayedBehind: fields.number('replayedBehind'),
     isStreaming: fields.flag('isStreaming'),
     upstream: fields.text('upstream'),
+    syncState: fields.text('syncState'),
+    stalls: fields.texts('stalls'),
+    work: fields.list('work', readWork),
     leaseLeftMs: fields.number('leaseLeftMs'),
     takeover: words === null ? null : { can: takeover.flag('can'), words },
     slots: fields.list('slots', (slot) => {

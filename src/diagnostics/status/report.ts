@@ -3,6 +3,7 @@ import type { Json } from '../../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/member-problem.ts'
 import { type ProgressVerdict, parseProgress } from '../../cluster/progress.ts'
 import { textForm } from '../../cluster/values.ts'
+import { parseWorkProgress, type RunningWork } from '../../cluster/work-progress.ts'
 import { Fields } from './fields.ts'
 
 /**
@@ -28,6 +29,9 @@ export interface MemberReport {
   readonly progress: ProgressVerdict
   /** A standby that can confirm commits is connected to it. */
   readonly hasSyncStandby: boolean
+  /** `sync_state` of pg_stat_replication, by application name. */
+  readonly standbys: readonly { readonly name: string; readonly syncState: string }[]
+  readonly work: readonly RunningWork[]
   /** Its postmaster was stopped by a signal. */
   readonly isSuspended: boolean
   /** Clients belong to the other cluster of an upgrade. */
@@ -97,6 +101,14 @@ export function readReport(document: Json | undefined): MemberReport | null {
     stuck: stuckOf(own, progress),
     progress,
     hasSyncStandby: all.list('replication', (sender) => sender.text('sync_state')).some((one) => one !== 'async'),
+    standbys: all.list('replication', (sender) => {
+      const [name, syncState] = [sender.text('application_name'), sender.text('sync_state')]
+      return name === null || syncState === null || sender.text('state') === 'backup' ? null : { name, syncState }
+    }),
+    work: own.list('work', (work) => {
+      const [operation, progress] = [work.text('operation'), parseWorkProgress(work.whole)]
+      return operation === null || progress === null ? null : { operation, ...progress }
+    }),
     isSuspended: own.flag('suspended'),
     isClosed: own.flag('closed'),
     timeline: all.number('timeline'),

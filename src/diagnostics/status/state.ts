@@ -2,6 +2,7 @@ import { pending } from '../../cluster/failover-request.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
+import type { RunningWork } from '../../cluster/work-progress.ts'
 import {
   type ClusterFacts,
   candidateWords,
@@ -13,6 +14,7 @@ import {
 } from './facts.ts'
 import { ifLeaderIsLost, type Problem, problemsOf, withVerdict } from './problems.ts'
 import type { DiskReport, SlotReport } from './report.ts'
+import { stallWords } from './stalls.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
 
 /** A member as the page and the tool show it. Positions and sizes are bytes. */
@@ -38,6 +40,11 @@ export interface MemberState {
   readonly isStreaming: boolean
   /** From whom it gets WAL: a member, or an address. */
   readonly upstream: string | null
+  /** `sync`, `quorum`, `potential` or `async`, as its upstream reports it; `null`: it reports none. */
+  readonly syncState: string | null
+  /** `disk stalled for 12 s` */
+  readonly stalls: readonly string[]
+  readonly work: readonly RunningWork[]
   readonly leaseLeftMs: number | null
   /** `null`: it leads. */
   readonly takeover: { readonly can: boolean; readonly words: string } | null
@@ -110,6 +117,8 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   const behind = (lsn: number | null | undefined): number | null =>
     isLeader || leader?.report.lsn == null || lsn == null ? null : Math.max(0, leader.report.lsn - lsn)
   const candidate = facts.candidates.find((one) => one.member === name)
+  const upstream = report?.upstream == null ? null : memberAt(facts, report.upstream)
+  const sender = facts.members.find((one) => one.name === upstream) ?? leader
   return {
     name,
     apiUrl: seen.apiUrl,
@@ -126,7 +135,10 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     receivedBehind: behind(report?.lsn),
     replayedBehind: behind(report?.replayedLsn),
     isStreaming: report?.isStreaming ?? false,
-    upstream: report?.upstream == null ? null : memberAt(facts, report.upstream),
+    upstream,
+    syncState: sender?.report?.standbys.find((one) => one.name === name)?.syncState ?? null,
+    stalls: report?.progress.stalls.filter(({ cause }) => cause !== 'probe_unavailable').map(stallWords) ?? [],
+    work: report?.work ?? [],
     leaseLeftMs: report?.leaseLeftMs ?? null,
     takeover:
       isLeader || !candidate

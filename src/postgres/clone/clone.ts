@@ -1,6 +1,10 @@
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { textForm } from '../../cluster/values.ts'
+import type { RunningWork } from '../../cluster/work-progress.ts'
 import type { Config } from '../../config/types.ts'
+import { directorySize } from '../../pg-tools/directory-size.ts'
+import { whileMeasuring } from '../../pg-tools/measuring.ts'
+import type { RunResult } from '../../pg-tools/process.ts'
 import type { CloneProgress } from '../../ports/control.ts'
 import type { Copies, CopyRequest } from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -67,6 +71,10 @@ export class ReplicaCopies implements Copies {
   /** Of the base backup under way; `null`: none is. */
   get progress(): CloneProgress | null {
     return this.#progress.current
+  }
+
+  get running(): RunningWork | null {
+    return this.#progress.running
   }
 
   areMadeWithoutSource({ standbyCluster }: ClusterSettings): boolean {
@@ -150,7 +158,7 @@ export class ReplicaCopies implements Copies {
       const wal = walDirectoryOf(args) === null ? await formerWalOption(postgresql.dataDir, log) : []
       const places = await this.#prepareOutside(copy, [...args, ...wal], signal)
       if (places === null) return false
-      this.#progress.begin()
+      this.#progress.begin('pg_basebackup')
       const onErrorLine = (line: string): boolean => {
         if (this.#progress.read(line)) return true
         lastWord = complaintOf(lastWord, line)
@@ -186,7 +194,13 @@ export class ReplicaCopies implements Copies {
     const words = commandWords(`Replica method ${name}`, command, log)
     if (!words) return false
     const argv = [...words, ...methodArguments(section, config, copy.conninfo)]
-    const { code, failure } = await commands.run(argv, { env: copy.env, inheritOutput: true, signal })
+    this.#progress.begin(name)
+    const run = (): Promise<RunResult> => commands.run(argv, { env: copy.env, inheritOutput: true, signal })
+    // Only the method knows its total. Where it updates old files, their size says nothing at all.
+    const measure = async (ended: AbortSignal): Promise<void> =>
+      this.#progress.note({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
+    const running = !isEmpty && keep ? run() : whileMeasuring(this.#parts.clock, measure, run)
+    const { code, failure } = await running.finally(() => this.#progress.end())
     const wrong =
       code === 0 ? await wrongCopy(config, copy.systemIdentifier, await binaryVersion(commands, signal)) : null
     if (code === 0 && wrong === null) return true

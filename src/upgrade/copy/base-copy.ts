@@ -1,6 +1,7 @@
 import { appendFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { later } from '../../cluster/time.ts'
+import { type Amount, parseBaseBackupLine } from '../../cluster/work-progress.ts'
 import type { CopyPlace } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { escapeSetting } from '../../pg-tools/recovery-settings.ts'
@@ -23,12 +24,24 @@ export async function takeBaseCopy(
   { binDir, dataDir }: Pick<CopyPlace, 'binDir' | 'dataDir'>,
   clock: Pick<Clock, 'now' | 'sleep'>,
   signal: AbortSignal,
+  onAmount?: (amount: Amount) => void,
 ): Promise<string | null> {
   const address = ['-h', from.host, '-p', from.port, '-U', from.user, '-w']
-  const argv = [join(binDir, 'pg_basebackup'), ...address, '-D', dataDir, '-X', 'stream', '-c', 'fast']
+  const argv = [join(binDir, 'pg_basebackup'), ...address, '-D', dataDir, '-X', 'stream', '-c', 'fast', '--progress']
+  const onErrorLine = (line: string): boolean => {
+    const amount = parseBaseBackupLine(line)
+    if (amount) onAmount?.(amount)
+    return amount !== null
+  }
   const lastTry = later(clock.now(), RETRY_WITHIN_MS)
   for (;;) {
-    const taken = await runTool(argv, { limitMs: DAY_MS, signal, env: loginEnvironment(from), inBackground: true })
+    const taken = await runTool(argv, {
+      limitMs: DAY_MS,
+      signal,
+      env: loginEnvironment(from),
+      inBackground: true,
+      onErrorLine,
+    })
     if (taken.kind === 'done') break
     if (signal.aborted || clock.now() >= lastTry) return taken.reason
     await clock.sleep(RETRY_PAUSE_MS, signal)

@@ -2,6 +2,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
+import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Installation } from '../check/target.ts'
@@ -12,6 +13,7 @@ export interface Conversion {
   readonly target: Installation
   /** Where the new version gets its data. */
   readonly dataDir: string
+  readonly onProgress?: ReportProgress | undefined
 }
 
 /** `superuser`: who made the old cluster, and so the new one. */
@@ -21,6 +23,7 @@ export type Converted =
 
 const DAY_MS = 86_400_000
 const MESSAGE_MAX = 400
+const STEP_MAX = 60
 /** The first line of pg_upgrade that is neither a heading nor a step that went well. */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
@@ -35,7 +38,7 @@ export const LIKENESS = `SELECT json_build_object(
 
 /** Turns the copy of a server into one of the new major version, by links to the same files. */
 export async function convert(
-  { old, target, dataDir }: Conversion,
+  { old, target, dataDir, onProgress }: Conversion,
   user: string,
   signal: AbortSignal,
 ): Promise<Converted> {
@@ -46,7 +49,8 @@ export async function convert(
   if (!(await stopCopy(old, 'fast'))) return failed(`the copy in ${old.dataDir} does not stop`)
   const { socketDir } = old
   const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
-  const problem = (await initdbLike(likeness, target, dataDir, signal)) ?? (await runPgUpgrade(run, signal))
+  const problem =
+    (await initdbLike(likeness, target, dataDir, signal)) ?? (await runPgUpgrade({ ...run, onProgress }, signal))
   return problem === null ? { kind: 'converted', superuser } : failed(problem)
 }
 
@@ -73,6 +77,7 @@ export interface PgUpgradeRun {
   readonly workDir: string
   readonly options: readonly string[]
   readonly env?: Readonly<Record<string, string>>
+  readonly onProgress?: ReportProgress | undefined
 }
 
 /** @returns why it failed; `null`: it is done */
@@ -86,6 +91,12 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
     signal,
     env: { ...run.env, LC_ALL: 'C' },
     reasonAt: FAILED_CHECK,
+    // pg_upgrade prints no amounts, and ends the line of a step only when that is done.
+    onOutputLine: (line) => {
+      const done = /^([A-Z].*?) +ok$/.exec(line)?.[1]
+      if (done !== undefined) run.onProgress?.(`pg_upgrade after "${inOneLine(done, STEP_MAX)}"`)
+      return false
+    },
   })
   if (upgraded.kind === 'done') return null
   return `pg_upgrade: ${(await firstError([join(next.dataDir, 'pg_upgrade_output.d'), socketDir])) ?? upgraded.reason}`

@@ -19,6 +19,7 @@ test('the copy writes nothing into the archive of the cluster, and lets in only 
   await cluster.start()
   const from = { host: '127.0.0.1', port: String(cluster.port), user: 'postgres', password: "it's" }
   const major = Number.parseInt(await cluster.sql('SHOW server_version'), 10)
+  const reported: string[] = []
   const made = await makeNewData(
     {
       from,
@@ -35,11 +36,13 @@ test('the copy writes nothing into the archive of the cluster, and lets in only 
       finish: async () => null,
       reindexes: false,
       onStep: () => {},
+      onProgress: (step, amount) => reported.push(amount ? `${step} ${amount.doneBytes}/${amount.totalBytes}` : step),
     },
     systemClock,
     AbortSignal.timeout(300_000),
   )
   assert.equal(made.kind, 'made', JSON.stringify(made))
+  assert.match(reported.join('\n'), /^copy (\d{8})\/\1\nrecovery$.*^pg_upgrade after "Sync/ms)
   assert.doesNotMatch((await readdir(archive)).join(), /history/)
   await copyAccessFiles({ rows: async (_database, sql) => [[await cluster.sql(sql)]] }, dataDir)
   assert.match(await readFile(join(dataDir, 'pg_hba.conf'), 'utf8'), /intruder/)

@@ -1,6 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs } from '../../cluster/time.ts'
+import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { environmentWithoutTimeouts } from '../../pg-tools/timeouts.ts'
@@ -36,6 +37,7 @@ export interface NewDataRequest {
   /** The order of text may be another one on this host. */
   readonly reindexes: boolean
   readonly onStep: (step: string) => void
+  readonly onProgress?: ReportProgress
 }
 
 export interface Step {
@@ -52,10 +54,11 @@ const PORT = '5432'
 
 /** Copies a running cluster and turns the copy into one of the new major version. The running cluster only sends its files. */
 export async function makeNewData(request: NewDataRequest, clock: Clock, signal: AbortSignal): Promise<NewData> {
-  const { from, old, target, user, dataDir, workDir, position, finish, reindexes, onStep } = request
+  const { from, old, target, user, dataDir, workDir, position, finish, reindexes, onStep, onProgress } = request
   const steps: Step[] = []
   const take = async (name: string, work: () => Promise<string | null>): Promise<string | null> => {
     onStep(name)
+    onProgress?.(name)
     const began = clock.now()
     const problem = await work()
     steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
@@ -78,7 +81,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
     const fresh = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
     let superuser = user
     const plan: readonly (readonly [string, () => Promise<string | null>])[] = [
-      ['copy', () => takeBaseCopy(from, copy, clock, signal)],
+      ['copy', () => takeBaseCopy(from, copy, clock, signal, (amount) => onProgress?.('copy', amount))],
       [
         'recovery',
         async () => {
@@ -90,7 +93,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       [
         'pg_upgrade',
         async () => {
-          const converted = await convert({ old: copy, target, dataDir }, user, signal)
+          const converted = await convert({ old: copy, target, dataDir, onProgress }, user, signal)
           if (converted.kind === 'failed') return converted.reason
           superuser = converted.superuser
           return null

@@ -5,6 +5,7 @@ import { inPlaceRecordOf, isOver, nextStep } from '../../../upgrade/core/in-plac
 import { parseUpgradePointer } from '../../../upgrade/core/record.ts'
 import { ServerRefused } from '../../../upgrade/server.ts'
 import { CtlError } from '../../errors.ts'
+import { ProgressDisplay } from '../../progress-display.ts'
 import { readSnapshot } from '../../reading.ts'
 import type { Session } from '../../session.ts'
 import { confirm } from '../../term/prompts.ts'
@@ -33,7 +34,9 @@ export async function upgradeInPlace(session: Session, scope: string, options: I
   if (done.record.phase === 'called off' || done.record.phase === 'returned')
     throw new CtlError(inPlaceText(done).trim())
   session.terminal.write('Clients go on. Gathering statistics for the planner\n')
-  await analyze(session, done)
+  const display = new ProgressDisplay(session)
+  display.report('ANALYZE')
+  await display.during(() => analyze(session, done))
   const backups = done.group.settings.backup
     ? 'The leader makes a full backup: matriarchctl backups'
     : 'Make a full backup: the old ones do not fit the new version'

@@ -1,9 +1,13 @@
-import { later } from '../../../cluster/time.ts'
-import { type ClusterView, leaderMember } from '../../../cluster/view.ts'
+import { parseJson } from '../../../cluster/json.ts'
+import { elapsedMs, later } from '../../../cluster/time.ts'
+import { type ClusterView, leaderMember, memberNamed } from '../../../cluster/view.ts'
+import type { WorkProgress } from '../../../cluster/work-progress.ts'
+import { readReport } from '../../../diagnostics/status/report.ts'
 import { withBudget } from '../../../ports/clock.ts'
 import { type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from '../../../upgrade/core/in-place/record.ts'
+import { callAt } from '../../calls.ts'
 import { CtlError } from '../../errors.ts'
-import { withProgress } from '../../progress.ts'
+import { ProgressDisplay } from '../../progress-display.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../../reading.ts'
 import type { Session } from '../../session.ts'
 import type { Group } from '../../snapshot.ts'
@@ -17,6 +21,7 @@ export interface InPlace {
 }
 
 const POLL_MS = 250
+const ASK_EVERY_MS = 1000
 const LIMIT_MS = 3_600_000
 
 /** @returns `null`: the cluster has never begun one */
@@ -43,11 +48,14 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
 export async function awaitPrimary(session: Session, scope: string): Promise<InPlace> {
   const { clock, signal, terminal } = session
   const deadline = later(clock.now(), LIMIT_MS)
+  const display = new ProgressDisplay(session)
+  const showWork = workWatch(session, display)
   const change = async (told: string): Promise<InPlace> => {
     while (clock.now() < deadline && !signal.aborted) {
       const found = await readInPlace(session, scope)
       if (!found) throw new CtlError(`The record of the upgrade is gone from the configuration of ${scope}`)
       if (isSettled(found) || inPlaceText(found) !== told) return found
+      showWork(found)
       await clock.sleep(POLL_MS, signal)
     }
     throw new CtlError(`The agents are still at work: matriarchctl upgrade status ${scope}`)
@@ -55,10 +63,39 @@ export async function awaitPrimary(session: Session, scope: string): Promise<InP
   let told = ''
   for (;;) {
     const before = told
-    const found = await withProgress(session, 'Waiting for the agents', LIMIT_MS, () => change(before))
+    const found = await change(before).finally(() => display.clear())
     if (isSettled(found)) return found
     told = inPlaceText(found)
     terminal.write(told)
+  }
+}
+
+/** Shows what the leader is working on. It is asked beside the poll: a slow answer must not delay the next phase. */
+function workWatch(session: Session, display: ProgressDisplay): (upgrade: InPlace) => void {
+  const { clock } = session
+  const began = clock.now()
+  let nextAt = later(began, ASK_EVERY_MS)
+  let work: WorkProgress | undefined
+  return ({ group, record }) => {
+    const now = clock.now()
+    const apiUrl = memberNamed(group.view, record.leader)?.data.apiUrl
+    if (apiUrl && now >= nextAt) {
+      nextAt = later(now, ASK_EVERY_MS)
+      void callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member', limitMs: 2 * ASK_EVERY_MS }).then(
+        (answer) => {
+          const report = answer.kind === 'answered' ? readReport(parseJson(answer.body)) : null
+          work = report?.work.find(({ operation }) => operation === 'in-place upgrade')
+        },
+        () => undefined,
+      )
+    }
+    const waiting = {
+      step: 'waiting for the agents',
+      elapsedMs: elapsedMs(began, now),
+      amount: null,
+      bytesPerSecond: null,
+    }
+    display.showProgress(work ?? waiting)
   }
 }
 

@@ -1,0 +1,61 @@
+import { createReadStream } from 'node:fs'
+import { readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { ReportProgress } from '../cluster/work-progress.ts'
+import type { CopyPlace } from '../pg-tools/copy.ts'
+import { directorySize } from '../pg-tools/directory-size.ts'
+import { startIsolated } from '../pg-tools/isolation.ts'
+import { whileMeasuring } from '../pg-tools/measuring.ts'
+import type { Clock } from '../ports/clock.ts'
+import type { Backup } from './core/repository.ts'
+import type { BackupTool, RestoreOutcome, RestoreRequest } from './tools/port.ts'
+
+export interface Watched {
+  readonly clock: Clock
+  readonly signal: AbortSignal
+  readonly onProgress: ReportProgress
+}
+
+const SEGMENT = /^[0-9A-F]{24}$/
+const RESTORED_SEGMENT = /restored log file "[0-9A-F]{24}"/g
+
+/** Measures the files as they appear, which works with every tool. */
+export function restoreWatched(
+  tool: BackupTool,
+  request: RestoreRequest & { readonly backup: Backup },
+  { clock, signal, onProgress }: Watched,
+): Promise<RestoreOutcome> {
+  const { into, backup } = request
+  const measure = async (ended: AbortSignal): Promise<void> => {
+    const doneBytes = await directorySize([into, `${into}.tablespaces`], ended)
+    onProgress('restoring files', { doneBytes, totalBytes: backup.bytes })
+  }
+  onProgress('restoring files')
+  return whileMeasuring(clock, measure, () => tool.restore(request, signal))
+}
+
+/** As `startIsolated`. Counts the segments that PostgreSQL logs; how many it needs is known only at the end. */
+export function recoverWatched(place: CopyPlace, { clock, signal, onProgress }: Watched): Promise<string | null> {
+  let [start, segments, segmentBytes, rest] = [0, 0, 0, '']
+  const measure = async (ended: AbortSignal): Promise<void> => {
+    for await (const piece of createReadStream(place.logFile, { start, encoding: 'latin1', signal: ended })) {
+      start += String(piece).length
+      const text = rest + String(piece)
+      const end = text.lastIndexOf('\n') + 1
+      segments += text.slice(0, end).match(RESTORED_SEGMENT)?.length ?? 0
+      rest = text.slice(end)
+    }
+    segmentBytes ||= await segmentSize(place.dataDir)
+    if (!ended.aborted) onProgress('replaying WAL', { doneBytes: segments * segmentBytes, totalBytes: null })
+  }
+  onProgress('replaying WAL')
+  return whileMeasuring(clock, measure, () => startIsolated(place, clock, signal))
+}
+
+/** @throws while pg_wal has no segment */
+async function segmentSize(dataDir: string): Promise<number> {
+  const wal = join(dataDir, 'pg_wal')
+  const name = (await readdir(wal)).find((one) => SEGMENT.test(one))
+  if (name === undefined) throw new Error('no WAL segment yet')
+  return (await stat(join(wal, name))).size
+}

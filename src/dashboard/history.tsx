@@ -1,0 +1,97 @@
+import type { Span } from '../diagnostics/incidents/lanes.ts'
+import { storyTitle } from '../diagnostics/incidents/print.ts'
+import { lastThatMatters } from '../diagnostics/incidents/stories.ts'
+import type { Story } from '../diagnostics/incidents/story.ts'
+import { spanAround } from '../diagnostics/incidents/time-axis.ts'
+import type { ClusterState } from '../diagnostics/status/state.ts'
+import { change, type Model, type Zoom } from './model.ts'
+import { LagPlot, RatePlot } from './plots.tsx'
+import { overlaps, type Scale } from './scale.tsx'
+import { Timeline } from './timeline.tsx'
+
+const RANGES = [
+  { label: '5 min', ms: 300_000 },
+  { label: '15 min', ms: 900_000 },
+  { label: '1 h', ms: 3_600_000 },
+  { label: '6 h', ms: 21_600_000 },
+  { label: '24 h', ms: 86_400_000 },
+] as const
+/** The newest ones get a button. Each has its own under "Last incident". */
+const BUTTONS_MAX = 4
+
+/** Roles, replication lag and WAL rate on one time axis. */
+export function History({ model, state }: { readonly model: Model; readonly state: ClusterState }) {
+  const zoom = model.zoom ?? firstZoom(model, state)
+  const span = 'lastMs' in zoom ? { from: state.at - zoom.lastMs, until: state.at } : zoomedSpan(zoom, model, state)
+  const incidents = model.stories.filter(isIncident).map((story, i) => ({ story, number: i + 1 }))
+  const shown = incidents.filter(({ story }) => overlaps(story, span))
+  const scale: Scale = {
+    ...span,
+    cursor: model.cursor === null ? null : span.from + model.cursor * (span.until - span.from),
+    marks: shown
+      .filter(({ story }) => story.from >= span.from)
+      .map(({ story, number }) => ({ at: story.from, number })),
+  }
+  return (
+    <section aria-labelledby="history" class="history">
+      <header>
+        <h2 id="history">History</h2>
+        <p class="ranges">
+          {RANGES.map(({ label, ms }) => (
+            <button
+              key={ms}
+              type="button"
+              aria-pressed={'lastMs' in zoom && zoom.lastMs === ms}
+              onClick={() => show({ lastMs: ms })}
+            >
+              {label}
+            </button>
+          ))}
+        </p>
+      </header>
+      <p class="incidents">
+        {(shown.length > 0 ? shown : incidents).slice(-BUTTONS_MAX).map(({ story, number }) => (
+          <button
+            key={number}
+            type="button"
+            title="Zoom to this incident"
+            aria-pressed={'from' in zoom && zoom.from === story.from}
+            onClick={() => zoomTo(story)}
+          >
+            <span class="number">{number}</span> {storyTitle(story).replace(/\d{4}-\d\d-\d\d /, '')}
+          </button>
+        ))}
+      </p>
+      <Timeline model={model} state={state} scale={scale} />
+      <LagPlot scale={scale} histories={model.histories} members={state.members.map(({ name }) => name)} />
+      <RatePlot scale={scale} histories={model.histories} />
+    </section>
+  )
+}
+
+function isIncident({ kind }: Story): boolean {
+  return kind !== 'start' && kind !== 'refusal'
+}
+
+/** The last hour; less where that shows the last incident better, or nothing older is known. */
+function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Zoom {
+  const last = lastThatMatters(stories)
+  const agoMs = last ? at - spanAround(last, settings.ttlMs).from : Number.POSITIVE_INFINITY
+  const knownMs = at - Math.min(at, ...[...lanes.values()].map((lane) => lane[0]?.from ?? at))
+  const { ms } = RANGES.slice(0, 2).find((range) => range.ms >= agoMs) ?? RANGES[2]
+  return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
+}
+
+/** An incident that is still being written grows. */
+function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
+  const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
+  return { from, until: Math.max(incident.until, Math.min(until, at)) }
+}
+
+function show(zoom: Zoom): void {
+  change({ zoom, cursor: null })
+}
+
+export function zoomTo({ from, until }: Story): void {
+  show({ from, until })
+}

@@ -1,0 +1,151 @@
+import type { ComponentChildren } from 'preact'
+import { bytesText } from '../cluster/quantities.ts'
+import { type Histories, type Point, replicationLag, walRate } from '../diagnostics/status/wal-series.ts'
+import { clock } from './clock.ts'
+import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
+
+/** The style sheet has so many pairs of a colour and a dash pattern. */
+const LINES_MAX = 6
+/** Else the heartbeat of an idle cluster would fill the plot. */
+const TOP_MIN = 10_000
+
+interface PlotProps {
+  readonly scale: Scale
+  readonly histories: Histories
+}
+
+export function LagPlot({ scale, histories, members }: PlotProps & { readonly members: readonly string[] }) {
+  const all = members
+    .map((name) => ({ name, points: replicationLag(histories, name).filter((one) => overlaps(one, scale)) }))
+    .filter(({ points }) => points.length > 0)
+  const worst = all.toSorted((a, b) => peakOf(b.points) - peakOf(a.points)).slice(0, LINES_MAX)
+  const lines = all.filter((one) => worst.includes(one))
+  const top = topOf(peakOf(worst[0]?.points ?? []))
+  const styleOf = (name: string, i: number): string =>
+    `series s${members.length > LINES_MAX ? i : members.indexOf(name)}`
+  return (
+    <Plot
+      title="Replication lag"
+      scale={scale}
+      top={top}
+      unit=""
+      isEmpty={lines.length === 0}
+      legend={lines.map(({ name, points }, i) => (
+        <li key={name}>
+          <svg aria-hidden="true">
+            <line class={styleOf(name, i)} x2="100%" y1="50%" y2="50%" />
+          </svg>
+          <b>{name}</b> {readout(points, scale, '')}
+        </li>
+      ))}
+    >
+      {lines.map(({ name, points }, i) => (
+        <path
+          key={name}
+          class={styleOf(name, i)}
+          d={runsOf(points)
+            .map((run) => lineOf(run, scale, top))
+            .join('')}
+        />
+      ))}
+    </Plot>
+  )
+}
+
+export function RatePlot({ scale, histories }: PlotProps) {
+  const points = walRate(histories).filter((one) => overlaps(one, scale))
+  const top = topOf(peakOf(points))
+  return (
+    <Plot
+      title="WAL rate"
+      scale={scale}
+      top={top}
+      unit="/s"
+      isEmpty={points.length === 0}
+      legend={<li>{readout(points, scale, '/s')}</li>}
+    >
+      <path
+        class="area"
+        d={runsOf(points)
+          .map((run) => areaOf(run, scale, top))
+          .join('')}
+      />
+    </Plot>
+  )
+}
+
+function Plot(props: {
+  readonly title: string
+  readonly scale: Scale
+  readonly top: number
+  readonly unit: string
+  readonly isEmpty: boolean
+  readonly legend: ComponentChildren
+  readonly children: ComponentChildren
+}) {
+  const { title, scale, top, unit, isEmpty, legend, children } = props
+  return (
+    <figure class="plot" aria-label={title}>
+      <figcaption>
+        <h3>{title}</h3>
+        <ul class="legend">{isEmpty ? <li>no samples in this period</li> : legend}</ul>
+      </figcaption>
+      <div class="levels" aria-hidden="true">
+        {[top, top / 2, 0].map((value) => (
+          <span key={value}>{value === 0 ? '0' : bytesText(value).replace('.0', '') + unit}</span>
+        ))}
+      </div>
+      <Canvas scale={scale} label={`${title} from ${clock(scale.from)} to ${clock(scale.until)}`}>
+        <line class="grid" x2="100%" />
+        <line class="grid" x2="100%" y1="50%" y2="50%" />
+        <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
+          {children}
+        </svg>
+      </Canvas>
+      <Axis scale={scale} />
+    </figure>
+  )
+}
+
+function peakOf(points: readonly Point[]): number {
+  return points.reduce((peak, { value }) => Math.max(peak, value), 0)
+}
+
+/** A round number above the peak, whose half is round too. */
+function topOf(peak: number): number {
+  const power = 10 ** Math.floor(Math.log10(Math.max(peak, TOP_MIN)))
+  return ([1, 2, 4, 6].find((factor) => factor * power >= peak) ?? 10) * power
+}
+
+/** The figures of a plot as text: the value under the pointer, else the last one and the peak. */
+function readout(points: readonly Point[], { cursor }: Scale, unit: string): string {
+  const text = (point: Point | undefined): string => (point ? bytesText(Math.round(point.value)) + unit : 'no sample')
+  if (cursor === null) return `last ${text(points.at(-1))}, peak ${bytesText(Math.round(peakOf(points)))}${unit}`
+  return `${text(points.find(({ from, until }) => from <= cursor && cursor <= until))} at ${clock(cursor)}`
+}
+
+/** Splits the points where a sample is missing: a line across the gap would claim values. */
+function runsOf(points: readonly Point[]): readonly (readonly Point[])[] {
+  const runs: Point[][] = []
+  for (const point of points) {
+    const run = runs.at(-1)
+    if (run && point.from - (run.at(-1)?.until ?? 0) < point.until - point.from) run.push(point)
+    else runs.push([point])
+  }
+  return runs
+}
+
+/** Zero lies just above the edge, so that a line there stays visible. */
+function heightOf(value: number, top: number): string {
+  return (99 - (value / top) * 98).toFixed(1)
+}
+
+function lineOf(run: readonly Point[], scale: Scale, top: number): string {
+  const corners = run.map(({ until, value }) => `${percentAt(scale, until)} ${heightOf(value, top)}`)
+  return `M${percentAt(scale, run[0]?.from ?? 0)} ${heightOf(run[0]?.value ?? 0, top)}L${corners.join('L')}`
+}
+
+function areaOf(run: readonly Point[], scale: Scale, top: number): string {
+  const steps = run.map(({ until, value }) => `V${heightOf(value, top)}H${percentAt(scale, until)}`)
+  return `M${percentAt(scale, run[0]?.from ?? 0)} 102${steps.join('')}V102`
+}

@@ -1,0 +1,107 @@
+import { inferredLane, laneUntil, type Stretch } from '../diagnostics/incidents/lanes.ts'
+import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
+import { replicationLag } from '../diagnostics/status/wal-series.ts'
+import { clock } from './clock.ts'
+import type { Model } from './model.ts'
+import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
+
+/** Each part has its own height or pattern, so that colour is not needed. Heights are percent of the lane. */
+const PARTS: Readonly<Record<Stretch['part'], { readonly word: string; readonly height: number }>> = {
+  leads: { word: 'leader', height: 76 },
+  follows: { word: 'replica', height: 24 },
+  busy: { word: 'in transition', height: 50 },
+  down: { word: 'down', height: 76 },
+}
+
+/** The role of each member over time. */
+export function Timeline(props: { readonly model: Model; readonly state: ClusterState; readonly scale: Scale }) {
+  const { model, state, scale } = props
+  return (
+    <figure aria-label="Timeline">
+      <figcaption>
+        <h3>Roles</h3>
+        <ul class="legend">
+          {(['leads', 'follows', 'busy', 'down'] as const).map((part) => (
+            <li key={part}>
+              <svg aria-hidden="true">
+                <Bar part={part} left={0} right={100} />
+              </svg>
+              {PARTS[part].word}
+            </li>
+          ))}
+        </ul>
+      </figcaption>
+      <svg class="marks" aria-hidden="true">
+        <pattern id="hatch" width="6" height="6" patternUnits="userSpaceOnUse" patternTransform="rotate(45)">
+          <rect width="2" height="6" />
+        </pattern>
+        {scale.marks.map(({ at, number }) => (
+          <svg key={number} x={`${percentAt(scale, at)}%`}>
+            <circle r="9" cy="11" />
+            <text y="15">{number}</text>
+          </svg>
+        ))}
+      </svg>
+      {state.members.map((member) => (
+        <Lane key={member.name} name={member.name} lane={laneFor(member, model, state)} scale={scale} />
+      ))}
+      <Axis scale={scale} />
+    </figure>
+  )
+}
+
+function laneFor({ name, answers, silentForMs }: MemberState, model: Model, state: ClusterState): readonly Stretch[] {
+  const { lanes, events, histories } = model
+  const downSince = answers ? null : state.at - (silentForMs ?? 0)
+  const own = lanes.get(name) ?? []
+  if (own.length > 0) return laneUntil(own, state.at, downSince)
+  const from = Math.min(state.at, ...[...lanes.values()].map((lane) => lane[0]?.from ?? state.at))
+  const replicated = replicationLag(histories, name)
+  const lane = inferredLane(name, { events, lockOwner: state.lockOwner, known: { from, until: state.at }, replicated })
+  return answers ? lane : laneUntil(lane, state.at, downSince)
+}
+
+function Lane(props: { readonly name: string; readonly lane: readonly Stretch[]; readonly scale: Scale }) {
+  const { name, lane, scale } = props
+  const shown = lane.filter((one) => overlaps(one, scale))
+  const words = shown.slice(-6).map(wordsOf).join(', ')
+  return (
+    <>
+      <b class="name" title={name}>
+        {name}
+      </b>
+      <Canvas scale={scale} label={`${name}: ${words || 'unknown'}`}>
+        {shown.map((one, i) => (
+          <Bar
+            key={i}
+            part={one.part}
+            left={percentAt(scale, one.from)}
+            right={percentAt(scale, one.until)}
+            title={wordsOf(one)}
+          />
+        ))}
+      </Canvas>
+    </>
+  )
+}
+
+function Bar(props: {
+  readonly part: Stretch['part']
+  readonly left: number
+  readonly right: number
+  readonly title?: string
+}) {
+  const { part, left, right, title } = props
+  const { height } = PARTS[part]
+  const x = Math.max(-1, left)
+  const width = Math.max(0.2, Math.min(101, right) - x)
+  return (
+    <rect class={part} x={`${x}%`} width={`${width}%`} y={`${(100 - height) / 2}%`} height={`${height}%`}>
+      {title && <title>{title}</title>}
+    </rect>
+  )
+}
+
+function wordsOf({ part, from, until }: Stretch): string {
+  return `${PARTS[part].word} ${clock(from)} to ${clock(until)}`
+}

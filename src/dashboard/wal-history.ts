@@ -1,0 +1,31 @@
+import { parseJson } from '../cluster/json.ts'
+import { readSamples } from '../diagnostics/status/wal-history.ts'
+import { ask } from './ask.ts'
+import { DAY_MS } from './journals.ts'
+import { change, current } from './model.ts'
+
+const AGAIN_MS = 5_000
+const LIMIT_MS = 5_000
+/** Then the page starts over with the agent's condensed history. */
+const SAMPLES_MAX = 3_000
+
+let readAt = Number.NEGATIVE_INFINITY
+
+/** Fetches the new samples of each member. Those of a member that stops answering are kept. */
+export async function followWalHistory(): Promise<void> {
+  const { state } = current()
+  if (!state || performance.now() - readAt < AGAIN_MS) return
+  readAt = Number.POSITIVE_INFINITY
+  const histories = new Map(current().histories)
+  const read = async (member: string): Promise<void> => {
+    const before = histories.get(member) ?? []
+    const kept = before.length > SAMPLES_MAX ? [] : before
+    const since = Math.floor(kept.at(-1)?.at ?? state.at - DAY_MS)
+    const path = `dashboard/history?member=${encodeURIComponent(member)}&since=${since}`
+    const answer = await ask(path, { limitMs: LIMIT_MS })
+    if (answer?.status === 200) histories.set(member, [...kept, ...readSamples(parseJson(answer.text))])
+  }
+  await Promise.all(state.members.filter(({ hasPage }) => hasPage).map(({ name }) => read(name)))
+  readAt = performance.now()
+  change({ histories })
+}
