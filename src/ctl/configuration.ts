@@ -74,9 +74,9 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
 }
 
 function originOf(local: LocalConfiguration, { kind }: StoreConfig): string {
-  if (kind === null) return 'nobody'
+  if (kind === null) return 'no source'
   const { file, line } = locate(local, [kind])
-  return line === null ? (file ?? 'nobody') : `${file}:${line}`
+  return line === null ? (file ?? 'no source') : `${file}:${line}`
 }
 
 function notReadable(path: string): CtlError {

@@ -66,7 +66,7 @@ export class LeaderKey {
     const ours: Condition = { kind: 'text', key: LEADER, text }
     const outcome = await this.#write(mayCreate ? [[ours], [ABSENT]] : [[ours]], budget)
     if (outcome.kind === 'not-applied') {
-      return { kind: 'refused', reason: `${outcome.present?.text ?? 'nobody'} has the leader key` }
+      return { kind: 'refused', reason: `${outcome.present?.text ?? 'no member'} has the leader key` }
     }
     return asLease(outcome, 'unknown')
   }

@@ -198,7 +198,7 @@ const MODES: Readonly<Record<string, string>> = {
 
 /** `admin at 192.0.2.7` */
 export function askerWords({ by, from }: Told<{ readonly by: string | null; readonly from: string }>): string {
-  return `${textOf(by) ?? 'somebody'} at ${textOf(from) ?? 'an unknown address'}`
+  return `${textOf(by) ?? 'an unknown client'} at ${textOf(from) ?? 'an unknown address'}`
 }
 
 /** As PostgreSQL prints it. */

@@ -175,7 +175,7 @@ export class Mesh {
       socket.destroy()
       return
     }
-    const from = socket.remoteAddress ?? 'somebody'
+    const from = socket.remoteAddress ?? 'an unknown address'
     const link = new Link({
       socket,
       side: 'acceptor',

@@ -32,7 +32,7 @@ export class TlsDoor {
     const verification = { requestCert: true, rejectUnauthorized: false }
     this.#server = createServer({ ...SETTINGS, ...this.#material, ...verification, handshakeTimeout: handshakeMs })
     const refuse = (socket: TLSSocket, reason: string): void => {
-      const from = socket.remoteAddress ?? 'somebody'
+      const from = socket.remoteAddress ?? 'an unknown address'
       socket.on('error', () => {}).destroy()
       onRefused(from, reason)
     }

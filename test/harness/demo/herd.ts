@@ -8,7 +8,7 @@ import { chapter, good, say, seconds } from './screen.ts'
 export const TIMING = { ttl: 10, loopWait: 2, retryTimeout: 3 }
 const START_LIMIT_MS = 60_000
 const STORES: Readonly<Record<StoreKind, string>> = {
-  raft: 'and no other store than the agents themselves',
+  raft: 'with the embedded Raft as the DCS',
   etcd3: 'one etcd',
   etcd: 'one etcd, by version 2 of its API',
   consul: 'three Consul servers',

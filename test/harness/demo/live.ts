@@ -26,7 +26,7 @@ export async function live(cluster: Cluster, signal: AbortSignal): Promise<void>
 
 /** The agent and its server at once, as when a host loses power: an agent that is left would start its server again. */
 function howToLose(leader: Member | null): string {
-  if (!leader) return '  Nobody is the primary: the others wait for the end of its lease.'
+  if (!leader) return '  There is no primary: the replicas wait for its lease to expire.'
   return `  Lose the primary and watch:  kill -9 ${leader.agentPid ?? ''} ${leader.postmasterPid() ?? ''}   (${leader.name})`
 }
 

@@ -76,7 +76,7 @@ async function main(): Promise<number> {
 }
 
 function upgradeTarget(store: StoreKind): NewerPostgres {
-  if (store !== 'etcd3') throw new Error('--upgrade needs --dcs etcd3: two clusters share the store')
+  if (store !== 'etcd3') throw new Error('--upgrade needs --dcs etcd3: two clusters share the DCS')
   say('Looking for a newer PostgreSQL; if none is installed, one is unpacked below .build/ ...')
   return newerPostgres()
 }

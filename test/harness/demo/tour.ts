@@ -49,7 +49,7 @@ async function loseTheHost(cluster: Cluster, writer: Writer, old: Member): Promi
     `  SIGKILL to its agent (pid ${old.agentPid}) and to its PostgreSQL (pid ${old.postmasterPid()}) with all its processes.`,
   )
   say(
-    `  ${old.name} held the lock by a lease of ${TIMING.ttl} s. Nobody may take over before it ends: that is what keeps two`,
+    `  ${old.name} held the lock by a lease of ${TIMING.ttl} s. No member may take over before it ends: that is what keeps two`,
   )
   say('  servers from being primary at the same time.')
   const at = performance.now()
@@ -77,7 +77,7 @@ async function loseTheHost(cluster: Cluster, writer: Writer, old: Member): Promi
 
 async function comeBack(cluster: Cluster, old: Member): Promise<void> {
   chapter(`${old.name} is switched on again`)
-  say('  It still believes to be a primary and may have rows that nobody else has. It must not serve them to anyone.')
+  say('  Its data directory is still that of a primary and may have rows that no replica has. It must not serve them.')
   const from = old.logSize()
   const startedAt = performance.now()
   await old.start()
