@@ -33,7 +33,7 @@ function pgbench({ server }: Member, words: readonly string[]) {
 }
 
 export async function fill(primary: Member, load: Load): Promise<void> {
-  await pgbench(primary, ['-i', '-q', '-I', 'dtGvp', '-s', String(SCALES[load])])
+  await pgbench(primary, ['-i', '-q', '-I', 'dtgvp', '-s', String(SCALES[load])])
 }
 
 export interface RunningLoad {
