@@ -14,6 +14,7 @@ import { isPrimary, type Look, observation } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
 import { type CycleResult, result } from './messages.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
+import { awaitReplay } from './replay-wait.ts'
 import { whenDue } from './schedule.ts'
 import { type Cycle, did } from './world.ts'
 
@@ -103,9 +104,9 @@ async function switchOver(c: Cycle, { gentle }: FailoverRequest, seen: Observati
     return true
   }
   const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
-  const objection =
-    (flushed === null ? null : await objectionBeforeStop(c, flushed)) ??
-    (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
+  const lacking = flushed === null ? null : await objectionBeforeStop(c, flushed)
+  if (lacking === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
+  const objection = lacking ?? (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
   if (objection !== null) {
     await stayLeader(c, objection)
     return true

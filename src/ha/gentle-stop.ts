@@ -1,6 +1,7 @@
 import type { HandoverReason } from '../cluster/routing.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { OpenTransaction } from '../ports/postgres-sql.ts'
+import { repeatCheckpoint } from '../ports/repeat-checkpoint.ts'
 import type { HoldReport } from '../ports/routers.ts'
 import { letClientsWait } from './waiting-clients.ts'
 import type { Ha } from './world.ts'
@@ -30,7 +31,7 @@ export function missingRouters(
  * objects, and clients go on. @returns why the primary stays; `null`: clients wait now, or nobody asked for such care
  */
 export async function objectionToStop(
-  ha: Pick<Ha, 'memory' | 'journal' | 'log' | 'postgres' | 'routers' | 'sql'>,
+  ha: Pick<Ha, 'memory' | 'clock' | 'journal' | 'log' | 'postgres' | 'routers' | 'sql'>,
   stop: PlannedStop,
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -45,7 +46,7 @@ export async function objectionToStop(
   const long = await unended(limitMs)
   if (long.length > 0) return unendedWords(long)
   // The stop itself has little left to write then, while clients wait.
-  await sql.checkpoint(signal)
+  await repeatCheckpoint(ha.clock, () => sql.checkpoint(signal))
   const report = await letClientsWait(ha, stop.because, limitMs, signal)
   const objection = objectionTo(report, routingRequired, stop.isGentle) ?? unendedWords(await unended(PASSING_MS))
   if (objection !== null) routers.release()

@@ -3,6 +3,7 @@ import { elapsedMs } from '../cluster/time.ts'
 import { isSystemIdentifier, lockOwner } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { StopRequest } from '../ports/postgres.ts'
+import { repeatCheckpoint } from '../ports/repeat-checkpoint.ts'
 import type { HoldReport } from '../ports/routers.ts'
 import { isLeader } from './lease.ts'
 import { deadlineEvent } from './waiting.ts'
@@ -52,7 +53,9 @@ export async function letClientsWaitForShutdown(
   const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
   await whileLocked(ha, signal, async (locked) => {
     // A short shutdown checkpoint: clients wait for it.
-    await withBudget(ha.clock, leftMs() / 4, locked, (budget) => sql.checkpoint(budget.signal))
+    await withBudget(ha.clock, leftMs() / 4, locked, (budget) =>
+      repeatCheckpoint(clock, () => sql.checkpoint(budget.signal)),
+    )
     if (locked.aborted) return
     const limitMs = leftMs() / 3
     await Promise.all([

@@ -4,6 +4,10 @@ import type { ControlData, ShutdownPositions } from '../ports/postgres-data.ts'
 import type { Commands } from './command-runner.ts'
 import { C_LOCALE } from './control-data.ts'
 
+/** The record after a segment switch is the first of its segment. */
+const SMALLEST_SEGMENT_BYTES = 1024 * 1024
+const SEGMENT_HEADER_BYTES = 40
+
 /** One record as pg_waldump prints it. */
 export interface WalRecord {
   readonly resourceManager: string
@@ -49,6 +53,7 @@ export async function shutdownPositions(
   if (checkpoint === null || timeline === null) return null
   const record = await readWalRecord(commands, dataDir, { timeline, lsn: checkpoint }, signal)
   if (!record || !isShutdownCheckpoint(record) || record.lsn !== checkpoint) return null
+  if (checkpoint % SMALLEST_SEGMENT_BYTES > SEGMENT_HEADER_BYTES) return { checkpoint, previous: checkpoint }
   const before = await readWalRecord(commands, dataDir, { timeline, lsn: record.previous }, signal)
   return { checkpoint, previous: before && isSegmentSwitch(before) ? before.lsn : checkpoint }
 }

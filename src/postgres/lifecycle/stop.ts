@@ -1,6 +1,8 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { StopMode, StopRequest } from '../../ports/postgres.ts'
+import type { ControlData, ShutdownPositions } from '../../ports/postgres-data.ts'
+import { repeatCheckpoint } from '../../ports/repeat-checkpoint.ts'
 import { peekClusterState, readControlData } from '../control-data.ts'
 import { signalProcess } from '../process-table.ts'
 import { shutdownPositions } from '../shutdown-positions.ts'
@@ -13,8 +15,11 @@ import { type WatchedStop, watchCheckpoint, watchStop } from './stop-watch.ts'
 const SIGNALS: Readonly<Record<StopMode, NodeJS.Signals>> = { smart: 'SIGTERM', fast: 'SIGINT', immediate: 'SIGQUIT' }
 /** PostgreSQL offers no event for the steps of its shutdown. */
 const POLL_MS = 10
-/** Between two questions to a shutdown hook that answered "not yet". */
-const HOOK_PAUSE_MS = 100
+/** Nobody can write while the end of the shutdown checkpoint is looked for. */
+const CHECKPOINT_POLL_MS = 3
+/** Between two questions to a shutdown hook that answered "not yet". Mostly a standby lacks only one fsync. */
+const FIRST_HOOK_PAUSE_MS = 5
+const LONGEST_HOOK_PAUSE_MS = 100
 /** Sessions go on writing while a postmaster does not react to SIGQUIT, and SIGKILL does the data no more harm than that signal. */
 const IMMEDIATE_LIMIT_MS = 1000
 /** For each hook before the signal, where the server seems to hang: the hook may wait for that very server. */
@@ -114,8 +119,12 @@ async function checkpointHangs(
   signal: AbortSignal,
 ): Promise<boolean> {
   if (!request.checkpoint || isStarting(parts.server.state)) return false
+  const checkpoint = (limited: AbortSignal): Promise<'done' | 'failed'> =>
+    parts.sql.checkpoint(limited, request.limitMs)
+  // Repetitions would use up the limit of an urgent stop, and make a healthy server a suspect.
+  const isRepeated = request.checkpointLimitMs === undefined && parts.server.role === 'primary'
   const outcome = await firstOf<string>(parts, request.checkpointLimitMs ?? null, signal, (limited) => [
-    parts.sql.checkpoint(limited, request.limitMs),
+    isRepeated ? repeatCheckpoint(parts.clock, () => checkpoint(limited)) : checkpoint(limited),
     watchCheckpoint(parts, postmaster, request.stallLimitMs ?? null, limited),
   ])
   return outcome === null || outcome === 'stalled'
@@ -192,12 +201,14 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
   const hook = request.onShutdownCheckpoint
   if (!hook) return
   const { dataDir } = config().postgresql
+  let positions: ShutdownPositions | null = null
+  let pauseMs = FIRST_HOOK_PAUSE_MS
   while (!signal.aborted && isRunning(parts, postmaster)) {
     const state = await peekClusterState(dataDir)
     if (state === 'shut down in recovery') return
     if (state === 'shut down' || state === null) {
-      const control = await readControlData(commands, dataDir, signal)
-      const positions = await shutdownPositions(commands, dataDir, control, signal)
+      const control: ControlData | null = positions ? null : await readControlData(commands, dataDir, signal)
+      positions ??= await shutdownPositions(commands, dataDir, control, signal)
       if (signal.aborted) return
       if (positions) {
         try {
@@ -207,8 +218,9 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
           return
         }
       } else if (control?.clusterState === 'shut down') return
-      await clock.sleep(HOOK_PAUSE_MS, signal)
-    } else await clock.sleep(POLL_MS, signal)
+      await clock.sleep(pauseMs, signal)
+      pauseMs = Math.min(2 * pauseMs, LONGEST_HOOK_PAUSE_MS)
+    } else await clock.sleep(CHECKPOINT_POLL_MS, signal)
   }
 }
 

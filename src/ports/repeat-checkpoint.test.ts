@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Instant } from '../cluster/time.ts'
+import { repeatCheckpoint } from './repeat-checkpoint.ts'
+
+/** @param lengths of the checkpoints in milliseconds; `null` fails */
+async function rounds(...lengths: readonly (number | null)[]): Promise<string> {
+  let [now, count] = [0, 0]
+  const outcome = await repeatCheckpoint({ now: () => now as Instant }, async () => {
+    const ms = lengths[count++]
+    now += ms ?? 0
+    return ms === null ? 'failed' : 'done'
+  })
+  return `${outcome} after ${count}`
+}
+
+test('the checkpoint is repeated until it is short', async () => {
+  assert.equal(await rounds(20, 10), 'done after 1')
+  assert.equal(await rounds(3000, 400, 90, 40, 30), 'done after 4')
+})
+
+test('it is not repeated when it gets no shorter, when it fails, or without end', async () => {
+  assert.equal(await rounds(3000, 2900, 100), 'done after 2')
+  assert.equal(await rounds(3000, null, 100), 'failed after 2')
+  assert.equal(await rounds(...Array.from({ length: 20 }, (_, i) => 2 ** (30 - i))), 'done after 8')
+})
