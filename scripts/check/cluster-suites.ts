@@ -35,7 +35,6 @@ export async function runPg(run: Run): Promise<Counts> {
 
 /** One file for each program whose version matters. */
 const ON_OLDEST = named(
-  'test/acceptance/life',
   'src/dcs/etcd3/contract.etcd',
   'src/backup/tools/pgbackrest.pg',
   'src/postgres/observation.pg',
@@ -43,10 +42,13 @@ const ON_OLDEST = named(
 )
 
 export async function runOldest(run: Run): Promise<Counts> {
+  const life = named('test/acceptance/life')
+  if (!run.isWhole('oldest')) run.leaveOut('./check --all runs it on the oldest versions', life)
+  const files = run.isWhole('oldest') ? [...life, ...ON_OLDEST] : ON_OLDEST
   const stack = findStack('oldest', run.options)
-  if ('missing' in stack) return run.missing('oldest versions', stack.missing, ON_OLDEST)
+  if ('missing' in stack) return run.missing('oldest versions', stack.missing, files)
   const { node, env } = stack.found
-  return run.tests(ON_OLDEST, { minutes: 8, atOnce: 2, node, env: { ...env, MATRIARCH_TEST_DCS: 'etcd3' } })
+  return run.tests(files, { minutes: 8, atOnce: 2, node, env: { ...env, MATRIARCH_TEST_DCS: 'etcd3' } })
 }
 
 function asFound(variable: string, path: string | undefined, missing: string | undefined): Found<Variables> {
@@ -77,6 +79,35 @@ async function withDcs(
 ): Promise<Counts> {
   const server = FINDS[dcs]?.() ?? { found: {} }
   return 'found' in server ? work(server.found) : run.missing(`${dcs} server`, server.missing, files)
+}
+
+/** These stay on the machine's versions. The CPU limit in `configuration-tools` is relative to the start of Node.js 20. */
+const ON_OWN = named(
+  ...[
+    'configuration-tools',
+    'rejoin',
+    'replica-methods',
+    'sites',
+    'slots',
+    'stalled-standbys',
+    'stalls',
+    'standby-cluster',
+    'synchronous',
+    'watchdog',
+    'watched-store',
+    'why',
+  ].map((name) => `test/acceptance/${name}`),
+)
+
+/** All files, on etcd or on the DCS of `--dcs`. */
+export function runAllAcceptance(run: Run): Promise<Counts> {
+  const dcs = run.options.dcs ?? 'etcd3'
+  const files = run.selected('acceptance', (file) => !file.includes('/long/'))
+  const [own, current] = [files.filter((file) => ON_OWN.includes(file)), files.filter((file) => !ON_OWN.includes(file))]
+  return withDcs(run, dcs, files, async (env) => {
+    const how = { minutes: 40, atOnce: 2, env: { ...env, MATRIARCH_TEST_DCS: dcs } }
+    return sum(await onCurrent(run, current, how), await run.tests(own, how))
+  })
 }
 
 export function runAcceptance(run: Run, dcs: string, files: readonly string[]): Promise<Counts> {

@@ -4,6 +4,7 @@ import { pathWithPromtool } from '../promtool.mjs'
 import {
   onCurrent,
   runAcceptance,
+  runAllAcceptance,
   runDcs,
   runOldest,
   runOperator,
@@ -58,12 +59,7 @@ export const SUITES: readonly Suite[] = [
   {
     name: 'acceptance',
     title: 'acceptance tests (real PostgreSQL, DCS and agents)',
-    run: (run) =>
-      runAcceptance(
-        run,
-        run.options.dcs ?? 'etcd3',
-        run.selected('acceptance', (file) => !file.includes('/long/')),
-      ),
+    run: runAllAcceptance,
   },
   { name: 'oldest', title: 'a short set on the oldest supported versions', run: runOldest },
   {
