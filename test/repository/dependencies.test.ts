@@ -30,8 +30,8 @@ test('every dependency is named with its exact version', () => {
   }
 })
 
-test('the programs depend on the four packages that earn their place, and on nothing else', () => {
-  assert.deepEqual(Object.keys(manifest.dependencies).sort(), ['commander', 'diff', 'pg', 'yaml'])
+test('the programs depend on the five packages that earn their place, and on nothing else', () => {
+  assert.deepEqual(Object.keys(manifest.dependencies).sort(), ['commander', 'croner', 'diff', 'pg', 'yaml'])
   assert.deepEqual(
     Object.keys(manifest.optionalDependencies ?? {}).filter((name) => name !== 'koffi'),
     [],
