@@ -30,6 +30,7 @@ const PROGRAMS = [
   { entry: 'bench/main.ts', file: '.build/tools/bench.cjs' },
   { entry: 'bench/switchovers/main.ts', file: '.build/tools/switchovers.cjs' },
   { entry: 'bench/upgrades/main.ts', file: '.build/tools/upgrades.cjs' },
+  { entry: 'bench/sites/main.ts', file: '.build/tools/site-swaps.cjs' },
   { entry: 'bench/requests/main.ts', file: '.build/tools/store-requests.cjs' },
   { entry: 'bench/operator/main.ts', file: '.build/tools/operator-campaign.cjs' },
   { entry: 'bench/gray/main.ts', file: '.build/tools/gray-failures.cjs' },

@@ -1,4 +1,5 @@
 import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
+import { type ClusterSwap, parseClusterSwap } from './cluster-swap.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { peerLeaseMs } from './peer-lease.ts'
 import { type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
@@ -46,6 +47,7 @@ export interface ClusterSettings {
   readonly maxTimelinesHistory: number
   readonly memberSlotsTtlMs: number
   readonly standbyCluster: StandbyCluster | null
+  readonly clusterSwap: ClusterSwap | null
   readonly useSlots: boolean
   /** Permanent slots, name to attributes, as written. */
   readonly permanentSlots: JsonObject
@@ -170,6 +172,7 @@ export function clusterSettings(
       isTruthy(document['standby_cluster']) && !isObject(document['standby_cluster'])
         ? (previous?.standbyCluster ?? null)
         : parseStandbyCluster(document['standby_cluster']),
+    clusterSwap: parseClusterSwap(document['cluster_swap']),
     useSlots: useSlots ?? true,
     permanentSlots: permanentSlots(document),
     ignoreSlots: Array.isArray(document['ignore_slots']) ? document['ignore_slots'].filter(isObject) : [],
@@ -227,12 +230,18 @@ function parseSyncMode(value: Json | undefined): SyncMode {
   return parseBool(value) ? 'on' : 'off'
 }
 
+/** Which of the three names of the section of permanent slots is in force. */
+export function permanentSlotsKey(document: JsonObject): string {
+  return (
+    ['permanent_replication_slots', 'permanent_slots'].find(
+      (key) => isObject(document[key]) && isTruthy(document[key]),
+    ) ?? 'slots'
+  )
+}
+
 function permanentSlots(document: JsonObject): JsonObject {
-  for (const key of ['permanent_replication_slots', 'permanent_slots', 'slots']) {
-    const slots = document[key]
-    if (isObject(slots) && isTruthy(slots)) return slots
-  }
-  return {}
+  const slots = document[permanentSlotsKey(document)]
+  return isObject(slots) ? slots : {}
 }
 
 export function parseStandbyCluster(value: Json | undefined): StandbyCluster | null {

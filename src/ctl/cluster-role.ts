@@ -34,6 +34,11 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   const target = action === 'demote' ? 'standby_leader' : 'primary'
   if (leaderMember(group.view)?.data.role === target) throw new CtlError('Cluster is already in the required state')
   terminal.write(`Current cluster topology\n${await memberTable(before)}`)
+  const swap = group.settings.clusterSwap
+  if (swap)
+    session.log.warning(
+      `A swap with cluster ${swap.peer} is unfinished: unless that cluster is stopped, this risks split-brain. swap-clusters resumes it or rolls it back`,
+    )
   if (!force && !(await confirm(terminal, `Are you sure you want to ${action} ${cluster} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`)
   await patch(session, group, leader, change)

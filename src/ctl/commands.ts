@@ -41,6 +41,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   resume: { summary: 'Resume auto failover', load: () => import('./commands/resume.ts') },
   'show-config': { summary: 'Show cluster configuration', load: () => import('./commands/show-config.ts') },
   status: { summary: 'Show whether clients can write, and what to do', load: () => import('./commands/status.ts') },
+  'swap-clusters': {
+    summary: 'Swap a primary cluster and its standby cluster',
+    load: () => import('./commands/swap-clusters.ts'),
+  },
   switchover: { summary: 'Switchover to a replica', load: () => import('./commands/switchover.ts') },
   topology: { summary: 'Prints the topology of a cluster', load: () => import('./commands/topology.ts') },
   upgrade: { summary: 'Upgrade to a new PostgreSQL major version', load: () => import('./commands/upgrade.ts') },

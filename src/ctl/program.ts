@@ -63,7 +63,7 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
     }
     let failed = false
     let exitCode = 0
-    const session = openSession(world, config, {
+    const session = openSession(world, config, options.insecure, {
       noteFailure: () => {
         failed = true
       },
@@ -99,6 +99,7 @@ function withEnvironment(given: Readonly<Record<string, unknown>>, env: World['e
 function openSession(
   world: World,
   config: CtlConfiguration,
+  insecure: boolean,
   outcome: Pick<Session, 'noteFailure' | 'exitWith'>,
 ): Session {
   const { terminal, clock } = world
@@ -115,6 +116,16 @@ function openSession(
     config,
     log,
     ...outcome,
+    async withConfigFile(configFile) {
+      // These variables would override the file with this cluster's scope and DCS.
+      const env = Object.fromEntries(Object.entries(world.env).filter(([name]) => !name.startsWith('PATRONI_')))
+      return openSession(
+        world,
+        await loadConfiguration({ ...world, env, configFile, dcsUrl: null, insecure }),
+        insecure,
+        outcome,
+      )
+    },
     // Opened by the first who needs them: `version` runs without any store.
     get stores() {
       if (!stores) log.debug(`The DCS is ${config.store.kind ?? 'not configured'}, named by ${config.storeOrigin}`)

@@ -23,6 +23,8 @@ export interface Session {
   readonly sql: SqlClient
   /** Aborts when the operator presses Ctrl-C. */
   readonly signal: AbortSignal
+  /** A session for a cluster that another configuration file describes, perhaps in another DCS. */
+  withConfigFile(path: string): Promise<Session>
   /** A server said no, or nobody knows. Decides the exit code only where the operator asked for it (`--strict`). */
   noteFailure(): void
   /** The exit code of a command that answers a question by it. */

@@ -1,8 +1,10 @@
+import { isDemotedBySwap } from '../cluster/cluster-swap.ts'
 import { longAction } from '../cluster/long-action.ts'
 import { primaryStopLimitMs, syncMode } from '../cluster/settings.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { StopMode, StopRequest } from '../ports/postgres.ts'
 import type { ShutdownPositions } from '../ports/postgres-data.ts'
+import { publishShutdownForSwap } from './cluster-swap.ts'
 import { endOfShutdown, objectionAfterStop, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
 import type { SuccessorSearch } from './leadership/successors.ts'
 import { forgetLease, isLeader } from './lease.ts'
@@ -65,13 +67,17 @@ export async function demote(
   const wholeCluster = mode === 'demote-cluster'
   const release = new EarlyRelease(c, manner, wholeCluster ? 'checkpoint' : 'previous', terms.resume !== undefined)
   // A standby cluster wants a leader too: whoever has everything may be it while this server comes back.
-  const mayReleaseEarly = wholeCluster ? !archives : manner.releases && manner.stop === 'fast'
+  // In a swap the lock stays with the one member that certainly has all WAL, for a rollback.
+  const swaps = wholeCluster && isDemotedBySwap(settings)
+  const publish = ({ checkpoint }: ShutdownPositions): Promise<boolean> =>
+    publishShutdownForSwap({ ...c, signal }, checkpoint)
+  const mayReleaseEarly = wholeCluster ? !archives && !swaps : manner.releases && manner.stop === 'fast'
   const stopBegun = clock.now()
   const stop = (hook: Pick<StopRequest, 'beforeSignal'>): ReturnType<typeof lifecycle.stop> =>
     lifecycle.stop(
       {
         mode: manner.stop,
-        checkpoint: manner.checkpoint,
+        checkpoint: manner.checkpoint || swaps,
         limitMs: archives ? null : primaryStopLimitMs(settings),
         untilFenced: true,
         stallLimitMs: stopStallLimitMs(settings),
@@ -81,6 +87,7 @@ export async function demote(
         ...(mayReleaseEarly
           ? { onShutdownCheckpoint: (positions: ShutdownPositions) => release.tryNow(positions, signal) }
           : {}),
+        ...(swaps ? { onShutdownCheckpoint: publish } : {}),
         ...hook,
       },
       signal,
@@ -105,6 +112,7 @@ export async function demote(
     }
   }
   postgres.becomes('demoted')
+  if (swaps && positions) await publish(positions)
   if (wholeCluster && !release.done) await keepLock(c, positions)
   else forgetLease(c.memory)
   if (manner.releases && !release.done) await release.now(positions?.previous ?? null, signal)

@@ -55,6 +55,8 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   const restart = scheduledRestartData(ha)
   if (restart) data['scheduled_restart'] = restart
   if (memory.settings.paused) data['pause'] = true
+  // An agent that does not know swaps would stop its primary and never publish the shutdown checkpoint.
+  if (memory.settings.clusterSwap) data['cluster_swap'] = memory.settings.clusterSwap.id
   if (isLeader(ha) && memory.divergence.state !== 'checkpointed') data['checkpoint_after_promote'] = false
   const fastFailover = ha.fastFailover?.state()
   if (fastFailover) data['fast_failover'] = fastFailover

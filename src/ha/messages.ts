@@ -99,6 +99,7 @@ const TEXTS = {
   'stuck-promotion-handed-over': () =>
     'stopped PostgreSQL because its promotion is stuck and another member has the same WAL',
   'lock-released-promotion': () => 'released leader key voluntarily as PostgreSQL ended while it was promoted',
+  'lock-released-swap': (reason: string) => `released the leader key: ${reason}`,
   'lock-released-found': (reason: string) => `released the leader key, which was not of our taking: ${reason}`,
   'stopped-stalled-primary': () => 'stopped PostgreSQL because it made no progress as the primary',
   'waiting-for-disk': () => 'waiting for the disk of the data directory',

@@ -1,3 +1,4 @@
+import { swapObjectionToPromotion } from './cluster-swap.ts'
 import { demote } from './demotion.ts'
 import { forgetFailsafe } from './failsafe.ts'
 import { maintainHistory } from './history.ts'
@@ -58,6 +59,12 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   if (postgres.role === 'primary' || postgres.role === 'promoted') {
     await syncStep(c)
     return (await freeStuckPromotion(c)) ?? reasons.already
+  }
+  const lacking = await swapObjectionToPromotion(c)
+  if (lacking !== null) {
+    await staysStandby()
+    await stepAside(c, 'promotion')
+    return result('lock-released-swap', lacking)
   }
   const objection = memory.lease.taken ? null : await whyNotPromoteOnInheritedLock(c)
   if (objection !== null) {

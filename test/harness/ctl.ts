@@ -11,6 +11,8 @@ export interface CtlResult {
 export interface RunOptions {
   readonly stdin?: string
   readonly limitMs?: number
+  /** The program is killed as soon as its output matches. */
+  readonly killAt?: RegExp
   readonly env?: Readonly<Record<string, string>>
 }
 
@@ -43,6 +45,7 @@ export function run(
   let stdout = ''
   let stderr = ''
   child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()))
+  child.stdout.on('data', () => options.killAt?.test(stdout) && child.kill('SIGKILL'))
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
   child.stdin.end(options.stdin ?? '')
   return new Promise((resolve, reject) => {

@@ -4,6 +4,11 @@ import type { Member } from './member.ts'
 import { Session } from './sql.ts'
 import { sleep } from './wait.ts'
 
+/** What a writer needs of a cluster. */
+export interface WrittenCluster extends Pick<Cluster, 'healthy' | 'ended'> {
+  readonly members: readonly Member[]
+}
+
 /** How long a client waits for one statement before it gives its connection up. */
 const STATEMENT_LIMIT_MS = 2000
 
@@ -14,20 +19,20 @@ const STATEMENT_LIMIT_MS = 2000
  */
 export class Writer {
   readonly acknowledged: Acknowledged[] = []
-  readonly #cluster: Cluster
+  readonly #cluster: WrittenCluster
   readonly #everyMs: number
   readonly #clients = new Map<Member, Promise<void>>()
   readonly #stop = new AbortController()
   #seq = 0
   #firstSeq = 1
 
-  private constructor(cluster: Cluster, everyMs: number) {
+  private constructor(cluster: WrittenCluster, everyMs: number) {
     this.#cluster = cluster
     this.#everyMs = everyMs
   }
 
   /** Makes the table if it is not there, and begins to write. */
-  static async start(cluster: Cluster, options: { readonly everyMs?: number } = {}): Promise<Writer> {
+  static async start(cluster: WrittenCluster, options: { readonly everyMs?: number } = {}): Promise<Writer> {
     const leader = await cluster.healthy(60_000)
     await leader.sql('CREATE TABLE IF NOT EXISTS ledger (seq bigint PRIMARY KEY, node text NOT NULL)')
     const [row] = await leader.sql('SELECT coalesce(max(seq), 0)::int AS seq FROM ledger')

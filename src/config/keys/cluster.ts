@@ -159,6 +159,13 @@ export const CLUSTER_KEYS: readonly Key[] = [
     ready: ['Replicas that do not take over while the leader converts.', { schema: { type: 'array' } }],
     reason: ['Why the upgrade was aborted.', { type: 'string' }],
   }),
+  ...section('bootstrap.dcs', 'reload', {
+    cluster_swap: ['Written by `matriarchctl swap-clusters` while it runs.', { type: 'mapping' }],
+    former_standby_cluster: [
+      'Settings of `standby_cluster` that `swap-clusters` keeps for the way back.',
+      { type: 'mapping' },
+    ],
+  }),
   ...section('bootstrap.dcs.standby_cluster', 'reload', {
     host: 'Remote primary of a standby cluster; several hosts are separated by commas.',
     port: 'Port of the remote primary.',

@@ -19,6 +19,11 @@ export function footer(snapshot: Snapshot): string {
 
 function groupLines(group: Group): string[] {
   const lines = group.settings.paused ? [' Maintenance mode: on'] : []
+  const swap = group.settings.clusterSwap
+  if (swap)
+    lines.push(
+      ` Unfinished swap with cluster ${inOneLine(swap.peer, ROUTERS_SHOWN)} (${swap.phase}): swap-clusters resumes it, --rollback undoes it`,
+    )
   const scheduled = scheduledSwitchover(group.view)
   if (scheduled && (scheduled.from || scheduled.to)) {
     lines.push(` Switchover scheduled at: ${scheduled.at}`)

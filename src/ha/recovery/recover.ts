@@ -1,3 +1,4 @@
+import { isDemotedBySwap } from '../../cluster/cluster-swap.ts'
 import { longAction } from '../../cluster/long-action.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { later } from '../../cluster/time.ts'
@@ -99,7 +100,7 @@ async function recoveryFacts(
     log.info(
       'Skipping single-user crash recovery because backup_label exists; PostgreSQL will handle it during normal startup',
     )
-  const wasPrimary = postgres.state === 'crashed' && postgres.role === 'primary'
+  const wasPrimary = postgres.state === 'crashed' && postgres.role === 'primary' && !isDemotedBySwap(settings)
   // Where another member may have led since, it comes up as a standby, and the lock is judged before the promotion.
   const isInherited = wasPrimary && hasLock && !hasSuccessor && !memory.lease.taken
   const objection = isInherited ? await whyNotStartOnInheritedLock(c, control?.checkpointTimeline ?? null) : null

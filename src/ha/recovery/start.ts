@@ -1,3 +1,4 @@
+import { isDemotedBySwap } from '../../cluster/cluster-swap.ts'
 import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { WalOnDisk } from '../../ports/control.ts'
 import type { LaunchRequest } from '../../ports/postgres.ts'
@@ -92,6 +93,7 @@ export async function permissionToLaunch(
 ): Promise<Pick<LaunchRequest, 'mayLaunch' | 'launched'> | null> {
   const { memory, fence } = c
   if ((await c.fastFailover?.allowsLaunch()) === false && (await comesUpAsPrimary(c))) return null
+  if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
   const guarded = fence.isRunning

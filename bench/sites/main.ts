@@ -1,0 +1,98 @@
+import { availableParallelism, loadavg } from 'node:os'
+import { parseArgs } from 'node:util'
+import { exitAfterOutput } from '../../src/system/exit.ts'
+import type { Cluster } from '../../test/harness/cluster.ts'
+import { longestGap, reigns } from '../../test/harness/ledger.ts'
+import { TwoSites } from '../../test/harness/two-sites.ts'
+import { until } from '../../test/harness/wait.ts'
+import { Writer } from '../../test/harness/writer.ts'
+import { destroyOnInterrupt } from '../interrupt.ts'
+
+const USAGE = `usage: npm run site-swaps -- [options]     swaps a primary cluster and its standby cluster while clients write
+  --swaps 20       how often
+  --synchronous    both clusters have synchronous_mode with synchronous_mode_strict
+`
+const HEAL_MS = 90_000
+/** Acknowledged rows between two swaps. */
+const ROWS_BETWEEN = 50
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`)
+}
+
+/** @returns whether no row was lost, and only one site was ever writable */
+async function measure(sites: TwoSites, swaps: number): Promise<boolean> {
+  const writer = await Writer.start(sites)
+  const { acknowledged } = writer
+  const writeSome = (): Promise<unknown> => {
+    const enough = acknowledged.length + ROWS_BETWEEN
+    return until('rows are acknowledged', HEAL_MS, () => acknowledged.length >= enough)
+  }
+  const gaps: number[] = []
+  await writeSome()
+  for (let swap = 1; swap <= swaps; swap++) {
+    const to = swap % 2 === 1 ? sites.west : sites.east
+    const since = performance.now()
+    const { code, stdout, stderr } = await sites.swap(to)
+    if (code !== 0)
+      throw new Error(`swap ${swap} failed:\n${stdout}${stderr}${sites.east.logTails(30)}\n${sites.west.logTails(30)}`)
+    const tookMs = performance.now() - since
+    await sites.healthy(HEAL_MS)
+    await writeSome()
+    const { ms } = longestGap(acknowledged, since)
+    gaps.push(ms)
+    say(`swap ${swap} to ${to.scope}: ${seconds(ms)} without writes, the command took ${seconds(tookMs)}`)
+  }
+  await writer.stop()
+  const { lost } = await writer.account()
+  // Clients try all members all the time: two writable sites would show as further changes.
+  const changes =
+    reigns(
+      acknowledged.map((row) => ({ ...row, node: row.node.slice(0, -1) })),
+      0,
+    ).length - 1
+  const sorted = gaps.toSorted((a, b) => a - b)
+  const median = ((sorted[(swaps - 1) >> 1] ?? 0) + (sorted[swaps >> 1] ?? 0)) / 2
+  const [version] = await (await sites.healthy(HEAL_MS)).sql('SHOW server_version')
+  say(`PostgreSQL ${version?.['server_version']}, load ${loadavg()[0]?.toFixed(1)} on ${availableParallelism()} CPUs`)
+  say(
+    `${swaps} swaps, ${changes} changes of the writable site, ${acknowledged.length} rows acknowledged, ${lost.length} lost`,
+  )
+  say(`without writes: median ${seconds(median)}, longest ${seconds(Math.max(...gaps))}`)
+  return lost.length === 0 && changes === swaps
+}
+
+function seconds(ms: number): string {
+  return `${(ms / 1000).toFixed(2)} s`
+}
+
+async function main(): Promise<number> {
+  const { values } = parseArgs({
+    options: {
+      swaps: { type: 'string', default: '20' },
+      synchronous: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false },
+    },
+  })
+  if (values.help || !/^[1-9]\d*$/.test(values.swaps)) {
+    process.stdout.write(USAGE)
+    return values.help ? 0 : 2
+  }
+  const clusters: Cluster[] = []
+  try {
+    const sites = await TwoSites.start({
+      checkout: process.cwd(),
+      timing: { ttl: 30, loopWait: 10, retryTimeout: 10 },
+      dcs: values.synchronous ? { synchronous_mode: true, synchronous_mode_strict: true } : {},
+      created(cluster) {
+        clusters.push(cluster)
+        destroyOnInterrupt(cluster)
+      },
+    })
+    return (await measure(sites, Number(values.swaps))) ? 0 : 1
+  } finally {
+    await Promise.all(clusters.map((cluster) => cluster.destroy()))
+  }
+}
+
+void main().then((code) => exitAfterOutput(code))

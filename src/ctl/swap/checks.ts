@@ -1,0 +1,83 @@
+import type { ClusterSwap } from '../../cluster/cluster-swap.ts'
+import { pending } from '../../cluster/failover-request.ts'
+import { isObject } from '../../cluster/json.ts'
+import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { leaderMember, lockOwner } from '../../cluster/view.ts'
+import type { Server, Side } from './facts.ts'
+
+/** Everything that rules a swap out, apart from replication lag. */
+export function blockers(source: Side, target: Side): readonly string[] {
+  const { standbyCluster } = target.settings
+  const { leader } = target
+  const found: readonly (string | false)[] = [
+    ...[source, target].flatMap(({ name, settings, view }) => [
+      settings.paused && `${name} is paused; resume it`,
+      pending(view.failover) !== null && `${name} has a pending switchover or failover; wait for it, or flush it`,
+    ]),
+    source.view.initialize !== target.view.initialize &&
+      `${target.name} is no copy of ${source.name}: their system identifiers are ${target.view.initialize} and ${source.view.initialize}`,
+    source.leader.kind !== 'primary' && `${source.name} has no running primary: ${describe(source.leader)}`,
+    leader.kind !== 'standby' && `${target.name} has no running standby leader: ${describe(leader)}`,
+    leader.kind === 'standby' &&
+      !leader.isStreaming &&
+      `the leader of ${target.name} does not stream; it is at ${printLsn(leader.lsn)}`,
+    leader.kind === 'standby' && leader.isReplayPaused && `WAL replay is paused on the leader of ${target.name}`,
+    /[1-9]/.test(standbyCluster?.recoveryMinApplyDelay ?? '') &&
+      `${target.name} has recovery_min_apply_delay; remove it`,
+    slotBlocker(target),
+  ]
+  return found.filter((text) => text !== false)
+}
+
+/** The source will use the name of the target's slot in the other direction. */
+function slotBlocker({ name, settings, view }: Side): string | false {
+  const slot = settings.standbyCluster?.primarySlotName
+  if (!slot) return false
+  if (!settings.useSlots) return `${name} needs postgresql.use_slots to keep the slot ${slot} for the other cluster`
+  const present = settings.permanentSlots[slot]
+  const isLogical = isObject(present) && (present['type'] === 'logical' || 'database' in present)
+  const isTaken = isLogical || view.members.some((member) => slotName(member.name) === slot)
+  return isTaken && `${name} already uses the slot name ${slot}; choose another standby_cluster.primary_slot_name`
+}
+
+/** @param mark where the source's primary was when the check began. @returns `null`: the target has replayed that */
+export function lag(target: Side, mark: Lsn | null): string | null {
+  const { leader, name } = target
+  if (leader.kind !== 'standby' || mark === null) return `the replication lag of ${name} is unknown`
+  if (leader.replayedLsn >= mark) return null
+  return `${name} lags: it has replayed ${printLsn(leader.replayedLsn)}, ${mark - leader.replayedLsn} bytes short of ${printLsn(mark)}`
+}
+
+/** `null`: both leaders take part in this swap, on one timeline. */
+export function unreadiness(source: Side, target: Side, id: string): string | null {
+  const unaware = [source, target].find(({ view }) => leaderMember(view)?.data.raw['cluster_swap'] !== id)
+  if (unaware) return `the leader of ${unaware.name} has not acknowledged the swap; Patroni and older agents cannot`
+  const [from, to] = [source, target].map(({ leader }) => ('timeline' in leader ? leader.timeline : null))
+  return from === to ? null : `${target.name} is on timeline ${to}, ${source.name} on ${from}`
+}
+
+/** `null`: the target's leader has received the shutdown checkpoint. */
+export function missingCheckpoint(
+  { leader, name }: Side,
+  { lsn, timeline }: NonNullable<ClusterSwap['shutdown']>,
+): string | null {
+  if (leader.kind === 'standby' && leader.lsn > lsn && leader.timeline === timeline) return null
+  return `${name} lacks the shutdown checkpoint at ${printLsn(lsn)} on timeline ${timeline}: ${describe(leader)}`
+}
+
+/** `null`: the member of the demoted source that a rollback would promote has all WAL of its last primary. */
+export function rollbackLoss({ name, view, leader, formerLeader }: Side, swap: ClusterSwap): string | null {
+  if (swap.leader !== null && lockOwner(view) === swap.leader) return null
+  if (leader.kind === 'standby') {
+    if (swap.shutdown && leader.lsn > swap.shutdown.lsn) return null
+    if (formerLeader?.kind === 'standby' && leader.lsn >= formerLeader.lsn) return null
+  }
+  return `the leader of ${name} may lack commits of its last primary ${swap.leader}; start that member and switch over to it, or accept the loss with promote-cluster`
+}
+
+export function describe(server: Server): string {
+  return 'reason' in server
+    ? server.reason
+    : `its leader is a ${server.kind} at ${printLsn(server.lsn)} on timeline ${server.timeline}`
+}

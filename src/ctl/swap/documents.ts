@@ -1,0 +1,106 @@
+import { type ClusterSwap, withClusterSwap } from '../../cluster/cluster-swap.ts'
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { mayBePromoted } from '../../cluster/member.ts'
+import { memberAddress } from '../../cluster/member-rows.ts'
+import { permanentSlotsKey } from '../../cluster/settings.ts'
+import { lockOwner } from '../../cluster/view.ts'
+import type { Side } from './facts.ts'
+
+// The dynamic configuration of a cluster after each step of a swap.
+
+export interface Address {
+  readonly host: string
+  readonly port: number | string
+}
+
+/** The target gains the source's slot now, so that all its members have it when it is promoted. */
+export function preparedTarget(target: Side, source: Side, id: string): JsonObject {
+  const { document, settings } = target
+  const name = settings.standbyCluster?.primarySlotName ?? null
+  const slot = name !== null && !Object.hasOwn(settings.permanentSlots, name) ? name : null
+  const slots =
+    slot === null ? {} : { [permanentSlotsKey(document)]: { ...settings.permanentSlots, [slot]: { type: 'physical' } } }
+  return withClusterSwap(
+    { ...document, ...slots },
+    { id, role: 'target', phase: 'prepared', peer: source.scope, leader: null, slot, shutdown: null },
+  )
+}
+
+export function preparedSource(source: Side, target: Side, id: string): JsonObject {
+  const slot = target.settings.standbyCluster?.primarySlotName ?? null
+  return withClusterSwap(source.document, {
+    id,
+    role: 'source',
+    phase: 'prepared',
+    peer: target.scope,
+    leader: null,
+    slot,
+    shutdown: null,
+  })
+}
+
+export function demotedSource({ document, view }: Side, swap: ClusterSwap, address: Address): JsonObject {
+  const former = document['former_standby_cluster']
+  const section = {
+    ...(isObject(former) ? former : {}),
+    ...address,
+    ...(swap.slot === null ? {} : { primary_slot_name: swap.slot }),
+  }
+  return withClusterSwap(
+    { ...document, standby_cluster: section },
+    { ...swap, phase: 'demoted', leader: lockOwner(view) },
+  )
+}
+
+/** Every member that can become the target's primary, so that replication survives a failover there. `null`: none has an address. */
+export function addressOfMembers({ view }: Side): Address | null {
+  const addresses = view.members
+    .filter((member) => mayBePromoted(member) || member.name === lockOwner(view))
+    .map(memberAddress)
+    .filter(({ host }) => host !== null)
+  const ports = addresses.map(({ port }) => port)
+  const [first] = ports
+  if (!first) return null
+  return {
+    host: addresses.map(({ host }) => host).join(','),
+    port: new Set(ports).size === 1 ? first : ports.join(','),
+  }
+}
+
+export function promotedTarget({ document }: Side, swap: ClusterSwap, shutdown: ClusterSwap['shutdown']): JsonObject {
+  const section = document['standby_cluster']
+  const kept = without(isObject(section) ? section : {}, 'host', 'port', 'primary_slot_name')
+  const former = Object.keys(kept).length > 0 ? { former_standby_cluster: kept } : {}
+  return withClusterSwap(
+    { ...without(document, 'standby_cluster'), ...former },
+    { ...swap, phase: 'promoted', shutdown },
+  )
+}
+
+/** Nobody reads the slot of the promoted cluster any more: it would retain WAL for ever. */
+export function finishedSource(source: Side, swap: ClusterSwap): JsonObject {
+  return without(withoutSlot(source, swap.slot), 'cluster_swap', 'former_standby_cluster')
+}
+
+export function restoredSource({ document }: Side): JsonObject {
+  return without(document, 'cluster_swap', 'standby_cluster')
+}
+
+export function restoredTarget(target: Side, swap: ClusterSwap): JsonObject {
+  return without(withoutSlot(target, swap.slot), 'cluster_swap')
+}
+
+export function withoutSwap({ document }: Side): JsonObject {
+  return without(document, 'cluster_swap')
+}
+
+function withoutSlot({ document, settings }: Side, slot: string | null): JsonObject {
+  if (slot === null || !Object.hasOwn(settings.permanentSlots, slot)) return document
+  const key = permanentSlotsKey(document)
+  const slots = without(settings.permanentSlots, slot)
+  return Object.keys(slots).length > 0 ? { ...document, [key]: slots } : without(document, key)
+}
+
+function without(object: JsonObject, ...keys: readonly string[]): JsonObject {
+  return Object.fromEntries(Object.entries(object).filter(([key]) => !keys.includes(key)))
+}

@@ -1,0 +1,63 @@
+import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { parseTimeline, type Timeline } from '../../cluster/timeline.ts'
+import { inOneLine, textForm } from '../../cluster/values.ts'
+import type { ClusterView } from '../../cluster/view.ts'
+
+/** One of the two clusters of a swap. */
+export interface Side {
+  readonly scope: string
+  /** For messages: the scope, with the DCS where both have the same. */
+  readonly name: string
+  readonly view: ClusterView
+  readonly document: JsonObject
+  readonly settings: ClusterSettings
+  readonly leader: Server
+  /** The last primary of a demoted source, where it has lost the lock. */
+  readonly formerLeader: Server | null
+}
+
+/** Both clusters as their DCSs had them at one moment. */
+export interface Sides {
+  /** The cluster that is to be the primary cluster. */
+  readonly wanted: Side
+  readonly other: Side
+}
+
+/** What a member says about its server. `down`: its agent answers. `silent`: nothing does. */
+export type Server =
+  | { readonly kind: 'down' | 'silent'; readonly reason: string }
+  | { readonly kind: 'primary'; readonly lsn: Lsn; readonly timeline: Timeline | null }
+  | {
+      readonly kind: 'standby'
+      /** Received or replayed. */
+      readonly lsn: Lsn
+      readonly replayedLsn: Lsn
+      readonly timeline: Timeline | null
+      readonly isStreaming: boolean
+      readonly isReplayPaused: boolean
+    }
+
+const STATE_SHOWN = 40
+
+/** Reads the answer of `GET /patroni`. */
+export function parseServer(member: string, body: string): Server {
+  const status = parseJson(body)
+  if (!isObject(status)) return { kind: 'silent', reason: `${member} does not answer with its status` }
+  const { xlog, state } = status
+  if (!isObject(xlog) || state !== 'running')
+    return { kind: 'down', reason: `PostgreSQL of ${member} is ${inOneLine(textForm(state), STATE_SHOWN)}` }
+  const timeline = parseTimeline(status['timeline'])
+  const written = parseLsn(xlog['location'])
+  if (written !== null) return { kind: 'primary', lsn: written, timeline }
+  const replayedLsn = parseLsn(xlog['replayed_location']) ?? ZERO_LSN
+  return {
+    kind: 'standby',
+    lsn: maxLsn(parseLsn(xlog['received_location']) ?? ZERO_LSN, replayedLsn),
+    replayedLsn,
+    timeline,
+    isStreaming: status['replication_state'] === 'streaming',
+    isReplayPaused: xlog['paused'] === true,
+  }
+}

@@ -1,0 +1,84 @@
+import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
+import { callAt } from '../calls.ts'
+import { CtlError, messageOf } from '../errors.ts'
+import { askStore } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { groupOf } from '../snapshot.ts'
+import { parseServer, type Server, type Side, type Sides } from './facts.ts'
+
+/** A cluster, and the session that reaches its DCS and its members. */
+export interface Site {
+  readonly session: Session
+  readonly scope: string
+}
+
+export type Sites = Readonly<Record<keyof Sides, Site>>
+
+const STATUS_MS = 3000
+const READS_MAX = 10
+
+/**
+ * Two DCSs cannot be read at once. If the first configuration is unchanged after the second was read, both held together
+ * at that moment.
+ * @throws {CtlError} when a DCS does not answer, or does not have the cluster
+ */
+export async function look({ wanted, other }: Sites): Promise<Sides> {
+  const label = ({ scope, session }: Site): string =>
+    wanted.scope === other.scope ? `${scope} (${session.stores.description})` : scope
+  let before = await read(wanted, label(wanted))
+  for (let reads = 0; reads < READS_MAX; reads++) {
+    const second = await read(other, label(other))
+    const first = await read(wanted, label(wanted))
+    if (first.config?.version === before.config?.version) {
+      // The stopped primary has said all that matters, and clients are waiting: a slow answer of it would delay the promotion.
+      const decides = (view: ClusterView): boolean => groupOf(null, view).settings.clusterSwap?.phase === 'prepared'
+      const [one, two] = await Promise.all([
+        sideOf(wanted, label(wanted), first, decides(second)),
+        sideOf(other, label(other), second, decides(first)),
+      ])
+      return { wanted: one, other: two }
+    }
+    before = first
+  }
+  throw new CtlError(`The configuration of cluster ${label(wanted)} keeps changing`)
+}
+
+async function read({ session, scope }: Site, name: string): Promise<ClusterView> {
+  const view = await askStore(session, { cluster: scope, group: null }, (store, budget) => store.load(budget)).catch(
+    (error: unknown) => {
+      throw new CtlError(`Cluster ${name} is unreachable: ${messageOf(error)}`)
+    },
+  )
+  if (!view.config?.valid) throw new CtlError(`Cluster ${name} has no configuration in ${session.stores.description}`)
+  return view
+}
+
+async function sideOf(
+  { session, scope }: Site,
+  name: string,
+  view: ClusterView,
+  isPeerUndecided: boolean,
+): Promise<Side> {
+  const { settings } = groupOf(null, view)
+  const side = { scope, name, view, settings, document: view.config?.document ?? {} }
+  const swap = settings.clusterSwap
+  if (swap?.shutdown && isPeerUndecided)
+    return { ...side, leader: { kind: 'down', reason: 'its primary has shut down' }, formerLeader: null }
+  const owner = lockOwner(view)
+  const former = swap?.leader ?? owner
+  const [leader, formerLeader] = await Promise.all([
+    ask(session, view, owner),
+    former === owner ? null : ask(session, view, former),
+  ])
+  return { ...side, leader, formerLeader }
+}
+
+async function ask(session: Session, view: ClusterView, member: string | null): Promise<Server> {
+  if (member === null) return { kind: 'silent', reason: 'it has no leader' }
+  const apiUrl = memberNamed(view, member)?.data.apiUrl
+  if (!apiUrl) return { kind: 'silent', reason: `${member} has no REST address` }
+  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: STATUS_MS })
+  return answer.kind === 'answered'
+    ? parseServer(member, answer.body)
+    : { kind: 'silent', reason: `${member} is unreachable: ${answer.reason}` }
+}

@@ -1,0 +1,208 @@
+import { type ClusterSwap, withClusterSwap } from '../../cluster/cluster-swap.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { blockers, describe, lag, missingCheckpoint, rollbackLoss, unreadiness } from './checks.ts'
+import {
+  type Address,
+  addressOfMembers,
+  demotedSource,
+  finishedSource,
+  preparedSource,
+  preparedTarget,
+  promotedTarget,
+  restoredSource,
+  restoredTarget,
+  withoutSwap,
+} from './documents.ts'
+import type { Side, Sides } from './facts.ts'
+
+/** What one run of the command remembers. It only ends fights between runs: safety rests on the two DCSs alone. */
+export interface Run {
+  /** For the swap that it may begin. */
+  readonly newId: string
+  /** `null`: the members of the target. */
+  readonly address: Address | null
+  /** It has not yet seen a swap on the way to its goal. One that is rolled back is not begun again. */
+  readonly mayBegin: boolean
+  /** The swap that it rolls back: one that it found going the other way, or has given up. */
+  readonly abortsId: string | null
+  /** The versions of both configurations at the last look; `null` before the first. */
+  readonly versions: string | null
+  /** The first WAL position of a primary that it has seen with these versions. */
+  readonly mark: Lsn | null
+}
+
+export function newRun(newId: string, address: Address | null): Run {
+  return { newId, address, mayBegin: true, abortsId: null, versions: null, mark: null }
+}
+
+export function afterLook(run: Run, { wanted, other }: Sides): Run {
+  const versions = `${wanted.view.config?.version} ${other.view.config?.version}`
+  const [position = null] = [wanted, other].flatMap(({ leader }) => (leader.kind === 'primary' ? [leader.lsn] : []))
+  const forward = wanted.settings.clusterSwap
+  const opposite = other.settings.clusterSwap
+  return {
+    ...run,
+    mayBegin: run.mayBegin && !(forward?.role === 'target' && forward.phase !== 'aborted'),
+    abortsId: run.versions === null && opposite?.role === 'target' ? opposite.id : run.abortsId,
+    versions,
+    mark: (versions === run.versions ? run.mark : null) ?? position,
+  }
+}
+
+export type Step =
+  /** A compare-and-set against the configuration that was read. */
+  | { readonly kind: 'write'; readonly side: Side; readonly document: JsonObject; readonly text: string }
+  | Wait
+  | { readonly kind: 'refuse'; readonly reasons: readonly string[] }
+  | { readonly kind: 'rolled back' }
+  | { readonly kind: 'done' }
+
+export interface Wait {
+  readonly kind: 'wait'
+  readonly reason: string
+  /** `lag`: `--max-lag`. `answer`: for what takes a moment unless something is broken. `step`: `--timeout`. */
+  readonly limit: 'lag' | 'answer' | 'step'
+  /** The swap to roll back when the time is over; `null`: the command fails and leaves things as they are. */
+  readonly abortsId: string | null
+}
+
+/** The next step towards `wanted` being the primary cluster, from any state. A rollback is the same with the sides exchanged. */
+export function nextStep(sides: Sides, run: Run): Step {
+  const { wanted, other } = sides
+  const [target, source] = wanted.settings.clusterSwap?.role === 'target' ? [wanted, other] : [other, wanted]
+  const swap = target.settings.clusterSwap
+  const stranger = [[wanted, other] as const, [other, wanted] as const].find(
+    ([one, peer]) => one.settings.clusterSwap && one.settings.clusterSwap.peer !== peer.scope,
+  )?.[0]
+  if (stranger)
+    return refuse(`${stranger.name} has an unfinished swap with cluster ${stranger.settings.clusterSwap?.peer}`)
+  if (!isStandby(wanted) && !isStandby(other))
+    return refuse(
+      `neither ${wanted.name} nor ${other.name} is a standby cluster; if both hold the same data, that is split-brain: demote one with demote-cluster`,
+    )
+  if (swap?.role !== 'target') return withoutTarget(sides, run)
+  const counterpart = source.settings.clusterSwap
+  const pair = {
+    source,
+    target,
+    swap,
+    own: counterpart?.role === 'source' && counterpart.id === swap.id ? counterpart : null,
+  }
+  if (!isStandby(target)) return finish(pair, run)
+  if (swap.phase === 'aborted') return rollBack(pair)
+  if (swap.phase !== 'prepared')
+    return refuse(
+      `${target.name} was demoted by hand during the swap; remove cluster_swap from both clusters with edit-config`,
+    )
+  const isBroken = pair.own
+    ? (pair.own.phase === 'demoted') !== isStandby(source)
+    : counterpart !== null || isStandby(source)
+  if (isBroken || run.abortsId === swap.id)
+    return write(
+      target,
+      withClusterSwap(target.document, { ...swap, phase: 'aborted' }),
+      `Roll back: bar ${target.name} from promotion`,
+    )
+  if (target !== wanted) return refuse(`another run has begun a swap to ${target.name}`)
+  return advance(pair, run)
+}
+
+interface Pair {
+  readonly source: Side
+  readonly target: Side
+  /** As the target has it, and as the source has it; `null`: not yet, or no longer. */
+  readonly swap: ClusterSwap
+  readonly own: ClusterSwap | null
+}
+
+function withoutTarget({ wanted, other }: Sides, run: Run): Step {
+  const left = [wanted, other].find(({ settings }) => settings.clusterSwap)
+  if (isStandby(wanted) && isStandby(other))
+    // Without the target's word that it will never be promoted, the source is not promoted again.
+    return refuse(`both ${wanted.name} and ${other.name} are standby clusters, and no swap between them is in progress`)
+  if (left) return write(left, withoutSwap(left), `Remove what an earlier swap left in ${left.name}`)
+  if (!isStandby(wanted))
+    return wanted.view.initialize === other.view.initialize
+      ? (awaitPrimary(wanted) ?? { kind: 'done' })
+      : refuse(`${other.name} is no copy of ${wanted.name}`)
+  if (!run.mayBegin) return { kind: 'rolled back' }
+  const reasons = blockers(other, wanted)
+  if (reasons.length > 0) return { kind: 'refuse', reasons }
+  const behind = lag(wanted, run.mark)
+  return behind
+    ? wait(behind, 'lag')
+    : write(wanted, preparedTarget(wanted, other, run.newId), `Prepare ${wanted.name}`)
+}
+
+function advance({ source, target, swap, own }: Pair, run: Run): Step {
+  const { id } = swap
+  if (!own) return write(source, preparedSource(source, target, id), `Prepare ${source.name}`)
+  if (own.phase !== 'demoted') {
+    const address = run.address ?? addressOfMembers(target)
+    const obstacle = blockers(source, target)[0] ?? unreadiness(source, target, id)
+    if (obstacle !== null || !address)
+      return wait(obstacle ?? `no member of ${target.name} has an address`, 'answer', id)
+    const behind = lag(target, run.mark)
+    return behind
+      ? wait(behind, 'lag', id)
+      : write(source, demotedSource(source, own, address), `Demote ${source.name}`)
+  }
+  if (!own.shutdown) {
+    const { kind } = source.leader
+    const reason = `${source.name} has not published its shutdown checkpoint: ${describe(source.leader)}`
+    return wait(reason, kind === 'primary' || kind === 'down' ? 'step' : 'answer', id)
+  }
+  const missing = missingCheckpoint(target, own.shutdown)
+  if (missing) return wait(missing, 'answer', id)
+  // In pause the lock holder would not be promoted.
+  if (target.settings.paused) return wait(`${target.name} is paused`, 'answer', id)
+  const text = `Promote ${target.name}, which has the shutdown checkpoint at ${printLsn(own.shutdown.lsn)}`
+  return write(target, promotedTarget(target, swap, own.shutdown), text)
+}
+
+/** The source's record goes first: the target's is what says how the swap was decided. */
+function finish({ source, target, swap, own }: Pair, { mark }: Run): Step {
+  const promoting = awaitPrimary(target)
+  if (promoting) return promoting
+  if (!own) return write(target, withoutSwap(target), `Finish in ${target.name}`)
+  const { leader } = source
+  if (leader.kind !== 'standby' || !leader.isStreaming || leader.lsn < (mark ?? swap.shutdown?.lsn ?? 0))
+    return wait(
+      `${target.name} takes writes, but ${source.name} does not stream from it yet: ${describe(leader)}`,
+      'step',
+    )
+  return write(source, finishedSource(source, own), `Finish in ${source.name}, which streams from ${target.name}`)
+}
+
+function rollBack({ source, target, swap, own }: Pair): Step {
+  if (own?.phase === 'demoted' && isStandby(source)) {
+    const loss = rollbackLoss(source, own)
+    return loss ? wait(loss, 'step') : write(source, restoredSource(source), `Roll back: promote ${source.name} again`)
+  }
+  if (own) return write(source, withoutSwap(source), `Roll back in ${source.name}`)
+  return (
+    (isStandby(source) ? null : awaitPrimary(source)) ??
+    write(target, restoredTarget(target, swap), `Roll back in ${target.name}`)
+  )
+}
+
+function awaitPrimary({ name, leader }: Side): Wait | null {
+  return leader.kind === 'primary' ? null : wait(`${name} takes no writes yet: ${describe(leader)}`, 'step')
+}
+
+function isStandby({ settings }: Side): boolean {
+  return settings.standbyCluster !== null
+}
+
+function write(side: Side, document: JsonObject, text: string): Step {
+  return { kind: 'write', side, document, text }
+}
+
+function wait(reason: string, limit: Wait['limit'], abortsId: string | null = null): Wait {
+  return { kind: 'wait', reason, limit, abortsId }
+}
+
+function refuse(reason: string): Step {
+  return { kind: 'refuse', reasons: [reason] }
+}

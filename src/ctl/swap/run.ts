@@ -1,0 +1,156 @@
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { CtlError, messageOf } from '../errors.ts'
+import { tryStore } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { confirm } from '../term/prompts.ts'
+import { printMoment } from '../time-text.ts'
+import type { Address } from './documents.ts'
+import type { Sides } from './facts.ts'
+import { look, type Sites } from './look.ts'
+import { afterLook, newRun, nextStep, type Run, type Step, type Wait } from './plan.ts'
+
+export interface SwapOptions {
+  readonly address: Address | null
+  readonly lagMs: number
+  readonly stepMs: number
+  readonly check: boolean
+  readonly force: boolean
+}
+
+/** Clients wait meanwhile, so the first looks are close together. */
+const FIRST_PAUSE_MS = 40
+const LONGEST_PAUSE_MS = 1000
+const ANSWER_MS = 10_000
+/** A wait is shown after so long, and again each `ANSWER_MS`. */
+const QUIET_MS = 2000
+const RESUME = 'Run the command again to resume, or with --rollback'
+
+/** Takes steps until `wanted` is the primary cluster. All state is in the two DCSs, so it may be killed anywhere. */
+export function swapClusters(sites: Sites, options: SwapOptions): Promise<void> {
+  return new Swapper(sites, options).run()
+}
+
+class Swapper {
+  readonly #sites: Sites
+  readonly #options: SwapOptions
+  readonly #session: Session
+  #run: Run
+  #isConfirmed: boolean
+  #isUnderWay = false
+  #gaveUpBecause = 'another run, or a change by hand, ended it'
+  /** For each limit the wait that has begun since either configuration last changed. */
+  readonly #waits = new Map<Wait['limit'], { readonly since: Instant; readonly showAtMs: number }>()
+
+  constructor(sites: Sites, options: SwapOptions) {
+    this.#sites = sites
+    this.#options = options
+    this.#session = sites.wanted.session
+    this.#isConfirmed = options.force
+    const { clock, random } = this.#session
+    this.#run = newRun(`${clock.wallMs()}-${Math.floor(random.next() * 2 ** 48).toString(16)}`, options.address)
+  }
+
+  async run(): Promise<void> {
+    for (;;) {
+      const sides = await this.#look()
+      if (!sides) continue
+      const { versions } = this.#run
+      this.#run = afterLook(this.#run, sides)
+      if (this.#run.versions !== versions) this.#waits.clear()
+      if (await this.#take(nextStep(sides, this.#run), sides)) return
+    }
+  }
+
+  /** In the middle of a swap a DCS gets time to come back. `null`: look again. */
+  async #look(): Promise<Sides | null> {
+    try {
+      const sides = await look(this.#sites)
+      this.#isUnderWay = [sides.wanted, sides.other].some(({ settings }) => settings.clusterSwap)
+      return sides
+    } catch (error) {
+      if (!this.#isUnderWay) throw error
+      await this.#wait({ kind: 'wait', reason: messageOf(error), limit: 'step', abortsId: null })
+      return null
+    }
+  }
+
+  /** @returns whether the command is over */
+  async #take(step: Step, sides: Sides): Promise<boolean> {
+    const { wanted, other } = sides
+    switch (step.kind) {
+      case 'done':
+        this.#say(`${wanted.name} is the primary cluster, ${other.name} its standby cluster`)
+        return true
+      case 'rolled back':
+        throw new CtlError(`The swap was rolled back, and ${other.name} is the primary cluster: ${this.#gaveUpBecause}`)
+      case 'refuse':
+        throw new CtlError(`The clusters cannot be swapped:${step.reasons.map((reason) => `\n- ${reason}`).join('')}`)
+      case 'wait':
+        await this.#wait(step)
+        return false
+      case 'write':
+        if (this.#options.check) this.#say(`Nothing blocks the next step: ${step.text}`)
+        else await (this.#isConfirmed ? this.#write(step, sides) : this.#confirm(sides))
+        return this.#options.check
+    }
+  }
+
+  /** The facts are old after the answer, so the step is planned anew. */
+  async #confirm({ wanted, other }: Sides): Promise<void> {
+    const question = `Are you sure you want to make ${wanted.name} the primary cluster, and ${other.name} its standby cluster?`
+    if (!(await confirm(this.#session.terminal, question))) throw new CtlError('Aborted cluster swap')
+    this.#isConfirmed = true
+    this.#waits.clear()
+  }
+
+  /** A write that was refused, or whose outcome is unknown, is not repeated blindly: the next look shows what holds. */
+  async #write({ side, document, text }: Extract<Step, { kind: 'write' }>, sides: Sides): Promise<void> {
+    const { session, scope } = side === sides.wanted ? this.#sites.wanted : this.#sites.other
+    const version = side.view.config?.version ?? null
+    // Without a version the write would be unconditional.
+    if (version === null)
+      throw new CtlError(`${session.stores.description} gives no version for the configuration of ${side.name}`)
+    const written = await tryStore(session, { cluster: scope, group: null }, (store, budget) =>
+      store.writeConfig(document, version, budget),
+    )
+    this.#isUnderWay ||= written.kind !== 'refused'
+    if (written.kind === 'done') return this.#say(text)
+    await this.#wait({
+      kind: 'wait',
+      reason: `"${text}" was not written to ${session.stores.description}: ${written.reason}`,
+      limit: 'answer',
+      abortsId: null,
+    })
+  }
+
+  async #wait({ reason, limit, abortsId }: Wait): Promise<void> {
+    const { clock, signal } = this.#session
+    const waiting = this.#waits.get(limit) ?? { since: clock.now(), showAtMs: QUIET_MS }
+    const waitedMs = elapsedMs(waiting.since, clock.now())
+    const limitMs = { lag: this.#options.lagMs, answer: ANSWER_MS, step: this.#options.stepMs }[limit]
+    if (waitedMs >= limitMs) return this.#giveUp(`${reason} (waited ${limitMs / 1000} s)`, abortsId)
+    const isShown = waitedMs >= waiting.showAtMs
+    if (isShown) this.#say(`Waiting, at most ${limitMs / 1000} s: ${reason}`)
+    this.#waits.set(limit, isShown ? { ...waiting, showAtMs: waitedMs + ANSWER_MS } : waiting)
+    await clock.sleep(Math.min(Math.max(FIRST_PAUSE_MS, waitedMs / 10), LONGEST_PAUSE_MS), signal)
+    signal.throwIfAborted()
+  }
+
+  #giveUp(reason: string, abortsId: string | null): void {
+    if (abortsId === null || this.#options.check)
+      throw new CtlError(
+        this.#isUnderWay
+          ? `The swap is unfinished: ${reason}. ${RESUME}`
+          : `The clusters cannot be swapped:\n- ${reason}`,
+      )
+    this.#say(`Giving up: ${reason}`)
+    this.#gaveUpBecause = reason
+    this.#run = { ...this.#run, abortsId }
+    this.#waits.clear()
+  }
+
+  #say(text: string): void {
+    const { terminal, clock } = this.#session
+    terminal.write(`${printMoment(clock.wallMs())} ${text}\n`)
+  }
+}

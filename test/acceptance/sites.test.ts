@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
+import type { Cluster } from '../harness/cluster.ts'
+import { ctl } from '../harness/ctl.ts'
+import { REMOTE_SLOT, TwoSites } from '../harness/two-sites.ts'
+import { until } from '../harness/wait.ts'
+import { assertNoBug } from '../support/looks.ts'
+import { testStore } from '../support/store.ts'
+import { story, withLogs } from '../support/story.ts'
+import { assertSucceeded, sitesWritten } from '../support/swaps.ts'
+
+const HEAL_MS = 90_000
+
+const clusters: Cluster[] = []
+let sites: TwoSites
+
+function told(title: string, tell: () => Promise<void>): void {
+  story(
+    title,
+    () => sites.east,
+    () => tell().catch((error: unknown) => Promise.reject(withLogs(error, sites.west))),
+    300_000,
+  )
+}
+
+before(async () => {
+  sites = await TwoSites.start({
+    checkout: process.cwd(),
+    store: testStore(),
+    timing: { ttl: 20, loopWait: 1, retryTimeout: 3 },
+    dcs: { primary_start_timeout: 0 },
+    created: (cluster) => clusters.push(cluster),
+  })
+})
+
+after(() => Promise.all(clusters.map((cluster) => cluster.destroy())))
+
+told('the site is published, and a switchover to an unknown site is refused', async () => {
+  const { east } = sites
+  const leader = await sites.healthy(HEAL_MS)
+  assert.match((await ctl(east, ['list'])).stdout, /Site: east, Cluster: east/)
+  assert.match((await leader.rest('GET', '/patroni'))?.text ?? '', /"site": "east"/)
+  assert.match((await east.store.get(east.key('status'))) ?? '', /"current_site": ?"east"/)
+  const answer = await leader.rest('POST', '/switchover', { leader: leader.name, site: 'north' })
+  assert.deepEqual(
+    [answer?.status, answer?.text],
+    [412, 'switchover is not possible: can not find members in site north'],
+  )
+})
+
+told('a swap that is killed after the demotion is resumed by two runs at once, and loses no row', async () => {
+  const { east, west } = sites
+  const written = await sitesWritten(sites, west, async () => {
+    const killed = await ctl(east, sites.swapArguments(west), { killAt: /Demote east/ })
+    assert.equal(killed.code, null, killed.stdout + killed.stderr)
+    for (const result of await Promise.all([sites.swap(west), sites.swap(west)])) assertSucceeded(result)
+  })
+  assert.deepEqual(written, ['east', 'west'])
+  for (const member of east.members)
+    await until(`${member.name} has dropped the unused slot`, HEAL_MS, async () => {
+      return (await member.sql('SELECT 1 FROM pg_replication_slots WHERE slot_name = $1', [REMOTE_SLOT])).length === 0
+    })
+})
+
+told('the former primary cluster follows a failover in the new one', async () => {
+  const primary = await sites.healthy(HEAL_MS)
+  primary.killPostmaster()
+  const next = await sites.west.writable(HEAL_MS, { otherThan: primary })
+  await next.sql('CREATE TABLE after_failover ()')
+  for (const member of sites.east.members)
+    await until(`${member.name} has the table`, HEAL_MS, () => member.sql('TABLE after_failover'))
+})
+
+told('nothing that happened was a bug', async () => {
+  for (const cluster of clusters) assertNoBug(cluster)
+})
