@@ -31,6 +31,7 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   resume: ['orders'],
   'show-config': ['orders'],
   status: ['orders'],
+  'swap-clusters': ['orders', '--to', 'copy', '--force'],
   switchover: ['orders', '--force'],
   topology: ['orders'],
   upgrade: ['check', 'orders', '--to', '17'],

@@ -35,6 +35,7 @@ export default defineCommand({
     if (session.config.citus || other.config.citus) throw new CtlError('Citus clusters cannot be swapped')
     const from = { session, scope: clusterName(session, args.cluster) }
     const standby = { session: other, scope: clusterName(other, to) }
+    if (other === session && standby.scope === from.scope) throw new CtlError(`--to ${to} names the cluster itself`)
     await swapClusters(rollback ? { wanted: from, other: standby } : { wanted: standby, other: from }, {
       address: host ? { host, port: port ?? 5432 } : null,
       lagMs: maxLag * 1000,

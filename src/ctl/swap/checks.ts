@@ -1,6 +1,6 @@
 import type { ClusterSwap } from '../../cluster/cluster-swap.ts'
 import { pending } from '../../cluster/failover-request.ts'
-import { isObject } from '../../cluster/json.ts'
+import { isObject, type Json } from '../../cluster/json.ts'
 import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import { leaderMember, lockOwner } from '../../cluster/view.ts'
@@ -30,14 +30,28 @@ export function blockers(source: Side, target: Side): readonly string[] {
   return found.filter((text) => text !== false)
 }
 
+/** What the source has and the target will not. */
+export function cautions(source: Side, target: Side): readonly string[] {
+  const { permanentSlots, synchronousMode } = source.settings
+  const logical = Object.keys(permanentSlots).filter((slot) => isLogical(permanentSlots[slot]))
+  const isWeaker = synchronousMode !== 'off' && target.settings.synchronousMode === 'off'
+  return [
+    ...(logical.length > 0 ? [`Logical slots do not move to ${target.name}: ${logical.join(', ')}`] : []),
+    ...(isWeaker ? [`${source.name} has synchronous_mode, ${target.name} does not`] : []),
+  ]
+}
+
+function isLogical(slot: Json | undefined): boolean {
+  return isObject(slot) && (slot['type'] === 'logical' || 'database' in slot)
+}
+
 /** The source will use the name of the target's slot in the other direction. */
 function slotBlocker({ name, settings, view }: Side): string | false {
   const slot = settings.standbyCluster?.primarySlotName
   if (!slot) return false
   if (!settings.useSlots) return `${name} needs postgresql.use_slots to keep the slot ${slot} for the other cluster`
-  const present = settings.permanentSlots[slot]
-  const isLogical = isObject(present) && (present['type'] === 'logical' || 'database' in present)
-  const isTaken = isLogical || view.members.some((member) => slotName(member.name) === slot)
+  const isTaken =
+    isLogical(settings.permanentSlots[slot]) || view.members.some((member) => slotName(member.name) === slot)
   return isTaken && `${name} already uses the slot name ${slot}; choose another standby_cluster.primary_slot_name`
 }
 

@@ -4,6 +4,7 @@ import { tryStore } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 import { printMoment } from '../time-text.ts'
+import { cautions } from './checks.ts'
 import type { Address } from './documents.ts'
 import type { Sides } from './facts.ts'
 import { look, type Sites } from './look.ts'
@@ -55,6 +56,8 @@ class Swapper {
       const sides = await this.#look()
       if (!sides) continue
       const { versions } = this.#run
+      if (versions === null && sides.wanted.settings.standbyCluster && !this.#isUnderWay)
+        for (const text of cautions(sides.other, sides.wanted)) this.#session.log.warning(text)
       this.#run = afterLook(this.#run, sides)
       if (this.#run.versions !== versions) this.#waits.clear()
       if (await this.#take(nextStep(sides, this.#run), sides)) return
