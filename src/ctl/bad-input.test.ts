@@ -93,8 +93,8 @@ for (const [command, args] of Object.entries(RIGHT)) {
       const { code, err } = await run([command, ...args], (world) => {
         world.storeAnswers = 'unknown'
       })
-      const line =
-        'Error: etcd3 at 127.0.0.1:2379 did not answer: timed out (check that the host is up and the port is reachable)\n'
+      const which = command === 'swap-clusters' ? 'Cluster copy is unreachable: ' : ''
+      const line = `Error: ${which}etcd3 at 127.0.0.1:2379 did not answer: timed out (check that the host is up and the port is reachable)\n`
       assert.deepEqual([code, err], [1, line])
     })
 
