@@ -48,7 +48,7 @@ told('the site is published, and a switchover to an unknown site is refused', as
   )
 })
 
-told('a swap that is killed after the demotion is resumed by two runs at once, and loses no row', async () => {
+told('swap-clusters, killed after the demotion, is resumed by two runs at once and loses no row', async () => {
   const { east, west } = sites
   const written = await sitesWritten(sites, west, async () => {
     const killed = await ctl(east, sites.swapArguments(west), { killAt: /Demote east/ })
