@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -51,6 +51,8 @@ const NO_PROBES: readonly Edit[] = [
 ]
 
 const scratch = mkdtempSync(join(tmpdir(), 'matriarch-mutants-'))
+// The copies import packages.
+symlinkSync(join(process.cwd(), 'node_modules'), join(scratch, 'node_modules'))
 after(() => rmSync(scratch, { recursive: true }))
 
 async function simulatorWith(edits: readonly Edit[]): Promise<typeof Incidents> {
