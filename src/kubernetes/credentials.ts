@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
+import { delimiter, dirname, resolve } from 'node:path'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
 import { parseYaml } from '../config/yaml.ts'
@@ -17,7 +17,8 @@ export interface ApiServer {
 export type Environment = Readonly<Record<string, string | undefined>>
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
-const DEFAULT_CONTEXT = 'kind-kind'
+/** Patroni's default; here only for a kubeconfig without a current context. */
+const FALLBACK_CONTEXT = 'kind-kind'
 
 /**
  * In a pod its service account, elsewhere the configuration of `kubectl` (spec dcs.md 3.7, Connection). Reads the files as
@@ -36,22 +37,49 @@ export function readApiServer(
       const url = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
       return { url, authorization: `Bearer ${token}`, tls: { ca, rejectUnauthorized: true } }
     }
-    const path = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? '/', '.kube/config')
-    return fromKubeconfig(path, context)
+    const listed = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? '/', '.kube/config')
+    return fromKubeconfig(listed, context)
   } catch (error) {
     return error instanceof Error ? error.message : String(error)
   }
 }
 
-/** @throws with the path and what is missing */
+const FILE_KEYS = ['certificate-authority', 'client-certificate', 'client-key', 'tokenFile']
+
+/** As kubectl merges the files of KUBECONFIG: missing ones are skipped, and the first entry with a name counts. */
+function readKubeconfigs(listed: string): JsonObject {
+  const paths = listed.split(delimiter).filter(Boolean)
+  const present = paths.filter((path) => existsSync(path))
+  const files = (present.length > 0 ? present : paths).map((path) => {
+    const parsed = parseYaml(read(path).toString('utf8'))
+    if (parsed.kind === 'error') throw new Error(`${path}: ${parsed.message}`)
+    return { path, document: isObject(parsed.value) ? parsed.value : {} }
+  })
+  const entries = (key: string): readonly Json[] =>
+    files.flatMap(({ path, document }) => {
+      const list = document[`${key}s`]
+      return (Array.isArray(list) ? list : []).filter(isObject).map((entry) => {
+        const section = part(entry, key)
+        const absolute = FILE_KEYS.filter((one) => isTruthy(section?.[one])).map(
+          (one) => [one, resolve(dirname(path), textForm(section?.[one]))] as const,
+        )
+        return { ...entry, [key]: section && { ...section, ...Object.fromEntries(absolute) } }
+      })
+    })
+  const current = files.map(({ document }) => document['current-context']).find(isTruthy) ?? FALLBACK_CONTEXT
+  return {
+    'current-context': current,
+    contexts: entries('context'),
+    clusters: entries('cluster'),
+    users: entries('user'),
+  }
+}
+
+/** @param path one file or a list @throws with the path and what is missing */
 function fromKubeconfig(path: string, wanted: string | null): ApiServer {
-  const parsed = parseYaml(read(path).toString('utf8'))
-  if (parsed.kind === 'error') throw new Error(`${path}: ${parsed.message}`)
-  const document = isObject(parsed.value) ? parsed.value : {}
-  const contexts = document['contexts']
-  const current = textForm(document['current-context'])
-  const name = wanted ?? (named(contexts, DEFAULT_CONTEXT) ? DEFAULT_CONTEXT : current)
-  const context = part(named(contexts, name), 'context')
+  const document = readKubeconfigs(path)
+  const name = wanted ?? textForm(document['current-context'])
+  const context = part(named(document['contexts'], name), 'context')
   if (!context) throw new Error(`${path} has no context '${name}'`)
   const cluster = part(named(document['clusters'], textForm(context['cluster'])), 'cluster')
   const user = part(named(document['users'], textForm(context['user'])), 'user') ?? {}
@@ -61,16 +89,21 @@ function fromKubeconfig(path: string, wanted: string | null): ApiServer {
   }
   const file = (section: JsonObject, key: string): Buffer | undefined => {
     if (isTruthy(section[`${key}-data`])) return Buffer.from(textForm(section[`${key}-data`]), 'base64')
-    return isTruthy(section[key]) ? read(resolve(dirname(path), textForm(section[key]))) : undefined
+    return isTruthy(section[key]) ? read(textForm(section[key])) : undefined
   }
   const [ca, cert, key] = [
     file(cluster, 'certificate-authority'),
     file(user, 'client-certificate'),
     file(user, 'client-key'),
   ]
+  const plugin = ['exec', 'auth-provider'].find((key) => isTruthy(user[key]))
+  if (plugin && authorizationOf(user) === null && !(cert && key))
+    throw new Error(
+      `${path}: the user of context '${name}' logs in by ${plugin}, which is not supported: use a token (kubectl create token) or a client certificate`,
+    )
   return {
     url: server,
-    authorization: authorizationOf(user, path),
+    authorization: authorizationOf(user),
     tls: {
       rejectUnauthorized: parseBool(cluster['insecure-skip-tls-verify']) !== true,
       ...(ca ? { ca } : {}),
@@ -79,13 +112,9 @@ function fromKubeconfig(path: string, wanted: string | null): ApiServer {
   }
 }
 
-function authorizationOf(user: JsonObject, path: string): string | null {
+function authorizationOf(user: JsonObject): string | null {
   if (isTruthy(user['token'])) return `Bearer ${textForm(user['token'])}`
-  if (isTruthy(user['tokenFile'])) {
-    return `Bearer ${read(resolve(dirname(path), textForm(user['tokenFile'])))
-      .toString('utf8')
-      .trim()}`
-  }
+  if (isTruthy(user['tokenFile'])) return `Bearer ${read(textForm(user['tokenFile'])).toString('utf8').trim()}`
   if (!isTruthy(user['username'])) return null
   const pair = `${textForm(user['username'])}:${textForm(user['password'])}`
   return `Basic ${Buffer.from(pair, 'utf8').toString('base64')}`

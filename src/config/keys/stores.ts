@@ -96,6 +96,9 @@ export const STORE_KEYS = [
       'HTTP codes to retry, besides 500, 503 and 504.',
       { schema: { type: ['integer', 'array', 'string'] } },
     ],
-    context: ['Context of `kubectl`, outside of a cluster.', { default: 'kind-kind', type: 'string' }],
+    context: [
+      'Context of `kubectl`, outside of a cluster. Default: the current one, else `kind-kind`.',
+      { type: 'string' },
+    ],
   }),
 ]
