@@ -22,6 +22,9 @@ spec:
       storage: true
       subresources:
         status: {}
+        scale:
+          specReplicasPath: .spec.numberOfInstances
+          statusReplicasPath: .status.readyInstances
       additionalPrinterColumns:
         - name: Status
           type: string
@@ -308,6 +311,30 @@ spec:
                     type: string
                 deletionProtection:
                   type: boolean
+                verifyServerCertificates:
+                  type: boolean
+                enableLogicalBackup:
+                  type: boolean
+                logicalBackupSchedule:
+                  type: string
+                logicalBackupRetention:
+                  type: string
+                monitoring:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    exporter:
+                      type: boolean
+                    exporterImage:
+                      type: string
+                    podMonitor:
+                      type: boolean
+                    podMonitorLabels:
+                      type: object
+                      additionalProperties:
+                        type: string
+                    logToStdout:
+                      type: boolean
               required:
                 - numberOfInstances
                 - postgresql
@@ -568,17 +595,29 @@ rules:
     verbs: [patch]
   # What a cluster consists of.
   - apiGroups: ['']
-    resources: [services, secrets, serviceaccounts]
+    resources: [services, secrets]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: ['']
+    resources: [serviceaccounts]
     verbs: [get, list, create, patch, delete]
   - apiGroups: ['']
     resources: [persistentvolumeclaims]
     verbs: [get, list, patch, delete]
   - apiGroups: [apps]
     resources: [statefulsets, deployments]
-    verbs: [get, list, create, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [batch]
+    resources: [cronjobs]
     verbs: [get, list, create, patch, delete]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, create, patch, delete]
+  - apiGroups: [monitoring.coreos.com]
+    resources: [podmonitors]
+    verbs: [get, create, patch, delete]
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: [get, list, create, patch, delete]

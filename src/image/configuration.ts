@@ -5,6 +5,7 @@ import { printYaml } from '../config/yaml-print.ts'
 import { backupSettings } from './backups/settings.ts'
 import { readCertificates, type WrittenFile } from './certificates.ts'
 import { firstSettings, initdbOptions } from './cluster.ts'
+import { withImageDefaults, withoutSpiloLibraries } from './completed.ts'
 import type { ImageFacts, Places } from './facts.ts'
 import { firstStatements } from './first-database.ts'
 import { readOrigin } from './origin.ts'
@@ -87,7 +88,8 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       ...(callback ? { callbacks: { on_start: callback, on_stop: callback, on_role_change: callback } } : {}),
     },
   }
-  const whole = merged(document, user)
+  const completed = withImageDefaults(user, variables, { major, defaults: initdbOptions(variables) })
+  const { document: whole, note: aboutLibraries } = withoutSpiloLibraries(merged(document, completed), facts, major)
   variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
@@ -107,6 +109,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     folders: [places.data, ...(backups?.folder ? [backups.folder] : [])],
     notes: [
       withoutEffect(variables),
+      aboutLibraries,
       backups?.tool === 'pgbackrest' ? aboutOlderBackups(Object.keys(env)) : null,
     ].filter((note) => note !== null),
   }

@@ -15,5 +15,5 @@ const OTHER_TOOLS = /^(WAL[EG]_|WAL_|USE_WAL)/
 /** What whoever had backups by WAL-G or WAL-E has to know, each time the container starts. */
 export function aboutOlderBackups(names: readonly string[]): string | null {
   if (!names.some((name) => OTHER_TOOLS.test(name))) return null
-  return 'backups are made with pgBackRest, in a folder of their own. The agent cannot restore or delete those that WAL-G or WAL-E have made: docs/image.md'
+  return 'backups are made with pgBackRest, in a directory of their own. The agent cannot restore or delete those that WAL-G or WAL-E have made: docs/image.md'
 }

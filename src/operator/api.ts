@@ -1,5 +1,6 @@
 import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
-import type { Gateway, Request } from '../http/gateway.ts'
+import type { Gateway, Meaning, Request } from '../http/gateway.ts'
+import { meaningOf } from '../kubernetes/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 
@@ -18,6 +19,8 @@ export type ApiOutcome =
   | { readonly kind: 'refused'; readonly status: number; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
+export type WatchedKind = Pick<Reference, 'apiVersion' | 'kind'> & { readonly isMetadataOnly?: boolean }
+
 interface Listed {
   readonly items: readonly JsonObject[]
   readonly revision: string
@@ -28,6 +31,7 @@ const PLURALS: Readonly<Record<string, string>> = {
   OperatorConfiguration: 'operatorconfigurations',
   CustomResourceDefinition: 'customresourcedefinitions',
   Endpoints: 'endpoints',
+  NetworkPolicy: 'networkpolicies',
   PodDisruptionBudget: 'poddisruptionbudgets',
 }
 
@@ -36,6 +40,17 @@ const PAGE = 250
 
 /** Under this name the API server knows which fields are ours. */
 const MANAGER = 'matriarch-operator'
+
+/** A list or watch of all Secrets must not bring their data. */
+const metadataOnly = (as: string): Pick<Request, 'headers'> => ({
+  headers: { accept: `application/json;as=${as};g=meta.k8s.io;v=v1,application/json` },
+})
+
+/** The API server answers an unknown field and a failing webhook with status 500. Repeating the request at once changes neither. */
+export function operatorMeaning(answer: Parameters<typeof meaningOf>[0] & { readonly body: string }): Meaning {
+  const message = answer.status === 500 ? textAt(parseJson(answer.body), 'message') : ''
+  return /typed patch object|webhook/.test(message) ? 'settled' : meaningOf(answer, [])
+}
 
 /** Objects of Kubernetes, whatever their kind. What we want of an object is applied on the server: fields of others stay. */
 export class KubernetesApi {
@@ -49,10 +64,10 @@ export class KubernetesApi {
     return this.#call({ method: 'GET', path: pathOf(reference) }, budget)
   }
 
-  /** Makes the object be as `wanted` says; creates it where it is not there. */
-  apply(wanted: JsonObject, budget: Budget): Promise<ApiOutcome> {
+  /** Makes the object be as `wanted` says; creates it where it is not there. @param manager its earlier fields that `wanted` lacks are removed */
+  apply(wanted: JsonObject, budget: Budget, manager = MANAGER): Promise<ApiOutcome> {
     const request = patch(pathOf(referenceOf(wanted)), 'apply-patch+yaml', wanted)
-    return this.#call({ ...request, query: { fieldManager: MANAGER, force: 'true' } }, budget)
+    return this.#call({ ...request, query: { fieldManager: manager, force: 'true' } }, budget)
   }
 
   /** Where it is there already, it stays as it is. */
@@ -67,7 +82,10 @@ export class KubernetesApi {
   rehearse(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
     const trial = { ...object, metadata: { ...mapAt(object, 'metadata'), name: `${MANAGER}-trial` } }
     const path = collectionOf(referenceOf(object))
-    return this.#call({ method: 'POST', path, query: { dryRun: 'All' }, ...json(trial) }, budget)
+    return this.#call(
+      { method: 'POST', path, query: { dryRun: 'All', fieldValidation: 'Strict' }, ...json(trial) },
+      budget,
+    )
   }
 
   /** @param part such as `status` */
@@ -91,7 +109,7 @@ export class KubernetesApi {
 
   /** @param namespace empty: in all of them. @returns why they are not known, as text */
   async list(
-    kind: Pick<Reference, 'apiVersion' | 'kind'>,
+    kind: WatchedKind,
     namespace: string,
     selector: Readonly<Record<string, string>>,
     budget: Budget,
@@ -100,9 +118,10 @@ export class KubernetesApi {
     const items: JsonObject[] = []
     for (let next = ''; ; ) {
       const query = { ...selectorQuery(selector), limit: String(PAGE), continue: next }
-      const outcome = await this.#call({ method: 'GET', path, query }, budget)
+      const form = kind.isMetadataOnly ? metadataOnly('PartialObjectMetadataList') : {}
+      const outcome = await this.#call({ method: 'GET', path, query, ...form }, budget)
       if (outcome.kind !== 'done') return outcome.kind === 'absent' ? `there is no kind ${kind.kind}` : outcome.reason
-      items.push(...listAt(outcome.object, 'items').filter(isObject))
+      items.push(...listAt(outcome.object, 'items').filter(isObject).map(withoutManagedFields))
       next = textAt(outcome.object, 'metadata', 'continue')
       if (next === '') return { items, revision: textAt(outcome.object, 'metadata', 'resourceVersion') }
     }
@@ -110,14 +129,15 @@ export class KubernetesApi {
 
   /** Tells each change after `revision`. Ends when the server ends it; whoever asks lists again then. @returns why, as text */
   async watch(
-    kind: Pick<Reference, 'apiVersion' | 'kind'>,
+    kind: WatchedKind,
     at: { readonly namespace: string; readonly selector: Readonly<Record<string, string>>; readonly revision: string },
     tell: (object: JsonObject, isGone: boolean) => void,
     signal: AbortSignal,
   ): Promise<string> {
     const query = { ...selectorQuery(at.selector), watch: 'true', resourceVersion: at.revision, timeoutSeconds: '600' }
     const path = collectionOf({ ...kind, namespace: at.namespace })
-    const stream = await this.#gateway.stream({ method: 'GET', path, query }, signal)
+    const form = kind.isMetadataOnly ? metadataOnly('PartialObjectMetadata') : {}
+    const stream = await this.#gateway.stream({ method: 'GET', path, query, ...form }, signal)
     if (typeof stream === 'string') return stream
     let rest = ''
     for await (const chunk of stream.chunks) {
@@ -125,8 +145,7 @@ export class KubernetesApi {
       rest = lines.pop() ?? ''
       for (const line of lines) {
         const event = parseJson(line)
-        if (!isObject(event) || !isObject(event['object']) || event['type'] === 'ERROR')
-          return 'the watch has to begin anew'
+        if (!isObject(event) || !isObject(event['object']) || event['type'] === 'ERROR') return 'the watch has expired'
         tell(event['object'], event['type'] === 'DELETED')
       }
       if (rest.length > EVENT_MAX) return 'the watch was answered with an event that never ends'
@@ -154,6 +173,12 @@ export class KubernetesApi {
 const EVENT_MAX = 8 * 1024 * 1024
 const REASON_MAX = 500
 
+/** They are most of an object's size, and a list may have thousands of objects. */
+function withoutManagedFields(object: JsonObject): JsonObject {
+  const { managedFields: _, ...metadata } = mapAt(object, 'metadata')
+  return { ...object, metadata }
+}
+
 function patch(path: string, type: string, body: JsonObject): Request {
   return { method: 'PATCH', path, body: JSON.stringify(body), headers: { 'content-type': `application/${type}` } }
 }
@@ -178,7 +203,7 @@ export function referenceOf(object: JsonObject): Reference {
 
 /** A request that was not carried out, in words. */
 export function troubleOf({ kind, name }: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): string {
-  return `${kind} ${name}: ${outcome.kind === 'absent' ? 'it is not there' : outcome.reason}`
+  return `${kind} ${name}: ${outcome.kind === 'absent' ? 'not found' : outcome.reason}`
 }
 
 function collectionOf({ apiVersion, kind, namespace }: Omit<Reference, 'name'>): string {

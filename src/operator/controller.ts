@@ -1,12 +1,15 @@
 import { type JsonObject, parseJson } from '../cluster/json.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { type KubernetesApi, type Reference, referenceOf } from './api.ts'
+import { type KubernetesApi, type Reference, referenceOf, type WatchedKind } from './api.ts'
 import { BackupController } from './backups/controller.ts'
 import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
 import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { durationMs, type Settings } from './core/settings.ts'
+import { isDrained } from './core/steps/drained-node.ts'
+import { UPDATE_REQUIRED } from './observation.ts'
+import { OWNED_KINDS, type OwnedObject, OwnedObjects } from './owned-objects.ts'
 import type { Reconciler } from './reconciler.ts'
 import { type Lane, WorkQueue } from './work-queue.ts'
 
@@ -30,6 +33,8 @@ const LIST_MS = 30_000
 const PAUSE_MS = 2000
 /** A watch that ends at once would list everything again and again. */
 const ROUND_MS = 1000
+/** For an installation whose RBAC is older than the operator. */
+const ROUND_MAX_MS = 60_000
 
 /**
  * Looks at a cluster when its manifest or one of its pods changes, when a node is drained, and now and then. It keeps nothing that the API
@@ -40,6 +45,7 @@ export class Controller {
   readonly #queue: WorkQueue<Reference>
   readonly #backups: BackupController
   readonly #clusters = new Map<string, Reference>()
+  readonly #uids = new Map<string, string>()
   /** Node and cluster by pod. */
   readonly #places = new Map<string, { readonly node: string; readonly cluster: string }>()
   readonly #seen = new Map<string, string>()
@@ -69,6 +75,17 @@ export class Controller {
       ...namespaces.flatMap((namespace) => [
         this.#follow(CLUSTERS, namespace, {}, (object, isGone) => this.#manifest(object, isGone), signal),
         this.#follow(PODS, namespace, settings.cluster_labels, (object, isGone) => this.#pod(object, isGone), signal),
+        ...OWNED_KINDS.map((kind) => {
+          const objects = new OwnedObjects(kind.kind, settings.cluster_name_label, (object) => this.#owned(object))
+          return this.#follow(
+            kind,
+            namespace,
+            settings.cluster_labels,
+            (object, isGone) => objects.notice(object, isGone),
+            signal,
+            (all) => objects.noticeAbsent(all),
+          )
+        }),
         ...[BACKUP, SCHEDULED_BACKUP].map((kind) =>
           this.#follow(
             kind,
@@ -86,17 +103,26 @@ export class Controller {
   }
 
   async #follow(
-    kind: Pick<Reference, 'apiVersion' | 'kind'>,
+    kind: WatchedKind,
     namespace: string,
     selector: Readonly<Record<string, string>>,
     tell: (object: JsonObject, isGone: boolean) => void,
     signal: AbortSignal,
-    beforeList?: () => void,
+    beforeList?: (all: readonly JsonObject[]) => void,
   ): Promise<void> {
     const { api, clock, log } = this.#deps
     let complaint = ''
-    while (!signal.aborted) {
+    let roundMs = ROUND_MS
+    // In a function of its own, so that the objects are not held for as long as the watch lasts.
+    const tellAll = async (): Promise<{ readonly revision: string } | string> => {
       const listed = await api.list(kind, namespace, selector, budgetOf(clock, LIST_MS, signal))
+      if (typeof listed === 'string') return listed
+      beforeList?.(listed.items)
+      for (const item of listed.items) tell({ ...kind, ...item }, false)
+      return { revision: listed.revision }
+    }
+    while (!signal.aborted) {
+      const listed = await tellAll()
       if (typeof listed === 'string') {
         if (listed !== complaint && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${listed}`)
         complaint = listed
@@ -104,12 +130,13 @@ export class Controller {
         continue
       }
       complaint = ''
-      beforeList?.()
-      for (const item of listed.items) tell({ ...kind, ...item }, false)
       // A drain may have evicted the operator before this one, and the lists come in any order.
-      this.#lookAtNodes(this.#cordoned)
-      await api.watch(kind, { namespace, selector, revision: listed.revision }, tell, signal).catch(() => '')
-      await clock.sleep(ROUND_MS, signal)
+      if (!kind.isMetadataOnly) this.#lookAtNodes(this.#cordoned)
+      const end = await api.watch(kind, { namespace, selector, revision: listed.revision }, tell, signal).catch(String)
+      const isRefused = end.endsWith('status 403')
+      if (isRefused && roundMs === ROUND_MS) log.warning(`${kind.kind}s are polled: the operator's RBAC lacks "watch"`)
+      roundMs = isRefused ? ROUND_MAX_MS : ROUND_MS
+      await clock.sleep(roundMs, signal)
     }
   }
 
@@ -119,17 +146,36 @@ export class Controller {
     const isLost = isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId
     this.#backups.noticeCluster(object, isLost)
     if (isLost) {
+      if (isGone && this.#clusters.has(key) && !this.#deps.settings.enable_finalizers) this.#warnOfLeftovers(reference)
       this.#clusters.delete(key)
+      this.#uids.delete(key)
       this.#seen.delete(`manifest ${key}`)
       this.#queue.remove(key)
       return
     }
     this.#clusters.set(key, reference)
+    this.#uids.set(key, textAt(object, 'metadata', 'uid'))
     // What we write into the status ourselves is no reason to look again.
-    const { uid, generation, deletionTimestamp, annotations } = mapAt(object, 'metadata')
-    const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations])
+    const { uid, generation, deletionTimestamp, annotations, labels } = mapAt(object, 'metadata')
+    const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations, labels])
     const lane = this.#seen.has(`manifest ${key}`) ? 'urgent' : firstLane(object)
     if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
+  }
+
+  #warnOfLeftovers(reference: Reference): void {
+    const { log, settings } = this.#deps
+    const left = settings.enable_owner_references ? 'volumes' : 'pods, volumes, Secrets and Services'
+    log.warning(
+      `${keyOf(reference)} is deleted. As enable_finalizers is false, its ${left} remain, with the label ${settings.cluster_name_label}=${reference.name}`,
+    )
+  }
+
+  #owned(object: OwnedObject): void {
+    const key = `${object.namespace}/${object.cluster}`
+    const cluster = this.#clusters.get(key)
+    if (!cluster) return
+    this.#deps.reconciler.forget(this.#uids.get(key) ?? '', object)
+    this.#queue.add(key, cluster, 'urgent')
   }
 
   /** Agents write into their pods with every cycle. Only what decides about a next step counts. */
@@ -149,6 +195,7 @@ export class Controller {
       ready,
       labels,
       waits,
+      textAt(object, 'metadata', 'annotations', UPDATE_REQUIRED),
       valueAt(member, 'problems'),
       textAt(member, 'state'),
       textAt(member, 'replication_state'),
@@ -160,7 +207,7 @@ export class Controller {
   }
 
   #node(object: JsonObject, isGone: boolean): void {
-    const isCordoned = !isGone && valueAt(object, 'spec', 'unschedulable') === true
+    const isCordoned = !isGone && isDrained(object, this.#deps.settings)
     const { name } = namesOf(object)
     if (isCordoned === this.#cordoned.has(name)) return
     if (isCordoned) this.#cordoned.add(name)

@@ -1,6 +1,7 @@
 import type { Client } from 'pg'
 import { quoteIdentifier, quoteLiteral } from '../cluster/sql.ts'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
+import { closedSourcePooler, membershipProvisions } from './core/databases/memberships.ts'
 import { poolerLookup } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
 import { type Provision } from './core/databases/provision.ts'
@@ -35,60 +36,82 @@ export async function keepDatabases(
   const { manifest, settings, log, recent } = look
   const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
   if (!isReady || !leader || manifest.spec.standby || !settings.enable_database_access) return null
-  return recent.unlessDone(`${manifest.uid} databases`, [manifest.generation, leader.ip, ...passwords], async () => {
-    try {
-      const changed = await withLeader(look, leader, passwords, (access) => syncDatabases(look, access, passwords))
-      if (changed > 0) log.info(`${manifest.namespace}/${manifest.name}: ${changed} changes to users and databases`)
-      return null
-    } catch (error) {
-      return `users and databases: ${messageOf(error)}`
-    }
+  const input = [manifest.generation, leader.ip, ...passwords, ...manifest.spec.grants]
+  return recent.unlessDone(`${manifest.uid} databases`, input, async () => {
+    const work = new Provisioning()
+    await work.attempt('', () =>
+      withLeader(look, leader, passwords, (access) => syncDatabases(look, access, passwords, work)),
+    )
+    if (work.changes > 0)
+      log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to users and databases`)
+    return work.failures.length === 0 ? null : `users and databases: ${work.failures.slice(0, FAILURES_MAX).join('; ')}`
   })
+}
+
+const FAILURES_MAX = 3
+
+/** One role or database that fails does not stop the others. */
+class Provisioning {
+  changes = 0
+  readonly failures: string[] = []
+
+  /** @param work returns how much it has changed */
+  async attempt(subject: string, work: () => Promise<number | undefined>): Promise<void> {
+    try {
+      const changed = (await work()) ?? 0
+      this.changes += changed
+    } catch (error) {
+      this.failures.push(subject === '' ? messageOf(error) : `${subject}: ${messageOf(error)}`)
+    }
+  }
 }
 
 /**
  * Creates the users and databases of the manifest that the leader lacks, and gives the users the passwords of their Secrets.
  * @param passwords by user
- * @returns how much was changed
  */
 async function syncDatabases(
   { manifest, settings, clock }: Pick<Look, 'manifest' | 'settings' | 'clock'>,
   access: Access,
   passwords: ReadonlyMap<string, string>,
-): Promise<number> {
-  const users = usersOf(manifest.spec)
-  if (users.size === 0) return 0
+  work: Provisioning,
+): Promise<undefined> {
+  const { spec } = manifest
+  const users = usersOf(spec)
+  if (users.size === 0 && spec.databases.size === 0 && !spec.clone) return
   const loginOf = (user: string): string | undefined =>
     [...passwords.keys()].find((name) => isLoginOf(user, name) && !users.has(name))
-  return inDatabase(access, 'postgres', async (client) => {
+  await inDatabase(access, 'postgres', async (client) => {
     const { rows } = await client.query<Role>('SELECT * FROM pg_catalog.pg_authid')
-    let changed = 0
     for (const step of roleSteps(manifest, await serverFacts(client, rows))) {
-      if (step.kind === 'sql') {
-        await client.query(step.text)
-        changed += 1
-        continue
-      }
-      const rotated = loginOf(step.user)
-      if (rotated) changed += await provide(client, loginProvisions(step.user, rotated, settings, clock.wallMs()))
-      const login = rotated ?? step.user
-      const password = passwords.get(login) ?? ''
-      const stored = rows.find(({ rolname }) => rolname === login)?.rolpassword ?? ''
-      if (password === '' || isPasswordOf(stored, password)) continue
-      // What the server stores, rather than the password: a statement may stand in its log.
-      const secret = scramSecret(password)
-      if (secret === null) throw new Error(`the Secret of ${step.user} has a password with characters outside of ASCII`)
-      await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(secret)}`)
-      changed += 1
+      await work.attempt(step.kind === 'sql' ? step.text : `user ${step.user}`, async () => {
+        if (step.kind === 'sql') return client.query(step.text).then(() => 1)
+        const rotated = loginOf(step.user)
+        const made = rotated ? await provide(client, loginProvisions(step.user, rotated, settings, clock.wallMs())) : 0
+        const login = rotated ?? step.user
+        const stored = rows.find(({ rolname }) => rolname === login)?.rolpassword ?? ''
+        return made + (await setPassword(client, login, passwords.get(login) ?? '', stored))
+      })
     }
-    changed += await furnishDatabases(manifest, access, client)
+    for (const provision of [...closedSourcePooler(spec), ...membershipProvisions(spec, settings)])
+      await work.attempt(provision.make, () => provide(client, [provision]))
+    await furnishDatabases(manifest, access, client, work)
     // A prepared database may just have given its users another search path.
-    const ofLogins = [...users.keys()].flatMap((user) => {
+    for (const user of users.keys()) {
       const login = loginOf(user)
-      return login ? likeUser(user, login) : []
-    })
-    return changed + (await provide(client, ofLogins))
+      if (login) await work.attempt(`user ${user}`, () => provide(client, likeUser(user, login)))
+    }
   })
+}
+
+/** @param stored as in `pg_authid` @returns 1 if it has changed */
+export async function setPassword(client: Client, login: string, password: string, stored: string): Promise<number> {
+  if (password === '' || isPasswordOf(stored, password)) return 0
+  // What the server stores, rather than the password: a statement may stand in its log.
+  const secret = scramSecret(password)
+  if (secret === null) throw new Error(`the Secret of ${login} has a password with characters outside of ASCII`)
+  await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(secret)}`)
+  return 1
 }
 
 /** What belongs inside of the databases. The pooler comes first: its clients must not wait for an extension that is missing. */
@@ -96,19 +119,20 @@ async function furnishDatabases(
   { spec: { pooler, prepared } }: Manifest,
   access: Access,
   client: Client,
-): Promise<number> {
+  work: Provisioning,
+): Promise<void> {
   // -2 marks a database whose DROP was interrupted.
   const { rows } = await client.query<{ datname: string }>(
     'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2',
   )
-  const work = [
+  const wanted = [
     ...(pooler ? rows.map(({ datname }) => [datname, [poolerLookup(pooler)]] as const) : []),
     ...prepared.map((database) => [database.name, preparedProvisions(database)] as const),
   ]
-  let changed = 0
-  for (const [name, provisions] of work)
-    changed += await inDatabase(access, name, (inside) => provide(inside, provisions))
-  return changed
+  for (const [name, provisions] of wanted) {
+    access.signal.throwIfAborted()
+    await work.attempt(`database ${name}`, () => inDatabase(access, name, (inside) => provide(inside, provisions)))
+  }
 }
 
 /** @returns how many were missing */

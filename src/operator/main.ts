@@ -6,35 +6,40 @@ import { EARLY_LOG } from '../config/section-log.ts'
 import { Gateway, NOWHERE } from '../http/gateway.ts'
 import { Connection } from '../kubernetes/connection.ts'
 import { readApiServer } from '../kubernetes/credentials.ts'
-import { meaningOf } from '../kubernetes/gateway.ts'
 import { createLogging } from '../log/logging.ts'
 import { budgetOf } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
 import { exitAfterOutput } from '../system/exit.ts'
 import { systemRandom } from '../system/random.ts'
-import { KubernetesApi } from './api.ts'
+import { KubernetesApi, operatorMeaning } from './api.ts'
+import { checkAdoption } from './check.ts'
 import { Controller } from './controller.ts'
 import { definitions } from './core/definitions.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { DEFAULT_SETTINGS, parseSettings, type Settings } from './core/settings.ts'
 import { Lease } from './lease.ts'
+import { yamlValue } from './parts/yaml-value.ts'
 import { Reconciler } from './reconciler.ts'
 
 const USAGE = `usage: matriarch operator
        matriarch operator definition | settings
+       matriarch operator check [SETTINGS-FILE] < OBJECTS
 
-Makes clusters of PostgreSQL from objects of the kind "postgresql" (${API_VERSION}) on Kubernetes.
+Runs PostgreSQL clusters from objects of the kind "postgresql" (${API_VERSION}) on Kubernetes.
 
 commands:
-  definition            write the definitions of all its kinds, for kubectl apply -f -
-  settings              write all settings with their defaults
+  definition            print its CRDs, for kubectl apply -f -
+  settings              print all settings with their defaults
+  check                 list what an adoption would change; changes nothing. Exit status 1 if an issue blocks one
+                        OBJECTS: the output of kubectl get postgresql,statefulset,service -A -o json
+                        SETTINGS-FILE: a ConfigMap, an OperatorConfiguration, or the values of the Helm chart
 
 environment:
-  WATCHED_NAMESPACE                      where clusters are looked after: a,b,c; empty: the own namespace, *: all of them
+  WATCHED_NAMESPACE                      namespaces to watch: a,b,c; empty: its own; *: all
   CONTROLLER_ID                          only clusters whose annotation acid.zalan.do/controller has this value
   CONFIG_MAP_NAME                        a ConfigMap with settings
-  POSTGRES_OPERATOR_CONFIGURATION_OBJECT an object with settings; counts before the ConfigMap
+  POSTGRES_OPERATOR_CONFIGURATION_OBJECT an OperatorConfiguration; takes precedence over the ConfigMap
 `
 
 const START_MS = 60_000
@@ -51,23 +56,33 @@ async function perform(args: readonly string[]): Promise<number> {
     process.stdout.write(`${JSON.stringify(DEFAULT_SETTINGS, null, 2)}\n`)
     return 0
   }
+  if (args[0] === 'check' && args.length <= 2 && !args[1]?.startsWith('-')) return checkAdoption(args[1])
   if (args.length > 0) {
     process.stdout.write(USAGE)
     return args[0] === '-h' || args[0] === '--help' ? 0 : 2
   }
   const logging = createLogging(EARLY_LOG, { wallMs: () => systemClock.wallMs(), pid: process.pid, fileMode: 0o600 })
-  const log = logging.log('operator')
+  const all = logging.log('operator')
+  let isDebugging = false
+  const log: Log = {
+    debug: (message) => isDebugging && all.debug(message),
+    info: (message) => all.info(message),
+    warning: (message) => all.warning(message),
+    error: (message) => all.error(message),
+    critical: (message) => all.critical(message),
+  }
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
   const api = connect(log, end.signal)
   const own = process.env['OPERATOR_NAMESPACE'] || process.env['POD_NAMESPACE'] || 'default'
   const settings = await readSettings(api, own, log, end.signal)
-  if (settings === null) return 1
+  if (settings === null) return logging.flush().then(() => 1)
+  isDebugging = settings.debug_logging
   const watched = process.env['WATCHED_NAMESPACE'] || settings.watched_namespace || own
   const namespaces = watched === '*' ? [''] : watched.split(/[\s,]+/).filter(Boolean)
   const controllerId = process.env['CONTROLLER_ID'] ?? ''
   const common = { api, clock: systemClock, log, settings }
-  log.info(`Matriarch's operator ${VERSION} looks after clusters in ${watched === '*' ? 'all namespaces' : watched}`)
+  log.info(`Matriarch's operator ${VERSION} manages clusters in ${watched === '*' ? 'all namespaces' : watched}`)
   // Operators with the same clusters share a Lease.
   const share = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
   const lease = new Lease({ ...common, identity: hostname() }, { namespace: own, name: `postgres-operator-${share}` })
@@ -95,7 +110,7 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
     timing: () => TIMING,
     meaning: (answer) => {
       if (answer.status === 401) connection.doubt()
-      return meaningOf(answer, [])
+      return operatorMeaning(answer)
     },
     refresh: async (budget) => {
       const found = await connection.access(budget)
@@ -120,17 +135,20 @@ async function readSettings(api: KubernetesApi, own: string, log: Log, signal: A
         : { apiVersion: API_VERSION, kind: 'OperatorConfiguration', namespace: own, name: object }
     const found = await api.get(reference, budgetOf(systemClock, START_MS, signal))
     if (found.kind !== 'done') {
-      const reason = found.kind === 'absent' ? 'it is not there' : found.reason
+      const reason = found.kind === 'absent' ? 'not found' : found.reason
       log.critical(`Settings cannot be read from ${reference.kind} ${reference.namespace}/${reference.name}: ${reason}`)
       return null
     }
     const part = found.object[object === '' ? 'data' : 'configuration']
     document = isObject(part) ? part : {}
   }
-  const { settings, problems, unknown } = parseSettings(document)
+  const { settings, problems, unknown, refusals } = parseSettings(document, yamlValue)
+  for (const refusal of refusals) log.critical(`Protective setting ${refusal}. The operator does not start.`)
+  if (refusals.length > 0) return null
+  if (!settings.enable_finalizers) log.warning('enable_finalizers is false: the volumes of a deleted cluster remain.')
   for (const { key, message } of problems) log.error(`Setting ${key} ${message}. Its default value is used.`)
   if (unknown.length > 0) log.warning(`Settings that are not supported, and ignored: ${unknown.join(', ')}`)
-  return settings
+  return { ...settings, operator_namespace: settings.operator_namespace || own }
 }
 
 perform(process.argv.slice(2))

@@ -3,8 +3,10 @@ import { isObject, type JsonObject } from '../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
-import { listAt, textAt, valueAt } from './core/fields.ts'
+import { listAt, textAt } from './core/fields.ts'
 import { AGENT_USER, certificateSecret, ordinalOf } from './core/names.ts'
+import type { Settings } from './core/settings.ts'
+import { isDrained } from './core/steps/drained-node.ts'
 import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
@@ -35,6 +37,9 @@ export interface Observation {
   readonly configuration: JsonObject | null
 }
 
+/** On a pod: it is replaced in a rolling update. Zalando's operator leaves it on those that it has not replaced yet. */
+export const UPDATE_REQUIRED = 'zalando-postgres-operator-rolling-update-required'
+
 const AGENT_PORT = 8008
 const AGENT_MS = 3000
 /** Each agent that does not answer costs its time limit. */
@@ -47,20 +52,20 @@ const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 interface Known {
   /** As the API has them. */
   readonly pods: readonly JsonObject[]
-  /** Of the template as it is now. */
-  readonly revision: string | null
+  /** Of pods that need no replacement; `null`: not known. */
+  readonly revisions: readonly string[] | null
   /** Of the agents' REST servers. */
   readonly password: string
 }
 
 export async function observe(
-  { api, manifest, budget }: LookByName,
-  { pods: items, revision, password }: Known,
+  { api, manifest, settings, budget }: LookByName & { readonly settings: Settings },
+  { pods: items, revisions, password }: Known,
 ): Promise<Observation> {
   const { signal } = budget
-  const cordoned = await cordonedNodes(api, items, budget)
+  const cordoned = await drainedNodes(api, items, settings, budget)
   const pods = items
-    .map((item) => readPod(item, manifest.name, revision, cordoned))
+    .map((item) => readPod(item, manifest.name, revisions, cordoned))
     .filter(({ ordinal }) => ordinal >= 0)
     .sort((a, b) => a.ordinal - b.ordinal)
   // A pod that is not ready may be cut off: it answers late, or with an old view.
@@ -109,7 +114,7 @@ export function agentAt(ip: string, password: string): MatriarchClient {
 function readPod(
   pod: JsonObject,
   cluster: string,
-  revision: string | null,
+  revisions: Known['revisions'],
   cordoned: ReadonlySet<string>,
 ): ReachablePod {
   const conditions = listAt(pod, 'status', 'conditions')
@@ -118,7 +123,10 @@ function readPod(
     name,
     uid: textAt(pod, 'metadata', 'uid'),
     ordinal: ordinalOf(name, cluster),
-    isCurrent: revision === null || textAt(pod, 'metadata', 'labels', 'controller-revision-hash') === revision,
+    isCurrent:
+      revisions === null ||
+      (revisions.includes(textAt(pod, 'metadata', 'labels', 'controller-revision-hash')) &&
+        textAt(pod, 'metadata', 'annotations', UPDATE_REQUIRED) !== 'true'),
     isReady: conditions.some((one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True'),
     isEnding: textAt(pod, 'metadata', 'deletionTimestamp') !== '',
     mustMove: cordoned.has(textAt(pod, 'spec', 'nodeName')),
@@ -157,10 +165,11 @@ function waitingMembers({ members }: ClusterTopology): readonly WaitingMember[] 
     }))
 }
 
-/** Nodes that take no new pods: somebody drains them. Without the right to see nodes there are none. */
-async function cordonedNodes(
+/** Without RBAC for nodes there are none. */
+async function drainedNodes(
   api: KubernetesApi,
   pods: readonly JsonObject[],
+  settings: Settings,
   budget: Budget,
 ): Promise<ReadonlySet<string>> {
   const names = new Set(pods.map((pod) => textAt(pod, 'spec', 'nodeName')))
@@ -169,7 +178,7 @@ async function cordonedNodes(
     [...names].map((name) => api.get({ apiVersion: 'v1', kind: 'Node', namespace: '', name }, budget)),
   )
   const cordoned = nodes.flatMap((outcome) => {
-    const isClosed = outcome.kind === 'done' && valueAt(outcome.object, 'spec', 'unschedulable') === true
+    const isClosed = outcome.kind === 'done' && isDrained(outcome.object, settings)
     return isClosed ? [textAt(outcome.object, 'metadata', 'name')] : []
   })
   return new Set(cordoned)

@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import { MatriarchClient } from '../client/client.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import type { Gateway, Request } from '../http/gateway.ts'
-import { budgetOf } from '../ports/clock.ts'
+import { type Budget, budgetOf } from '../ports/clock.ts'
 import { systemClock as clock } from '../system/clock.ts'
 import { KubernetesApi, referenceOf } from './api.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
@@ -19,7 +19,7 @@ const { settings } = parseSettings({ docker_image: 'image' })
 const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
 /** A namespace with the manifest `shop` and these objects, by the end of their paths. It takes every write, and keeps none. */
-function site(more: JsonObject, objects: Readonly<Record<string, JsonObject>> = {}, metadata: JsonObject = {}) {
+function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | null>> = {}, metadata: JsonObject = {}) {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
   const object = {
     apiVersion: API_VERSION,
@@ -35,13 +35,19 @@ function site(more: JsonObject, objects: Readonly<Record<string, JsonObject>> = 
   const writes: string[] = []
   const call = async ({ method, path, body }: Request) => {
     const key = path.split('/namespaces/a/')[1] ?? path
-    const found = method === 'GET' ? (known[key] ?? (key.startsWith('secrets/') ? secret : null)) : {}
+    const found = method === 'GET' ? (key in known ? known[key] : key.startsWith('secrets/') ? secret : null) : {}
     if (method !== 'GET') writes.push(`${key} ${String(body)}`)
     return { kind: 'answered', status: found ? 200 : 404, body: JSON.stringify(found) }
   }
   const deps = { api: new KubernetesApi({ call } as unknown as Gateway), clock, log, settings }
   return {
     deps,
+    call,
+    writesWith: async (given: JsonObject) => {
+      const { settings } = parseSettings({ docker_image: 'image', operator_namespace: 'ops', ...given })
+      await new Reconciler({ ...deps, settings }).look(referenceOf(object), signal)
+      return writes.join('\n')
+    },
     manifest: () => {
       const parsed = parseManifest(object)
       assert.ok(parsed.kind === 'manifest')
@@ -191,4 +197,87 @@ test('a deleted cluster is removed only with the annotations that the settings d
     assert.doesNotMatch(writes, DELETES_VOLUME)
     assert.match(writes, new RegExp(`as soon as ${awaited};`))
   }
+})
+
+test('a step that uses up its time, or throws, keeps neither the status nor a drain from going on', async (t) => {
+  for (const throws of [false, true]) {
+    const { objects, switchovers } = members(t)
+    const { deps, call, writesOfLook } = site(TLS, { ...objects, ...DRAIN })
+    let skippedMs = 0
+    deps.clock = Object.create(clock, { now: { value: () => clock.now() + skippedMs } }) as typeof clock
+    const slow = async (request: Request, { deadline }: Budget) => {
+      if (request.method === 'PATCH' && request.path.endsWith('statefulsets/shop')) {
+        if (throws) throw new Error('it hangs')
+        skippedMs += deadline - deps.clock.now()
+        return { kind: 'unreachable', reason: 'it hangs' }
+      }
+      return deps.clock.now() < deadline ? call(request) : { kind: 'unreachable', reason: 'no time left' }
+    }
+    deps.api = new KubernetesApi({ call: slow } as unknown as Gateway)
+    assert.match(await writesOfLook(), /"reason":"[^"]*it hangs"/)
+    assert.equal(switchovers().length, 1)
+  }
+})
+
+test('the leader leaves a node that an autoscaler has tainted', async (t) => {
+  const { objects, switchovers } = members(t)
+  const node = { metadata: { name: 'node0' }, spec: { taints: [{ key: 'karpenter.sh/disrupted' }] } }
+  await site(INVALID, { ...objects, '/api/v1/nodes/node0': node }).writesOfLook()
+  assert.deepEqual(switchovers(), [{ leader: 'shop-0', candidate: 'shop-1' }])
+})
+
+const encoded = (data: Readonly<Record<string, string>>): JsonObject => ({
+  data: Object.fromEntries(Object.entries(data).map(([key, value]) => [key, btoa(value)])),
+})
+
+test('a system password is never invented for existing data: it is restored, or its Secret is named', async () => {
+  const objects = {
+    'configmaps/shop-config': { metadata: { labels: { 'cluster-name': 'shop' }, annotations: { initialize: '1' } } },
+    'secrets/standby.shop.credentials.postgresql.acid.zalan.do': null,
+  }
+  const writes = await site(TLS, objects).writesOfLook()
+  assert.doesNotMatch(writes, /^secrets /m)
+  assert.match(writes, /Secret standby.shop.\S+ is missing, and the cluster has data/)
+  const applied = { 'secrets/shop.applied': encoded({ superuser: 'x', replication: 'as before' }) }
+  assert.match(await site(TLS, { ...objects, ...applied }).writesOfLook(), /^secrets .*"password":"as before"/m)
+})
+
+test('a guard against deletion gets the finalizer that it needs, and no owner reference', async () => {
+  const given = { enable_finalizers: false, enable_owner_references: true }
+  const open = await site(TLS).writesWith(given)
+  assert.doesNotMatch(open, /finalizers/)
+  for (const kind of ['statefulsets', 'services', 'poddisruptionbudgets', 'secrets'])
+    assert.match(open, new RegExp(`^${kind}/.*"ownerReferences"`, 'm'))
+  for (const key of ['deletionProtection', 'deletionProtecton']) {
+    const guarded = await site({ ...TLS, [key]: true }).writesWith(given)
+    assert.match(guarded, /"finalizers":\["postgres-operator/)
+    assert.doesNotMatch(guarded, /ownerReferences/)
+  }
+})
+
+test('a Secret is created in another namespace only if the settings allow it', async () => {
+  const spec = { ...TLS, users: { 'billing.app': [] } }
+  const elsewhere = /^\/api\/v1\/namespaces\/billing\/secrets .*"billing.app.shop.credentials/m
+  assert.doesNotMatch(await site(spec).writesWith({}), elsewhere)
+  assert.match(await site(spec).writesWith({ enable_cross_namespace_secret: true }), elsewhere)
+})
+
+test('an infrastructure role gets a Secret with its password, and cannot replace the superuser', async () => {
+  const writesFor = (user1: string): Promise<string> =>
+    site(TLS, { '/api/v1/namespaces/ops/secrets/roles': encoded({ user1, password1: 'shared' }) }).writesWith({
+      infrastructure_roles_secret_name: 'roles',
+    })
+  assert.match(await writesFor('robot'), /^secrets\/robot.shop.\S+ .*"password":"shared"/m)
+  const writes = await writesFor('postgres')
+  assert.doesNotMatch(writes, /"shared"/)
+  assert.match(writes, /postgres is a system user/)
+})
+
+test('a logical backup is a CronJob without keys in it; switched off, it is deleted', async () => {
+  const given = { logical_backup_docker_image: 'dumper', logical_backup_s3_secret_access_key: 'hidden' }
+  const writes = await site({ ...TLS, enableLogicalBackup: true, logicalBackupSchedule: '7 7 * * *' }).writesWith(given)
+  assert.match(writes, /^cronjobs\/logical-backup-shop .*"schedule":"7 7 \* \* \*"/m)
+  assert.doesNotMatch(writes, /hidden/)
+  const job = { 'cronjobs/logical-backup-shop': { metadata: { labels: { 'cluster-name': 'shop' } } } }
+  assert.match(await site(TLS, job).writesWith(given), /^cronjobs\/logical-backup-shop .*DeleteOptions/m)
 })

@@ -1,6 +1,8 @@
+import type { JsonObject } from '../cluster/json.ts'
 import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
 import { keepCertificates } from './certificates/certificates.ts'
+import type { AppliedPasswords, SystemPasswords } from './core/databases/applied-passwords.ts'
 import { deletionAwaits } from './core/deletion-guard.ts'
 import { stepEvent } from './core/events.ts'
 import { textAt, valueAt } from './core/fields.ts'
@@ -8,31 +10,36 @@ import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { withinPolicy } from './core/manifest/policy.ts'
 import { refusedFields } from './core/manifest/refused-fields.ts'
 import { isInWindow } from './core/manifest/windows.ts'
-import { labelsOf, podCount } from './core/names.ts'
+import { EXPORTER_USER, labelsOf, podCount } from './core/names.ts'
 import { access } from './core/objects/access.ts'
 import { budgets } from './core/objects/budgets.ts'
 import { services } from './core/objects/services.ts'
 import { clusterStatus, deletingStatus, failedStatus, invalidStatus, waitsFor } from './core/status.ts'
+import { judgeRestarts, withRestart } from './core/steps/futile-restarts.ts'
 import { otherStore } from './core/steps/other-store.ts'
-import { nextStep, type RolloutStep } from './core/steps/rollout.ts'
+import type { WaitingMember } from './core/steps/restart-order.ts'
+import { drainStep, isEvictable, nextStep, type RolloutStep } from './core/steps/rollout.ts'
 import { keepDatabases } from './databases.ts'
-import { observe } from './observation.ts'
+import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { configure } from './parts/configuration.ts'
-import type { Look } from './parts/look.ts'
-import { applyObjects, takenName } from './parts/objects.ts'
+import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
+import { type Look, messageOf } from './parts/look.ts'
+import { applyObjects, takenName, workKey } from './parts/objects.ts'
+import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Report } from './parts/report.ts'
 import { answerSwitchover } from './parts/requested-switchover.ts'
 import { rotatePasswords } from './parts/rotation.ts'
 import { serveRunningMembers } from './parts/running-members.ts'
-import { keepStatefulSet } from './parts/stateful-set.ts'
+import { keepStatefulSet, type StatefulSetState } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
 import { noteStoppedSize, readStoppedSize } from './parts/stopped-size.ts'
+import { applySystemPasswords, readApplied } from './parts/system-passwords.ts'
 import { keepFinalizer, remove } from './removal.ts'
 import { agentPassword, passwords } from './secrets.ts'
-import { readStore } from './store.ts'
+import { readStore, type Store } from './store.ts'
 import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
 import { growVolumes } from './volumes.ts'
 
@@ -40,7 +47,9 @@ type Deps = Pick<Look, 'api' | 'clock' | 'log' | 'settings'>
 
 const NO_IMAGE = 'no image is named: set docker_image in the settings of the operator, or spec.dockerImage'
 
-/** For everything that one look at a cluster asks of others, a switchover included. */
+/** For the objects of a cluster. Short, since a drain and the status wait behind a request that hangs. */
+const OBJECTS_MS = 30_000
+/** For SQL and volumes, and again for the step that follows, such as a switchover. */
 const LOOK_MS = 120_000
 /** Until the next look while something is under way. */
 const SOON_MS = 2000
@@ -55,6 +64,12 @@ export class Reconciler {
   constructor(deps: Deps) {
     this.#deps = deps
     this.#recent = new RecentWork(deps.clock)
+  }
+
+  /** An object of the cluster with this uid has changed or is gone: the next reconcile applies it again. */
+  forget(uid: string, object: Pick<Reference, 'kind' | 'name'>): void {
+    this.#recent.forget(workKey(uid, object))
+    if (object.kind === 'Secret') this.#recent.forget(`${uid} certificates`)
   }
 
   /** @returns when to look again, in milliseconds; `null`: when something changes */
@@ -84,31 +99,47 @@ export class Reconciler {
       return (await serveRunningMembers(scope, object, report)) ? null : RETRY_MS
     }
     const outcome =
-      (await keepFinalizer(scope, object)) ??
-      (await make({ ...scope, manifest: parsed.manifest }, report, textAt(object, 'status', 'majorVersion')))
+      (await keepFinalizer(withTime(scope, OBJECTS_MS), object)) ??
+      (await make({ ...scope, manifest: parsed.manifest }, report).catch((error: unknown) => {
+        log.debug(error instanceof Error ? (error.stack ?? '') : '')
+        return messageOf(error)
+      }))
     if (typeof outcome !== 'string') return outcome
     await report.tell((previous, now) => failedStatus({ generation, previous }, outcome, now))
-    await serveRunningMembers(scope, object, report)
+    await serveRunningMembers(withTime(scope, LOOK_MS), object, report)
     return RETRY_MS
   }
 }
 
+/** The same scope with a deadline of its own. */
+function withTime<T extends Pick<Look, 'clock' | 'budget'>>(scope: T, limitMs: number): T {
+  return { ...scope, budget: budgetOf(scope.clock, limitMs, scope.budget.signal) }
+}
+
+/** What the pods depend on, once it is in place. */
+interface Foundation {
+  readonly store: Store
+  readonly pods: readonly JsonObject[]
+  readonly set: StatefulSetState
+  readonly stoppedWith: number
+  /** By user. */
+  readonly known: ReadonlyMap<string, string>
+  readonly system: SystemPasswords
+  readonly applied: AppliedPasswords | null
+}
+
 /**
- * Everything that the cluster consists of, and then the next step for its members.
+ * Secrets, RBAC, Services and the StatefulSet.
  * @param lastVersion the major version that was last seen running
- * @returns when to look again; as text: why the look has ended early
+ * @returns why the pods cannot follow the manifest, as text
  */
-async function make(look: Look, report: Report, lastVersion: string): Promise<number | null | string> {
+async function keepFoundation(look: Look, store: Store, lastVersion: string): Promise<Foundation | string> {
   const { api, manifest, settings, budget } = look
   const { namespace, name, spec } = manifest
-  if (settings.docker_image === '' && spec.image === null) return NO_IMAGE
-  const store = (await takenName(look)) ?? (await readStore(look))
-  if (typeof store === 'string') return store
-  const lacking = await prepareOrigin(look, store)
-  if (lacking !== null) return lacking
+  const applied = await readApplied(look)
   const [known, agents, certificates, pods] = await Promise.all([
-    passwords(api, manifest, settings, budget),
-    agentPassword(look),
+    passwords(look, { applied, hasData: store.system !== '' }),
+    agentPassword(look, applied),
     keepCertificates(look),
     api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
   ])
@@ -123,54 +154,131 @@ async function make(look: Look, report: Report, lastVersion: string): Promise<nu
   const [trouble] = await applyObjects(look, [
     ...access(manifest, settings, Math.max(size, podCount(pods.items, name))),
     ...services(manifest, settings),
-    ...budgets(manifest, settings),
   ])
   if (trouble !== undefined) return trouble
   const set = await keepStatefulSet(
     { ...look, manifest: withVersionOfData(manifest, store, lastVersion) },
     pods.items,
-    size,
+    {
+      size,
+      passwordChanges: applied?.memberChanges ?? 0,
+    },
   )
   if (typeof set === 'string') return set
-  const seen = await observe(look, { pods: pods.items, revision: set.revision, password: agents.password })
-  if (await answerSwitchover(api, manifest, seen, budget)) return SOON_MS
-  const configured = await configure(look, seen)
-  const volumes = await growVolumes(look, seen.pods)
-  const databases = await keepDatabases(look, seen, known)
-  const { poolers, failures: ofPoolers } = await keepPoolers(look)
+  const system = {
+    ...agents,
+    superuser: known.get(settings.super_username) ?? '',
+    replication: known.get(settings.replication_username) ?? '',
+    pooler: known.get(spec.pooler?.user ?? '') ?? '',
+    exporter: (spec.monitoring.exporter && known.get(EXPORTER_USER)) ?? '',
+  }
+  return { store, pods: pods.items, set, stoppedWith, known, system, applied }
+}
+
+/**
+ * Everything that the cluster consists of, and then the next step for its members.
+ * @returns when to reconcile again; as text: why this reconcile has ended early
+ */
+async function make(given: Look, report: Report): Promise<number | null | string> {
+  const { settings } = given
+  if (settings.docker_image === '' && given.manifest.spec.image === null) return NO_IMAGE
+  const first = withTime(given, OBJECTS_MS)
+  const store = (await takenName(first)) ?? (await readStore(first))
+  if (typeof store === 'string') return store
+  const lacking = await prepareOrigin(given, store)
+  if (lacking !== null) return lacking
+  const { manifest, failures } = await addInfrastructureRoles(withTime(given, OBJECTS_MS))
+  const lastVersion = textAt(report.status, 'majorVersion')
+  const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, lastVersion)
+  if (typeof foundation === 'string') return foundation
+  const look = withTime({ ...given, manifest }, LOOK_MS)
+  const { set, pods, system } = foundation
+  // A major upgrade needs the new image in every pod.
+  const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
+  const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
+  const seen = await observe(look, { pods, revisions, password: system.agent })
+  if (await answerSwitchover(look.api, manifest, seen, look.budget)) return SOON_MS
+  return advance(look, report, { ...foundation, seen, failures })
+}
+
+/** The parts that need the members, the status, and at most one step. No failure of a part stops another. */
+async function advance(
+  look: Look,
+  report: Report,
+  state: Foundation & { readonly seen: Observation; readonly failures: readonly string[] },
+): Promise<number | null | string> {
+  const { manifest, settings, clock } = look
+  const { spec, generation } = manifest
+  const { store, set, seen, known, applied, stoppedWith } = state
+  const members = {
+    ...seen,
+    isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
+    isInWindow: isInWindow(spec.windows, clock.wallMs()),
+  }
+  const ofBudgets = await applyObjects(withTime(look, OBJECTS_MS), budgets(manifest, settings, isEvictable(members)))
+  const configured = await configure(withTime(look, OBJECTS_MS), seen)
+  // SQL can hang for minutes, and a drain waits.
+  const isDraining = drainStep(members).kind === 'switchover'
+  const hasNewPassword = isDraining ? false : await applySystemPasswords(look, seen, applied, state.system)
+  if (hasNewPassword === true) return 0
+  const databases = isDraining || hasNewPassword ? null : await keepDatabases(look, seen, known)
+  const rest = withTime(look, OBJECTS_MS)
+  const [volumes, { poolers, failures: ofPoolers }, optional] = await Promise.all([
+    growVolumes(rest, seen.pods),
+    keepPoolers(rest, applied?.poolerChanges ?? 0),
+    keepOptionalObjects(rest),
+  ])
   const isSpreading = typeof configured === 'string' || configured.isSpreading
   const refused = isSpreading ? [] : refusedFields(manifest, seen.problems)
+  const judged = judgeRestarts(seen.restarts, report.status['restarts'], { generation, nowMs: clock.wallMs() })
   const usual: RolloutStep =
     set.revision === null
-      ? { kind: 'wait', reason: 'Kubernetes has not looked at the new template yet' }
+      ? { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
       : nextStep({
-          ...seen,
+          ...members,
           wanted: spec.instances,
           replicas: set.replicas,
           stoppedWith,
-          isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
-          isInWindow: isInWindow(spec.windows, look.clock.wallMs()),
-          isSpreading,
+          restarts: judged.restarts,
+          isSpreading: isSpreading || judged.isSettling,
         })
-  const upgrade = await keepVersion(look, { store, seen, step: usual, passwords: known })
+  const last = withTime(look, LOOK_MS)
+  const upgrade = await keepVersion(last, { store, seen, step: usual, passwords: known })
   const { step, majorVersion, previousMajorVersion } = upgrade
-  const failures = [configured, volumes.failure, databases, ...ofPoolers, upgrade.failure, ...refused].filter(
-    (one) => typeof one === 'string',
-  )
+  const failures = [
+    configured,
+    hasNewPassword,
+    volumes.failure,
+    databases,
+    ...ofPoolers,
+    upgrade.failure,
+    ...refused,
+    judged.failure,
+    ...ofBudgets,
+    ...optional,
+    ...state.failures,
+  ].filter((one) => typeof one === 'string')
   const facts = { ...seen, majorVersion, manifest, step, failures, poolers, volumeSize: volumes.size }
+  // Without an answer from the agents, nothing is known about pending restarts.
+  const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
   // Before the step: a switchover is answered when it is over.
   await report.tell(
-    (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion }),
+    (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
     stepEvent(step),
   )
+  const restarted: WaitingMember[] = []
+  const onRestart = (): void =>
+    void restarted.push(...seen.restarts.filter(({ name }) => step.kind === 'restart' && name === step.member))
   const isStop = step.kind === 'scale' && step.to === 0
-  const failure = (isStop ? await noteStoppedSize(look, set.replicas) : null) ?? (await perform(look, step, seen))
-  if (failure !== null) {
-    await report.tell((previous, now) => failedStatus({ generation: manifest.generation, previous }, failure, now))
-  }
+  const failure =
+    (isStop ? await noteStoppedSize(last, set.replicas) : null) ??
+    (await perform(withTime(look, LOOK_MS), step, seen, onRestart))
+  for (const member of restarted)
+    await report.tell(() => ({ restarts: withRestart(judged.records, member, { generation, nowMs: clock.wallMs() }) }))
+  if (failure !== null) await report.tell((previous, now) => failedStatus({ generation, previous }, failure, now))
   if (failure !== null || failures.length > 0) return RETRY_MS
   if (waitsFor(facts) !== null) return SOON_MS
   // Only in a cluster that is well, so that a new password works at once.
-  const rotated = await rotatePasswords(look)
+  const rotated = await rotatePasswords(last)
   return typeof rotated === 'string' ? rotated : rotated ? 0 : null
 }

@@ -1,8 +1,14 @@
 import type { Json, JsonObject } from '../cluster/json.ts'
-import { referenceOf, troubleOf } from './api.ts'
+import { type Reference, referenceOf, troubleOf } from './api.ts'
+import { usersOf } from './core/databases/roles.ts'
+import { isGuarded } from './core/deletion-guard.ts'
 import { listAt, textAt } from './core/fields.ts'
-import { labelsOf } from './core/names.ts'
+import { parseManifest } from './core/manifest/parse-manifest.ts'
+import { labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
+import { POD_MONITOR } from './core/objects/monitoring.ts'
+import { NETWORK_POLICY } from './core/objects/network-policy.ts'
 import type { Look } from './parts/look.ts'
+import { foreignSecretLabels, secretReference } from './secrets.ts'
 
 /** Kubernetes keeps an object with it until we have removed what belongs to the cluster. */
 const FINALIZER = 'postgres-operator.acid.zalan.do'
@@ -14,7 +20,8 @@ type Kind = readonly [apiVersion: string, kind: string]
 export async function keepFinalizer(scope: Scope, object: JsonObject): Promise<string | null> {
   const finalizers = listAt(object, 'metadata', 'finalizers')
   const isDeleted = textAt(object, 'metadata', 'deletionTimestamp') !== ''
-  if (!scope.settings.enable_finalizers || isDeleted || finalizers.includes(FINALIZER)) return null
+  const isNeeded = scope.settings.enable_finalizers || isGuarded(object, scope.settings)
+  if (!isNeeded || isDeleted || finalizers.includes(FINALIZER)) return null
   return setFinalizers(scope, object, [...finalizers, FINALIZER])
 }
 
@@ -24,7 +31,11 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
   const { namespace, name } = referenceOf(object)
   const finalizers = listAt(object, 'metadata', 'finalizers')
   if (!finalizers.includes(FINALIZER)) return null
+  const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
+  // The finalizer is there for a guard alone, or from earlier settings.
+  if (!settings.enable_finalizers) return setFinalizers(scope, object, others)
   const stopped = await deleteAll(scope, object, [
+    ...(settings.logical_backup_docker_image === '' ? [] : [['batch/v1', 'CronJob'] as const]),
     ['apps/v1', 'Deployment'],
     ['apps/v1', 'StatefulSet'],
     ['v1', 'Pod'],
@@ -32,7 +43,7 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
   if (stopped !== null) return stopped
   const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf({ name }, settings), budget)
   if (typeof pods === 'string') return pods
-  if (pods.items.length > 0) return `${pods.items.length} pods are ending`
+  if (pods.items.length > 0) return `${pods.items.length} pods are terminating`
   const rest: readonly Kind[] = [
     ...(settings.enable_persistent_volume_claim_deletion ? [['v1', 'PersistentVolumeClaim'] as const] : []),
     ...(settings.enable_secrets_deletion ? [['v1', 'Secret'] as const] : []),
@@ -44,10 +55,38 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
     ['rbac.authorization.k8s.io/v1', 'Role'],
     ['v1', 'ServiceAccount'],
   ]
-  const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
-  const obstacle = (await deleteAll(scope, object, rest)) ?? (await setFinalizers(scope, object, others))
+  const obstacle =
+    (await deleteAll(scope, object, rest)) ??
+    (await deleteOptional(scope, object)) ??
+    (await setFinalizers(scope, object, others))
   if (obstacle === null) log.info(`${namespace}/${name} is deleted`)
   return obstacle
+}
+
+/** Objects for which the operator may lack a CRD or RBAC. It has made none of them then. */
+async function deleteOptional({ api, settings, budget }: Scope, object: JsonObject): Promise<string | null> {
+  const manifest = referenceOf(object)
+  const references: Reference[] = [POD_MONITOR, NETWORK_POLICY].map((kind) => ({ ...manifest, ...kind }))
+  const read = settings.enable_secrets_deletion ? parseManifest(object, settings) : null
+  if (read?.kind === 'manifest') {
+    for (const user of usersOf(read.manifest.spec).keys()) {
+      const namespace = secretNamespaceOf(read.manifest, user, settings)
+      if (namespace !== manifest.namespace)
+        references.push(secretReference({ namespace }, secretOf(manifest, user, settings)))
+    }
+  }
+  for (const reference of references) {
+    const found = await api.get(reference, budget)
+    if (found.kind === 'unknown') return troubleOf(reference, found)
+    const labels =
+      reference.namespace === manifest.namespace ? labelsOf(manifest, settings) : foreignSecretLabels(manifest)
+    const isOurs =
+      found.kind === 'done' &&
+      Object.entries(labels).every(([key, value]) => textAt(found.object, 'metadata', 'labels', key) === value)
+    const outcome = isOurs ? await api.delete(reference, budget) : null
+    if (outcome && 'reason' in outcome) return troubleOf(reference, outcome)
+  }
+  return null
 }
 
 /** Objects with the labels of the cluster. */

@@ -1,16 +1,17 @@
 import { randomInt } from 'node:crypto'
 import type { JsonObject } from '../cluster/json.ts'
-import type { Budget } from '../ports/clock.ts'
-import { type KubernetesApi, type Reference, troubleOf } from './api.ts'
+import { type Reference, troubleOf } from './api.ts'
+import type { AppliedPasswords } from './core/databases/applied-passwords.ts'
 import { rightsOf, usersOf } from './core/databases/roles.ts'
 import { isLoginOf } from './core/databases/rotation.ts'
-import { mapAt, textAt } from './core/fields.ts'
+import { listAt, mapAt, textAt } from './core/fields.ts'
 import type { Manifest } from './core/manifest/manifest.ts'
-import { AGENT_USER, agentsSecret, labelsOf, secretOf } from './core/names.ts'
-import type { Settings } from './core/settings.ts'
+import { AGENT_USER, agentsSecret, EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
+import { inheritedMetadata } from './core/objects/metadata.ts'
 import type { Look } from './parts/look.ts'
+import { isOwn } from './parts/objects.ts'
 
-type Scope = Pick<Look, 'api' | 'manifest' | 'settings' | 'budget'>
+type Scope = Pick<Look, 'api' | 'manifest' | 'settings' | 'recent' | 'budget'>
 
 /** The entries of a Secret, decoded. */
 export type SecretData = Readonly<Record<string, string>>
@@ -20,15 +21,20 @@ const LENGTH = 64
 
 /**
  * The passwords of all who can log in, by the name with which they do. Each has a Secret; one that is there already counts, so that a cluster can be made
- * with known passwords.
+ * with known passwords. A deleted Secret of a system user is restored, and never invented for data that exist.
  * @returns why they are not known, as text
  */
 export async function passwords(
-  api: KubernetesApi,
-  manifest: Manifest,
-  settings: Settings,
-  budget: Budget,
+  scope: Scope,
+  { applied, hasData }: { readonly applied: AppliedPasswords | null; readonly hasData: boolean },
 ): Promise<ReadonlyMap<string, string> | string> {
+  const { manifest, settings } = scope
+  const earlier = new Map([
+    [manifest.spec.pooler?.user, applied?.pooler],
+    [EXPORTER_USER, applied?.exporter],
+    [settings.super_username, applied?.superuser],
+    [settings.replication_username, applied?.replication],
+  ])
   const system = [settings.super_username, settings.replication_username]
   const users = [...usersOf(manifest.spec)]
     .filter(([, flags]) => rightsOf(flags).includes('login'))
@@ -36,10 +42,12 @@ export async function passwords(
   const known = new Map<string, string>()
   for (const user of new Set([...system, ...users])) {
     const name = secretOf(manifest, user, settings)
-    const data = await ensureSecret({ api, manifest, settings, budget }, name, () => ({
-      username: user,
-      password: newPassword(),
-    }))
+    const make = (): SecretData | string =>
+      hasData && system.includes(user) && !earlier.get(user)
+        ? `Secret ${name} is missing, and the cluster has data: recreate it with the password that ${user} has`
+        : { username: user, password: earlier.get(user) || newPassword() }
+    const namespace = system.includes(user) ? manifest.namespace : secretNamespaceOf(manifest, user, settings)
+    const data = await ensureSecret(scope, name, make, namespace)
     if (typeof data === 'string') return data
     if (!data['password']) return `Secret ${name} has no password`
     const login = data['username'] ?? ''
@@ -49,33 +57,81 @@ export async function passwords(
 }
 
 /** What the REST servers of the agents ask of requests that change something. @returns why it is not known, as text */
-export async function agentPassword(scope: Scope): Promise<{ readonly password: string } | string> {
+export async function agentPassword(
+  scope: Scope,
+  applied: AppliedPasswords | null,
+): Promise<Pick<AppliedPasswords, 'agent' | 'router'> | string> {
   const name = agentsSecret(scope.manifest.name)
   const data = await ensureSecret(scope, name, () => ({
     username: AGENT_USER,
-    password: newPassword(),
-    'router-password': newPassword(),
+    password: applied?.agent || newPassword(),
+    'router-password': applied?.router || newPassword(),
   }))
   if (typeof data === 'string') return data
-  return data['password'] ? { password: data['password'] } : `Secret ${name} has no password`
+  return data['password']
+    ? { agent: data['password'], router: data['router-password'] ?? '' }
+    : `Secret ${name} has no password`
 }
 
-/** Reads a Secret of the cluster; creates it where it is missing. @returns what went wrong, as text */
-export async function ensureSecret(scope: Scope, name: string, make: () => SecretData): Promise<SecretData | string> {
+/** On Secrets in another namespace, in place of the cluster's labels: a cluster of the same name there would delete them. */
+export function foreignSecretLabels({
+  namespace,
+  name,
+}: Pick<Manifest, 'namespace' | 'name'>): Readonly<Record<string, string>> {
+  return { 'operator.matriarch/cluster-namespace': namespace, 'operator.matriarch/cluster': name }
+}
+
+/**
+ * Reads a Secret of the cluster; creates it where it is missing.
+ * @param make its data; as text: why it must not be created
+ * @returns what went wrong, as text
+ */
+export async function ensureSecret(
+  scope: Scope,
+  name: string,
+  make: () => SecretData | string,
+  namespace = scope.manifest.namespace,
+): Promise<SecretData | string> {
   const { api, manifest, settings, budget } = scope
-  const reference = secretReference(manifest, name)
-  const found = await api.get(reference, budget)
-  const metadata = { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
-  const outcome =
-    found.kind === 'absent'
-      ? await api.create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData: make() }, budget)
-      : found
-  return outcome.kind === 'done' ? secretData(outcome.object) : troubleOf(reference, outcome)
+  const reference = secretReference({ namespace }, name)
+  const isHere = namespace === manifest.namespace
+  let outcome = await api.get(reference, budget)
+  if (outcome.kind === 'absent') {
+    const stringData = make()
+    if (typeof stringData === 'string') return stringData
+    const metadata = { name, namespace, labels: isHere ? labelsOf(manifest, settings) : foreignSecretLabels(manifest) }
+    outcome = await api.create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData }, budget)
+    if (outcome.kind === 'absent') return `Secret ${name}: the namespace ${namespace} does not exist`
+  }
+  if (outcome.kind !== 'done') return troubleOf(reference, outcome)
+  const trouble = isHere && isOwn(scope, outcome.object) ? await inherit(scope, reference, outcome.object) : null
+  return trouble ?? secretData(outcome.object)
+}
+
+/** A field manager of its own: it removes what is no longer inherited, and never the data. */
+const METADATA_MANAGER = 'matriarch-operator-metadata'
+
+function inherit(
+  { api, manifest, settings, recent, budget }: Scope,
+  reference: Reference,
+  secret: JsonObject,
+): Promise<string | null> {
+  const { labels, ...added } = inheritedMetadata(manifest, settings, 'Secret')
+  const hadSome = listAt(secret, 'metadata', 'managedFields').some((one) => textAt(one, 'manager') === METADATA_MANAGER)
+  if (!hadSome && !labels && Object.keys(added).length === 0) return Promise.resolve(null)
+  const { apiVersion, kind, namespace, name } = reference
+  // With the uid, a Secret that was just deleted is not created empty.
+  const uid = textAt(secret, 'metadata', 'uid')
+  const metadata = { ...added, namespace, name, uid, labels: { ...mapAt(labels), ...labelsOf(manifest, settings) } }
+  return recent.unlessDone(`${manifest.uid} metadata ${name}`, metadata, async () => {
+    const outcome = await api.apply({ apiVersion, kind, metadata }, budget, METADATA_MANAGER)
+    return 'reason' in outcome ? troubleOf(reference, outcome) : null
+  })
 }
 
 /** Other entries stay. @returns what went wrong */
 export async function updateSecret(
-  { api, manifest, budget }: Scope,
+  { api, manifest, budget }: Pick<Scope, 'api' | 'budget'> & { readonly manifest: Pick<Manifest, 'namespace'> },
   name: string,
   data: SecretData,
 ): Promise<string | null> {

@@ -69,6 +69,7 @@ story('a manifest becomes a cluster with its users and databases, where only res
   const owner = "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = 'orders'"
   assert.equal(await orders.ask(leader, owner), 'app')
   assert.equal(await clients('orders').ask('SHOW max_connections'), '200')
+  assert.equal(await clients('orders').ask('SHOW data_checksums'), 'on')
 })
 
 story('a member can change neither its image nor objects of others, and its agent obeys no stranger', async () => {
@@ -169,6 +170,14 @@ story('a password is rotated: the new login acts as the user, and one past its t
   )
 })
 
+story('a deleted Service and a deleted Secret of a system user come back as they were', async () => {
+  const password = await orders.credential('standby', 'password')
+  const objects = ['service/orders-repl', 'secret/standby.orders.credentials.postgresql.acid.zalan.do']
+  await kubectl(place.lab.api, ['delete', '--wait=false', ...objects])
+  await until('both are back', SETTLE_MS, () => kubectl(place.lab.api, ['get', ...objects]))
+  assert.equal(await orders.credential('standby', 'password'), password)
+})
+
 story('what cannot be done is refused on apply, with the name of its field', async () => {
   const refused = [
     [{ volume: { size: '9Gi' } }, /spec.volume.size.*cannot shrink from 10Gi to 9Gi/],
@@ -195,7 +204,10 @@ story('a mistake in the manifest is told, and changes nothing', async () => {
   assert.equal(await told('UpdateFailed'), 'spec.tls names the Secret missing, which is not there')
   await orders.change({ tls: null, sidecars: [{ name: 'No Name', image: 'exporter' }] })
   assert.match(await told('UpdateFailed'), /No Name/)
-  await orders.change({ sidecars: [{ name: 'unrestricted', image: 'exporter' }] })
+  await orders.change({ sidecars: null, tolerations: [{ key: 'db', efect: 'NoSchedule' }] })
+  assert.match(await told('UpdateFailed'), /tolerations\[0\].efect/)
+  const root = { name: 'unrestricted', image: 'exporter', securityContext: { runAsUser: 0 } }
+  await orders.change({ tolerations: null, sidecars: [root] })
   assert.match(await told('UpdateFailed'), /violates PodSecurity/)
   await orders.change({ sidecars: null })
   assert.equal(await orders.settled(), 'orders-0')

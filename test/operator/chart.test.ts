@@ -37,6 +37,10 @@ test('the chart with its defaults makes what install.yaml has', { skip }, () => 
   )
 })
 
+test('a list in the settings reaches the ConfigMap as JSON', { skip }, () => {
+  assert.match(render('image=x', 'settings.sidecars[0].name=logs'), /sidecars: "\[\{\\"name\\":\\"logs\\"\}\]"/)
+})
+
 test('the chart refuses a missing image and a misspelt value', { skip }, () => {
   assert.throws(() => render(), /image is not set/)
   assert.throws(() => render('image=x', 'controllerID=x'), /controllerID/)

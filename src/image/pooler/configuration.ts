@@ -39,6 +39,7 @@ export function poolerConfiguration(
   }
   const [user, certificate] = [text('POOLER_USER'), text('SSL_CERTIFICATE_FILE')]
   const connections = variables.integer('POOLER_MAX_DB_CONNECTIONS', [1, 1_000_000]) ?? 30
+  const authority = variables.word('POOLER_SERVER_CA_FILE')
   const settings = {
     listen_addr: '*',
     listen_port: PORT,
@@ -52,7 +53,8 @@ export function poolerConfiguration(
     client_tls_sslmode: 'require',
     client_tls_cert_file: certificate,
     client_tls_key_file: text('SSL_PRIVATE_KEY_FILE'),
-    server_tls_sslmode: 'require',
+    server_tls_sslmode: authority === null ? 'require' : 'verify-ca',
+    ...(authority === null ? {} : { server_tls_ca_file: authority }),
     pool_mode: text('POOLER_MODE'),
     max_client_conn: 10_000,
     max_db_connections: connections,

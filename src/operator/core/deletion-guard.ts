@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../cluster/json.ts'
-import { textAt, valueAt } from './fields.ts'
+import { mapAt, textAt } from './fields.ts'
 import type { Settings } from './settings.ts'
 
 /**
@@ -12,8 +12,21 @@ export function deletionAwaits(object: JsonObject, settings: Settings): readonly
       ? []
       : [`the annotation ${key} is ${expected}`]
   return [
-    ...(valueAt(object, 'spec', 'deletionProtection') ? ['spec.deletionProtection is false'] : []),
+    ...protections(object).map((key) => `spec.${key} is false`),
     ...annotation(settings.delete_annotation_name_key, textAt(object, 'metadata', 'name')),
     ...annotation(settings.delete_annotation_date_key, textAt(object, 'metadata', 'deletionTimestamp').slice(0, 10)),
   ]
+}
+
+/** Whether a deletion can be held back. Such a cluster needs the finalizer, and Kubernetes must not collect its objects. */
+export function isGuarded(object: JsonObject, settings: Settings): boolean {
+  return (
+    protections(object).length > 0 || settings.delete_annotation_name_key + settings.delete_annotation_date_key !== ''
+  )
+}
+
+/** `deletionProtection`, however it is misspelt: its author relies on it. */
+function protections(object: JsonObject): readonly string[] {
+  const spec = mapAt(object, 'spec')
+  return Object.keys(spec).filter((key) => /^(enable)?del\w*prot/i.test(key) && spec[key])
 }

@@ -1,7 +1,8 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import { preparedRoles } from './databases/prepared.ts'
 import { textAt } from './fields.ts'
 import type { Manifest } from './manifest/manifest.ts'
-import type { Settings } from './settings.ts'
+import { listOf, type Settings } from './settings.ts'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -10,9 +11,9 @@ export function labelsOf({ name }: Pick<Manifest, 'name'>, settings: Settings): 
   return { ...settings.cluster_labels, [settings.cluster_name_label]: name }
 }
 
-/** Those of the manifest that the settings hand on to pods and Services. They are in no selector. */
+/** Those of the manifest that the settings hand on to its objects. They are in no selector. */
 export function inherited(manifest: Manifest, settings: Settings, kind: 'labels' | 'annotations'): Labels {
-  const keys = settings[`inherited_${kind}`].split(/\s*,\s*/)
+  const keys = listOf(settings[`inherited_${kind}`])
   return Object.fromEntries(Object.entries(manifest[kind]).filter(([key]) => keys.includes(key)))
 }
 
@@ -34,6 +35,18 @@ export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, setting
   }
   return settings.secret_name_template.replace(/\{(\w+)\}/g, (whole, key: string) => values[key] ?? whole)
 }
+
+/** The namespace of a user's Secret. With `enable_cross_namespace_secret`, that of `shop.app` is in `shop`. */
+export function secretNamespaceOf({ namespace, spec }: Manifest, user: string, settings: Settings): string {
+  if (!settings.enable_cross_namespace_secret) return namespace
+  if (spec.users.has(user)) return (!spec.grants.has(user) && /^([-a-z0-9]+)\./.exec(user)?.[1]) || namespace
+  const database = spec.prepared.find((one) => preparedRoles(one).some(({ name }) => name === user))
+  return database?.secretNamespace ?? namespace
+}
+
+export const EXPORTER_USER = 'postgres_exporter'
+/** The system passwords that the servers and pods have. */
+export const appliedSecret = (name: string): string => `${name}.applied`
 
 /** In `spec.podAnnotations`: a new value replaces the pods of the members. */
 export const RESTARTED_AT = 'kubectl.kubernetes.io/restartedAt'

@@ -29,3 +29,14 @@ test('durations are read as Kubernetes writes them', () => {
     null,
   ])
 })
+
+test('a protective setting that is misspelt or unreadable is refused, not replaced by its default', () => {
+  for (const document of [
+    { enable_persistent_volume_claim_deletion: 'flase' },
+    { enable_persistent_volume_claims_deletion: 'false' },
+    { persistent_volume_claim_retention_policy: 'when_scaled:retian' },
+    { maintenance_windows: 'nightly' },
+  ])
+    assert.match(parseSettings(document).refusals.join(), new RegExp(`^${Object.keys(document).join()} is `))
+  assert.deepEqual(parseSettings({ pod_deletion_wait_timeout: '10m', role_deletion_suffix: '_x' }).refusals, [])
+})

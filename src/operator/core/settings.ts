@@ -1,6 +1,7 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { parseBool, parseInteger, shortForm } from '../../cluster/values.ts'
 import { type FieldProblem, plainText } from './manifest/reader.ts'
+import { WINDOW } from './manifest/windows.ts'
 
 /** How the operator treats all clusters: an `OperatorConfiguration`, or a ConfigMap with the same keys (spec appliance-and-operator.md 3.15). */
 export type Settings = {
@@ -10,8 +11,12 @@ export type Settings = {
       ? number
       : (typeof DEFAULTS)[Key] extends string
         ? string
-        : Readonly<Record<string, string>>
+        : (typeof DEFAULTS)[Key] extends readonly JsonObject[]
+          ? readonly JsonObject[]
+          : Readonly<Record<string, string>>
 }
+
+const NO_OBJECTS: readonly JsonObject[] = []
 
 const DEFAULTS = {
   docker_image: '',
@@ -74,6 +79,67 @@ const DEFAULTS = {
   default_memory_request: '',
   default_cpu_limit: '',
   default_memory_limit: '',
+  connection_pooler_default_cpu_request: '',
+  connection_pooler_default_memory_request: '',
+  connection_pooler_default_cpu_limit: '',
+  connection_pooler_default_memory_limit: '',
+  pod_antiaffinity_preferred_during_scheduling: true,
+  node_readiness_label: {},
+  node_readiness_label_merge: 'OR',
+  toleration: {},
+  drain_taints: 'karpenter.sh/disrupted,karpenter.sh/disruption,ToBeDeletedByClusterAutoscaler',
+  maintenance_windows: '',
+  persistent_volume_claim_retention_policy: {},
+  enable_owner_references: false,
+  enable_lazy_spilo_upgrade: false,
+  enable_team_id_clustername_prefix: false,
+  downscaler_annotations: '',
+  ignored_annotations: '',
+  db_hosted_zone: '',
+  master_dns_name_format: '{cluster}.{namespace}.{hostedzone}',
+  replica_dns_name_format: '{cluster}-repl.{namespace}.{hostedzone}',
+  enable_sidecars: true,
+  enable_init_containers: true,
+  sidecars: NO_OBJECTS,
+  additional_pod_capabilities: '',
+  pod_service_account_definition: NO_OBJECTS,
+  irsa_role_arn: '',
+  kube_iam_role: '',
+  gcp_credentials: '',
+  wal_az_storage_account: '',
+  additional_secret_mount: '',
+  additional_secret_mount_path: '/meta/credentials',
+  enable_cross_namespace_secret: false,
+  additional_owner_roles: '',
+  protected_role_names: '',
+  infrastructure_roles_secret_name: '',
+  infrastructure_roles_secrets: NO_OBJECTS,
+  logical_backup_docker_image: '',
+  logical_backup_schedule: '30 00 * * *',
+  logical_backup_job_prefix: 'logical-backup-',
+  logical_backup_provider: 's3',
+  logical_backup_s3_bucket: '',
+  logical_backup_s3_bucket_prefix: 'spilo',
+  logical_backup_s3_region: '',
+  logical_backup_s3_endpoint: '',
+  logical_backup_s3_sse: '',
+  logical_backup_s3_retention_time: '',
+  logical_backup_s3_access_key_id: '',
+  logical_backup_s3_secret_access_key: '',
+  logical_backup_google_application_credentials: '',
+  logical_backup_azure_storage_account_name: '',
+  logical_backup_azure_storage_container: '',
+  logical_backup_azure_storage_account_key: '',
+  logical_backup_cronjob_environment_secret: '',
+  logical_backup_cpu_request: '',
+  logical_backup_memory_request: '',
+  logical_backup_cpu_limit: '',
+  logical_backup_memory_limit: '',
+  postgres_exporter_image: '',
+  enable_network_policy: false,
+  network_policy_namespaces: '',
+  operator_namespace: '',
+  debug_logging: false,
   resync_period: '30m',
   repair_period: '5m',
   workers: 8,
@@ -100,7 +166,19 @@ const GROUPS = [
   'debug',
   'patroni',
   'major_version_upgrade',
+  'logical_backup',
+  'teams_api',
+  'logging_rest_api',
 ]
+
+/** Settings that guard data or limit the authors of manifests. Falling back to a default, or ignoring a misspelt key, could delete a volume. */
+const PROTECTIVE =
+  /delet(?!ion_(wait_timeout|suffix))|protect|retention_pol|finalizer|disruption|maintenance_win|^enable_(sidecars|init_containers|database_access|network_policy|team_id_\w+)$|^(min|max)_instances$/
+
+/** The entries of a setting that is a list. */
+export function listOf(setting: string): readonly string[] {
+  return setting.split(/\s*,\s*/).filter(Boolean)
+}
 
 export interface SettingsOutcome {
   readonly settings: Settings
@@ -108,10 +186,17 @@ export interface SettingsOutcome {
   readonly problems: readonly FieldProblem[]
   /** Keys that others know and we do not. */
   readonly unknown: readonly string[]
+  /** Protective settings that cannot be honoured: the operator must not start. */
+  readonly refusals: readonly string[]
 }
 
-/** @param document the section `configuration` of the object, or the data of the ConfigMap */
-export function parseSettings(document: JsonObject): SettingsOutcome {
+type TextParser = (text: string) => Json | undefined
+
+/**
+ * @param document the section `configuration` of the object, or the data of the ConfigMap
+ * @param parse reads a map or list that is written as text
+ */
+export function parseSettings(document: JsonObject, parse: TextParser = parseJson): SettingsOutcome {
   const grouped = GROUPS.flatMap((group) => {
     const part = document[group]
     return isObject(part) ? Object.entries(part) : []
@@ -122,29 +207,63 @@ export function parseSettings(document: JsonObject): SettingsOutcome {
     const given = flat.get(key)
     flat.delete(key)
     if (given === undefined || given === null || given === '') return [key, value] as const
-    const understood = like(value, given, key)
-    if (typeof understood === 'object' && 'expected' in understood) {
-      problems.push({ key, message: `is ${shortForm(given)}: expected ${understood.expected}` })
+    const structure = typeof given === 'string' && /^\s*[[{]|\n/.test(given) ? parse(given) : undefined
+    const isStructured = Array.isArray(structure) || (isObject(structure) && typeof value === 'object')
+    const understood = like(value, isStructured ? (structure ?? given) : given, key)
+    if (understood instanceof Expected) {
+      problems.push({ key, message: `is ${shortForm(given)}: expected ${understood.form}` })
       return [key, value] as const
     }
     return [key, understood] as const
   })
-  return { settings: Object.fromEntries(read) as unknown as Settings, problems, unknown: [...flat.keys()] }
+  const unknown = [...flat.keys()]
+  const refusals = [
+    ...problems.filter(({ key }) => PROTECTIVE.test(key)).map(({ key, message }) => `${key} ${message}`),
+    ...unknown
+      .filter((key) => PROTECTIVE.test(key))
+      .map((key) => `${key} is unknown: check its spelling, or remove it`),
+  ]
+  return { settings: Object.fromEntries(read) as unknown as Settings, problems, unknown, refusals }
 }
 
-type Value = string | number | boolean | Readonly<Record<string, string>>
+type Value = Settings[keyof Settings]
+
+class Expected {
+  readonly form: string
+
+  constructor(form: string) {
+    this.form = form
+  }
+}
 
 /** The value in the form of the default one. */
-function like(value: Value, given: Json, key: string): Value | { readonly expected: string } {
-  if (typeof value === 'boolean') return parseBool(given) ?? { expected: 'true or false' }
-  if (typeof value === 'number') return parseInteger(given) ?? { expected: 'a whole number' }
+function like(value: Value, given: Json, key: string): Value | Expected {
+  if (typeof value === 'boolean') return parseBool(given) ?? new Expected('true or false')
+  if (typeof value === 'number') return parseInteger(given) ?? new Expected('a whole number')
+  if (Array.isArray(value)) {
+    const items: readonly (Json | undefined)[] = Array.isArray(given) ? given : [isObject(given) ? given : mapOf(given)]
+    return items.every(isObject) ? items : new Expected('a map, or a list of maps')
+  }
+  if (key === 'persistent_volume_claim_retention_policy') return retentionPolicy(given)
   if (typeof value === 'object')
-    return mapOf(given) ?? { expected: 'a map, or a text such as application:spilo,team:a' }
-  if (Array.isArray(given) && key.startsWith('inherited_')) return given.map(plainText).join(',')
-  if (typeof given === 'object') return { expected: 'a text' }
-  const text = plainText(given)
+    return mapOf(given) ?? new Expected('a map, or a text such as application:spilo,team:a')
+  if (typeof given === 'object' && !(Array.isArray(given) && LISTS.test(key))) return new Expected('a text')
+  const text = Array.isArray(given) ? given.map(plainText).join(',') : plainText(given)
+  if (key === 'maintenance_windows' && !listOf(text).every((window) => WINDOW.test(window)))
+    return new Expected('windows such as 01:00-06:00,Sat:22:00-04:00')
+  if (key === 'node_readiness_label_merge' && text !== 'AND' && text !== 'OR') return new Expected('AND or OR')
   const isDuration = durationMs(value) !== null && !key.includes('name')
-  return isDuration && durationMs(text) === null ? { expected: 'a duration such as 5m' } : text
+  return isDuration && durationMs(text) === null ? new Expected('a duration such as 5m') : text
+}
+
+const LISTS = /_(labels|annotations|taints|windows|capabilities|roles|names|namespaces)$/
+
+function retentionPolicy(given: Json): Value | Expected {
+  const policy = mapOf(given)
+  const isKnown = (entry: readonly string[]): boolean => /^when_(deleted|scaled):(retain|delete)$/.test(entry.join(':'))
+  return policy && Object.entries(policy).every(isKnown)
+    ? policy
+    : new Expected('when_deleted and when_scaled, each retain or delete')
 }
 
 function mapOf(given: Json): Readonly<Record<string, string>> | undefined {

@@ -39,7 +39,7 @@ export async function prepareOrigin(
   const cluster = { scope, manifest, settings }
   try {
     const isNew = system === ''
-    if (isNew && standby) await sharePasswords(cluster, standby.host)
+    if (isNew && standby?.host) await sharePasswords(cluster, standby.host)
     const before = await readData(scope, 'Secret', name)
     if (!isNew || !clone) {
       if ('CLONE_METHOD' in before)

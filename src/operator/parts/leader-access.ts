@@ -52,6 +52,19 @@ export async function inDatabase<T>(
   }
 }
 
+const SESSION = [
+  'search_path=pg_catalog',
+  'role=none',
+  'default_transaction_read_only=off',
+  'default_transaction_isolation=read\\ committed',
+  'synchronous_commit=local',
+  'local_preload_libraries=',
+  'statement_timeout=0',
+  'lock_timeout=0',
+]
+  .map((setting) => `-c ${setting}`)
+  .join(' ')
+
 const NO_TLS = 'The server does not support SSL connections'
 
 /** Without a certificate to expect, the connection is encrypted where the server can. */
@@ -62,8 +75,7 @@ async function connect({ login, expected, signal }: Access, database: string): P
       ssl,
       database,
       // The owner of a database can set defaults for it: they must not steer a superuser.
-      options:
-        '-c search_path=pg_catalog -c role=none -c default_transaction_read_only=off -c synchronous_commit=local',
+      options: SESSION,
       connectionTimeoutMillis: CONNECT_MS,
       query_timeout: STATEMENT_MS,
     })

@@ -3,7 +3,10 @@ import { type Reference, referenceOf, troubleOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
 import { certificateSecret } from '../core/names.ts'
 import { changeableNames } from '../core/objects/access.ts'
-import type { Look } from './look.ts'
+import { withInheritance } from '../core/objects/metadata.ts'
+import type { Look, LookByName } from './look.ts'
+
+const FORBIDDEN = 403
 
 type Scope = Pick<Look, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
 
@@ -14,12 +17,15 @@ type Scope = Pick<Look, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
 export async function applyObjects(scope: Scope, objects: readonly JsonObject[]): Promise<readonly string[]> {
   const { api, recent, budget } = scope
   const failures: string[] = []
-  for (const object of objects) {
+  for (const bare of objects) {
+    const object = isOwn(scope, bare) ? withInheritance(bare, scope.manifest, scope.settings) : bare
     const reference = referenceOf(object)
     const failure = await recent.unlessDone(keyOf(scope, reference), object, async () => {
       const obstacle = isOwn(scope, object) ? await obstacleAt(scope, reference) : null
       if (obstacle !== null) return obstacle
       const outcome = await api.apply(object, budget)
+      if (outcome.kind === 'absent')
+        return `${reference.kind} ${reference.name}: Kubernetes has no such kind; install its CRD`
       return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
     })
     if (failure !== null) failures.push(failure)
@@ -33,6 +39,8 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
   const failures = references.map((reference) =>
     recent.unlessDone(keyOf(scope, reference), null, async () => {
       const found = await api.get(reference, budget)
+      // An installation without RBAC for an optional kind has made no such object.
+      if (found.kind === 'refused' && found.status === FORBIDDEN) return null
       const outcome = found.kind === 'done' && isOwn(scope, found.object) ? await api.delete(reference, budget) : found
       return 'reason' in outcome ? troubleOf(reference, outcome) : null
     }),
@@ -66,7 +74,10 @@ async function obstacleAt(scope: Scope, reference: Reference): Promise<string | 
   return found.kind === 'done' && !isOwn(scope, found.object) ? foreign(scope, reference) : null
 }
 
-export function isOwn({ manifest, settings }: Pick<Look, 'manifest' | 'settings'>, object: JsonObject): boolean {
+export function isOwn(
+  { manifest, settings }: Pick<LookByName, 'manifest'> & Pick<Look, 'settings'>,
+  object: JsonObject,
+): boolean {
   return textAt(object, 'metadata', 'labels', settings.cluster_name_label) === manifest.name
 }
 
@@ -78,6 +89,11 @@ export function foreign(
   return `${kind} ${name} exists and is not part of this cluster: it lacks the label ${settings.cluster_name_label}=${manifest.name}`
 }
 
-function keyOf({ manifest }: Scope, { kind, name }: Reference): string {
-  return `${manifest.uid} ${kind} ${name}`
+function keyOf({ manifest }: Scope, reference: Reference): string {
+  return workKey(manifest.uid, reference)
+}
+
+/** Under which `RecentWork` remembers an object of the cluster with this uid. */
+export function workKey(uid: string, { kind, name }: Pick<Reference, 'kind' | 'name'>): string {
+  return `${uid} ${kind} ${name}`
 }

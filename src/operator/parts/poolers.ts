@@ -11,7 +11,7 @@ export interface KeptPoolers {
 }
 
 /** Makes the poolers that the manifest wants, and removes the others. */
-export async function keepPoolers(scope: Omit<Look, 'clock' | 'log'>): Promise<KeptPoolers> {
+export async function keepPoolers(scope: Omit<Look, 'clock' | 'log'>, passwordChanges: number): Promise<KeptPoolers> {
   const { api, manifest, settings, budget } = scope
   const { pooler } = manifest.spec
   const poolers: PoolerState[] = []
@@ -24,7 +24,7 @@ export async function keepPoolers(scope: Omit<Look, 'clock' | 'log'>): Promise<K
     }
     const found = await api.get(references.deployment, budget)
     const before = found.kind === 'done' ? found.object : undefined
-    failures.push(...(await applyObjects(scope, poolerObjects(manifest, settings, role, before))))
+    failures.push(...(await applyObjects(scope, poolerObjects(manifest, settings, role, before, passwordChanges))))
     const ready = valueAt(before, 'status', 'readyReplicas')
     poolers.push({ name: poolerName(manifest.name, role), readyInstances: typeof ready === 'number' ? ready : 0 })
   }

@@ -14,6 +14,11 @@ export class RecentWork {
     this.#clock = clock
   }
 
+  /** The next run under this key is not skipped. */
+  forget(key: string): void {
+    this.#done.delete(key)
+  }
+
   /** Does the work, unless its last run under this key had the same input and succeeded within a minute. @returns what went wrong */
   async unlessDone(key: string, input: unknown, work: () => Promise<string | null>): Promise<string | null> {
     for (const [old, { at }] of this.#done) {

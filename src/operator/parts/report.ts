@@ -1,11 +1,15 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { JsonObject } from '../../cluster/json.ts'
+import { budgetOf } from '../../ports/clock.ts'
 import { type Reference, referenceOf } from '../api.ts'
 import { type ClusterEvent, eventObject, statusEvents } from '../core/events.ts'
 import { mapAt, textAt } from '../core/fields.ts'
 import type { Look } from './look.ts'
 
 type Scope = Pick<Look, 'api' | 'clock' | 'log' | 'budget'>
+
+/** Of its own: the step whose failure is reported may have used up the time of the reconcile. */
+const WRITE_MS = 15_000
 
 /** Tells the users of one cluster what goes on: in the status of its object, in events, and in the log. */
 export class Report {
@@ -19,6 +23,11 @@ export class Report {
     this.#status = mapAt(object, 'status')
   }
 
+  /** As it was last read or written. */
+  get status(): JsonObject {
+    return this.#status
+  }
+
   /**
    * Writes the status if it has changed. Fields that it does not name stay.
    * @param step what the operator is about to do; told once, however often it is tried
@@ -27,7 +36,8 @@ export class Report {
     make: (previous: JsonObject, nowIso: string) => JsonObject,
     step: ClusterEvent | null = null,
   ): Promise<void> {
-    const { api, clock, log, budget } = this.#scope
+    const { api, clock, log } = this.#scope
+    const budget = budgetOf(clock, WRITE_MS, this.#scope.budget.signal)
     const { namespace, name } = this.#about
     const nowIso = new Date(clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
     const previous = this.#status

@@ -1,6 +1,6 @@
 import { usersOf } from '../core/databases/roles.ts'
 import { rotationOf, rotationWay } from '../core/databases/rotation.ts'
-import { secretOf } from '../core/names.ts'
+import { secretNamespaceOf, secretOf } from '../core/names.ts'
 import { newPassword, secretData, secretReference, updateSecret } from '../secrets.ts'
 import type { Look } from './look.ts'
 
@@ -16,11 +16,12 @@ export async function rotatePasswords(look: Omit<Look, 'recent'>): Promise<boole
     const way = rotationWay(user, spec, settings)
     if (way === 'never') continue
     const name = secretOf(manifest, user, settings)
-    const found = await api.get(secretReference(manifest, name), budget)
+    const namespace = secretNamespaceOf(manifest, user, settings)
+    const found = await api.get(secretReference({ namespace }, name), budget)
     const change =
       found.kind === 'done' && rotationOf({ user, way, secret: secretData(found.object) }, settings, clock.wallMs())
     if (!change) continue
-    const trouble = await updateSecret(look, name, {
+    const trouble = await updateSecret({ api, budget, manifest: { namespace } }, name, {
       ...change,
       ...(change.username ? { password: newPassword() } : {}),
     })

@@ -6,13 +6,16 @@ import { stepEvent } from '../core/events.ts'
 import { mapAt } from '../core/fields.ts'
 import { FieldReader } from '../core/manifest/reader.ts'
 import { isInWindow, readWindows } from '../core/manifest/windows.ts'
-import { agentsSecret, labelsOf } from '../core/names.ts'
+import { agentsSecret, appliedSecret, labelsOf } from '../core/names.ts'
+import { leaderBudget } from '../core/objects/budgets.ts'
+import { listOf } from '../core/settings.ts'
 import { membersStatus } from '../core/status.ts'
-import { drainStep, type RolloutStep } from '../core/steps/rollout.ts'
+import { drainStep, isEvictable, type RolloutStep } from '../core/steps/rollout.ts'
 import { mayGoOn } from '../core/upgrade/verdict.ts'
 import { type Observation, observe } from '../observation.ts'
 import { secretData, secretReference } from '../secrets.ts'
 import type { Look } from './look.ts'
+import { isOwn } from './objects.ts'
 import type { Report } from './report.ts'
 import { answerSwitchover } from './requested-switchover.ts'
 import { perform } from './step.ts'
@@ -31,15 +34,33 @@ export async function serveRunningMembers(
   const annotations = new FieldReader(mapAt(object, 'metadata'), 'metadata').textMap('annotations') ?? {}
   const manifest = { namespace, name, annotations }
   const secret = await api.get(secretReference(manifest, agentsSecret(name)), budget)
-  if (secret.kind !== 'done') return secret.kind === 'absent'
+  // The Secret may have been deleted, and cannot be restored while the manifest is invalid.
+  const source =
+    secret.kind === 'absent' ? await api.get(secretReference(manifest, appliedSecret(name)), budget) : secret
+  if (source.kind !== 'done') return source.kind === 'absent'
   const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget)
   if (typeof pods === 'string') return false
   if (pods.items.length === 0) return true
-  const { password = '' } = secretData(secret.object)
-  const seen = await observe({ api, manifest, budget }, { pods: pods.items, revision: null, password })
+  const { agent = '', password = agent } = secretData(source.object)
+  const seen = await observe({ api, manifest, settings, budget }, { pods: pods.items, revisions: null, password })
   if (await answerSwitchover(api, manifest, seen, budget)) return false
-  const windows = settings.enable_maintenance_windows ? readWindows(new FieldReader(mapAt(object, 'spec'), 'spec')) : []
-  const step = stepOf(seen, isInWindow(windows, clock.wallMs()))
+  const windows = settings.enable_maintenance_windows
+    ? readWindows(new FieldReader(mapAt(object, 'spec'), 'spec'), listOf(settings.maintenance_windows))
+    : []
+  const isDue = isInWindow(windows, clock.wallMs())
+  const step = stepOf(seen, isDue)
+  if (seen.pods.length === 1 && settings.enable_pod_disruption_budget) {
+    const minAvailable = isEvictable({ ...seen, isInWindow: isDue }) ? 0 : 1
+    const reference = {
+      apiVersion: 'policy/v1',
+      kind: 'PodDisruptionBudget',
+      namespace,
+      name: leaderBudget(name, settings),
+    }
+    const found = await api.get(reference, budget)
+    const isOurs = found.kind === 'done' && isOwn({ manifest, settings }, found.object)
+    if (isOurs) await api.merge(reference, { spec: { minAvailable } }, budget)
+  }
   await report.tell(
     (previous, now) => membersStatus({ ...seen, step }, seen.pods.length, previous, now),
     stepEvent(step),

@@ -1,10 +1,13 @@
+import { createHash } from 'node:crypto'
 import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { DATA_MOUNT } from '../core/manifest/manifest.ts'
 import { podCount } from '../core/names.ts'
+import { withInheritance } from '../core/objects/metadata.ts'
 import { applianceConfiguration } from '../core/objects/pod-environment.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
+import { IMAGE_REVISIONS, sameButForImages, withoutImages } from '../core/steps/lazy-image.ts'
 import type { Look } from './look.ts'
 import { foreign, isOwn } from './objects.ts'
 
@@ -14,6 +17,8 @@ export interface StatefulSetState {
   readonly replicas: number
   /** Of the template: pods with another one are outdated. `null`: Kubernetes has not looked at it yet. */
   readonly revision: string | null
+  /** Of pods that differ from the template only by images. */
+  readonly olderImages?: readonly string[]
 }
 
 const UNPROCESSABLE = 422
@@ -27,7 +32,7 @@ const UNPROCESSABLE = 422
 export async function keepStatefulSet(
   scope: Scope,
   pods: readonly JsonObject[],
-  size: number,
+  { size, passwordChanges }: { readonly size: number; readonly passwordChanges: number },
 ): Promise<StatefulSetState | string> {
   const { api, log, manifest, settings, budget } = scope
   const reference = statefulSetOf(manifest)
@@ -38,10 +43,18 @@ export async function keepStatefulSet(
   const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
   if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return { replicas, revision: null }
   const template = before ? mapAt(before, 'spec', 'template') : pods[0]
-  const wanted = statefulSet(manifest, settings, {
+  const bare = statefulSet(manifest, settings, {
     replicas,
     firstConfiguration: firstConfiguration(template, applianceConfiguration(manifest, settings)),
+    before: template,
+    passwordChanges,
   })
+  const digest = createHash('sha256')
+    .update(JSON.stringify(withoutImages(mapAt(bare, 'spec', 'template'))))
+    .digest('hex')
+  const olderImages = sameButForImages(before, digest, pods)
+  const annotations = { [IMAGE_REVISIONS]: JSON.stringify({ digest, revisions: olderImages }) }
+  const wanted = withInheritance({ ...bare, metadata: { ...mapAt(bare, 'metadata'), annotations } }, manifest, settings)
   const folder = manifest.spec.volume.subPath ?? ''
   if (template && dataFolder(template) !== folder)
     return `spec.volume.subPath is "${folder}": expected "${dataFolder(template)}", where the data of the members are`
@@ -53,14 +66,14 @@ export async function keepStatefulSet(
     // Either a field can only be set at the beginning, or the template is wrong. Then the old object has to stay.
     const rehearsal = await api.rehearse(wanted, budget)
     if (rehearsal.kind !== 'done') return troubleOf(reference, rehearsal)
-    log.info(`StatefulSet ${manifest.name} is made anew, its pods stay: ${applied.reason}`)
+    log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
     const deleted = await api.delete(reference, budget, { orphan: true })
     return 'reason' in deleted ? troubleOf(reference, deleted) : { replicas, revision: null }
   }
   if (applied.kind !== 'done') return troubleOf(reference, applied)
   const { object } = applied
   const isSeen = valueAt(object, 'status', 'observedGeneration') === valueAt(object, 'metadata', 'generation')
-  return { replicas, revision: isSeen ? textAt(object, 'status', 'updateRevision') : null }
+  return { replicas, revision: isSeen ? textAt(object, 'status', 'updateRevision') : null, olderImages }
 }
 
 /** Kubernetes checks much of a template only when it makes a pod of it. By then the old pod is gone. */
@@ -68,7 +81,7 @@ async function whyNoPod({ api, budget }: Scope, pod: JsonObject): Promise<string
   const outcome = await api.rehearse(pod, budget)
   // A replacement takes the share of the pod before it. The API has no code for this refusal.
   if (!('reason' in outcome) || outcome.reason.includes('exceeded quota')) return null
-  return `Kubernetes would not make the pods: ${outcome.reason}`
+  return `Kubernetes would not create the pods: ${outcome.reason}`
 }
 
 /** Within the volume. */

@@ -4,11 +4,12 @@ import type { Observation } from '../observation.ts'
 import { type LookByName, messageOf } from './look.ts'
 import { statefulSetOf } from './stateful-set.ts'
 
-/** Carries out one step for the members. @returns what went wrong */
+/** Carries out one step for the members. @param onRestart called if PostgreSQL was really restarted @returns what went wrong */
 export async function perform(
   { api, manifest, budget }: LookByName,
   step: RolloutStep,
   { agents }: Pick<Observation, 'agents'>,
+  onRestart: () => void = () => {},
 ): Promise<string | null> {
   const { signal } = budget
   switch (step.kind) {
@@ -30,8 +31,9 @@ export async function perform(
         const agent = agents.get(step.member)
         // The store may be a moment behind what the member itself knows.
         const status = await agent?.status({ signal })
-        if (status?.pending_restart && status.state === 'running')
-          await agent?.restart({ restart_pending: true }, { signal })
+        if (!status?.pending_restart || status.state !== 'running') return
+        await agent?.restart({ restart_pending: true }, { signal })
+        onRestart()
       })
     case 'switchover':
       return attempt('switchover', async () => {

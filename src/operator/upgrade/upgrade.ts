@@ -128,7 +128,7 @@ function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | nu
     return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
   if (seen.isPaused) return 'the cluster is paused'
   if (isTruthy(store.configuration['synchronous_mode_strict']))
-    return 'each commit would wait until a replica is copied anew. Set spec.patroni.synchronous_mode_strict to false for the upgrade'
+    return 'each commit would wait until a replica is reinitialized. Set spec.patroni.synchronous_mode_strict to false for the upgrade'
   return null
 }
 

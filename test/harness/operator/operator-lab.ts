@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { chmodSync, mkdtempSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -22,27 +22,32 @@ export interface OperatorLab {
 }
 
 /** Three nodes whose pods get our image. @param extend adds to it */
-export async function startImageLab(extend = (image: Image): Image => image): Promise<OperatorLab> {
+export async function startImageLab(extend = (image: Image, _name: string): Image => image): Promise<OperatorLab> {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
   chmodSync(folder, 0o755)
   const programs = stagePrograms(process.cwd(), join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 })
   const nodes = ['node1', 'node2', 'node3']
   const lab = await KubernetesLab.start({
     nodes,
-    images: () => extend(memberImage(programs)),
+    images: (name) => extend(memberImage(programs), name),
     etcd: programs.etcd,
   })
   const close = (): Promise<void> => lab.close().then(() => removeTree(folder))
   return { lab, programs, major: programs.postgresBin.split('/').at(-2) ?? '', close }
 }
 
-/** The same with the operator, as `examples/operator` installs it. */
-export async function startOperatorLab(): Promise<OperatorLab> {
-  const started = await startImageLab()
+/** The same with the operator, as `examples/operator` installs it. @param settings more entries of its ConfigMap */
+export async function startOperatorLab(
+  settings: Readonly<Record<string, string>> = {},
+  extend?: (image: Image, name: string) => Image,
+): Promise<OperatorLab> {
+  const entries = Object.entries(settings).map(([key, value]) => `  ${key}: ${JSON.stringify(value)}\n`)
+  const objects = readFileSync('examples/operator/operator.yaml', 'utf8').replace(/^data:\n/m, `$&${entries.join('')}`)
+  const started = await startImageLab(extend)
   const { lab, close } = started
   try {
     await defineKinds(lab.api)
-    await kubectl(lab.api, ['apply', '--validate=false', '-f', 'examples/operator/operator.yaml'])
+    await kubectl(lab.api, ['apply', '--validate=false', '-f', '-'], objects)
   } catch (error) {
     await close()
     throw error

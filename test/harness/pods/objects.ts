@@ -59,6 +59,7 @@ export interface Probe {
 }
 
 export interface ContainerSpec {
+  readonly terminationMessagePolicy?: string
   readonly name: string
   readonly image: string
   readonly command?: readonly string[]

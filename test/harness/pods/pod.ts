@@ -1,4 +1,4 @@
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Host } from '../host.ts'
 import type { Kubernetes } from '../kubernetes.ts'
@@ -190,6 +190,7 @@ export class Pod {
         started: isUp,
         restartCount: running?.restarts ?? 0,
         state: isUp ? { running: { startedAt: running.since } } : { waiting: { reason } },
+        lastState: running && !isUp ? this.#lastState(spec) : {},
       }
     })
     const isReady = statuses.every(({ ready }) => ready)
@@ -220,6 +221,12 @@ export class Pod {
     const body = { metadata: { uid: metadata.uid }, status }
     if ((await this.#with.api.ask('PATCH', `${pathOf('pods', metadata)}/status`, body))?.status === 200)
       this.#reported = text
+  }
+
+  /** Under `FallbackToLogsOnError` a kubelet reports the end of the log. */
+  #lastState({ name, terminationMessagePolicy: policy }: ContainerSpec): object {
+    const message = policy === 'FallbackToLogsOnError' ? readFileSync(this.#logFile(name), 'utf8').slice(-2048) : ''
+    return { terminated: { exitCode: 1, message } }
   }
 
   async #end(graceMs: number): Promise<void> {

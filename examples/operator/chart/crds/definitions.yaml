@@ -21,6 +21,9 @@ spec:
       storage: true
       subresources:
         status: {}
+        scale:
+          specReplicasPath: .spec.numberOfInstances
+          statusReplicasPath: .status.readyInstances
       additionalPrinterColumns:
         - name: Status
           type: string
@@ -307,6 +310,30 @@ spec:
                     type: string
                 deletionProtection:
                   type: boolean
+                verifyServerCertificates:
+                  type: boolean
+                enableLogicalBackup:
+                  type: boolean
+                logicalBackupSchedule:
+                  type: string
+                logicalBackupRetention:
+                  type: string
+                monitoring:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    exporter:
+                      type: boolean
+                    exporterImage:
+                      type: string
+                    podMonitor:
+                      type: boolean
+                    podMonitorLabels:
+                      type: object
+                      additionalProperties:
+                        type: string
+                    logToStdout:
+                      type: boolean
               required:
                 - numberOfInstances
                 - postgresql

@@ -45,6 +45,16 @@ ClusterRole:
     resources:
       - services
       - secrets
+    verbs:
+      - get
+      - list
+      - watch
+      - create
+      - patch
+      - delete
+  - apiGroups:
+      - ""
+    resources:
       - serviceaccounts
     verbs:
       - get
@@ -69,6 +79,7 @@ ClusterRole:
     verbs:
       - get
       - list
+      - watch
       - create
       - patch
       - delete
@@ -79,6 +90,35 @@ ClusterRole:
     verbs:
       - get
       - list
+      - watch
+      - create
+      - patch
+      - delete
+  - apiGroups:
+      - batch
+    resources:
+      - cronjobs
+    verbs:
+      - get
+      - list
+      - create
+      - patch
+      - delete
+  - apiGroups:
+      - networking.k8s.io
+    resources:
+      - networkpolicies
+    verbs:
+      - get
+      - create
+      - patch
+      - delete
+  - apiGroups:
+      - monitoring.coreos.com
+    resources:
+      - podmonitors
+    verbs:
+      - get
       - create
       - patch
       - delete

@@ -8,7 +8,8 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
 data:
   {{- range $key, $value := $settings }}
-  {{ $key }}: {{ $value | quote }}
+  {{- $isStructured := or (kindIs "map" $value) (kindIs "slice" $value) }}
+  {{ $key }}: {{ ternary (toJson $value) (toString $value) $isStructured | quote }}
   {{- end }}
 ---
 apiVersion: apps/v1

@@ -6,6 +6,8 @@ export interface PreparedDatabase {
   /** Each role has a user that can log in. */
   readonly hasUsers: boolean
   readonly schemas: readonly { readonly name: string; readonly hasRoles: boolean; readonly hasUsers: boolean }[]
+  /** Where the Secrets of its users are; `null`: with the cluster. */
+  readonly secretNamespace: string | null
   /** Schema by extension. */
   readonly extensions: Readonly<Record<string, string>>
 }
@@ -34,6 +36,7 @@ export function readPreparedDatabases(spec: FieldReader, cluster: string): reado
         hasRoles: schema.flag('defaultRoles') ?? true,
         hasUsers: schema.flag('defaultUsers') ?? false,
       })),
+      secretNamespace: fields.text('secretNamespace', /^[-a-z0-9]{0,63}$/, 'the name of a namespace') || null,
       extensions: fields.textMap('extensions') ?? {},
     }
     for (const [extension, schema] of Object.entries(database.extensions)) {

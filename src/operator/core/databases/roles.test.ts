@@ -5,7 +5,12 @@ import { roleSteps, type ServerFacts } from './roles.ts'
 
 const manifest = (users: Record<string, readonly RoleFlag[]>, databases: Record<string, string> = {}) =>
   ({
-    spec: { prepared: [], users: new Map(Object.entries(users)), databases: new Map(Object.entries(databases)) },
+    spec: {
+      prepared: [],
+      monitoring: {},
+      users: new Map(Object.entries(users)),
+      databases: new Map(Object.entries(databases)),
+    },
   }) as unknown as Manifest
 
 const server = (roles: Record<string, readonly RoleFlag[]>, databases: Record<string, string> = {}): ServerFacts => ({
@@ -31,5 +36,13 @@ test('rights are added and never taken away, and nothing is dropped', () => {
     'ALTER ROLE "app" CREATEROLE',
     'password of app',
     'ALTER DATABASE "shop" OWNER TO "app"',
+  ])
+})
+
+test('a flag that denies a right takes it away', () => {
+  const facts = server({ app: ['inherit', 'login', 'superuser'] })
+  assert.deepEqual(told(manifest({ app: ['nosuperuser', 'nocreatedb'] }), facts), [
+    'ALTER ROLE "app" NOSUPERUSER',
+    'password of app',
   ])
 })

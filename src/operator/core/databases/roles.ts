@@ -1,5 +1,6 @@
 import { quoteIdentifier } from '../../../cluster/sql.ts'
 import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
+import { EXPORTER_USER } from '../names.ts'
 import { preparedRoles } from './prepared.ts'
 
 /** What a server has. Roles without rights to log in count as well. */
@@ -26,22 +27,26 @@ const RIGHTS: readonly RoleFlag[] = [
 ]
 
 /**
- * Users and databases of the manifest that the server lacks. Nothing is ever dropped, and no right is taken away: who removes a line
- * from a manifest by mistake loses nothing.
+ * Users and databases of the manifest that the server lacks. Nothing is ever dropped, and no right is taken away unless a flag such as
+ * `nosuperuser` says so: who removes a line from a manifest by mistake loses nothing.
  */
 export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts): readonly RoleStep[] {
   const steps: RoleStep[] = []
   for (const [user, given] of usersOf(spec)) {
     const flags = rightsOf(given)
     const role = facts.roles.get(user)
-    const missing = flags.filter((flag) => !role?.flags.has(flag))
+    // An existing role keeps its login: a prepared role that was given one by hand is `nologin` here.
+    const denied = RIGHTS.filter((right) => right !== 'login' && given.includes(`no${right}` as RoleFlag))
+    const missing = [
+      ...flags.filter((flag) => !role?.flags.has(flag)),
+      ...denied.filter((right) => !role || role.flags.has(right)).map((right) => `no${right}`),
+    ]
     const options = missing.map((flag) => flag.toUpperCase()).join(' ')
     if (!role) steps.push({ kind: 'sql', text: `CREATE ROLE ${quoteIdentifier(user)} ${options}`.trim() })
     else if (missing.length > 0) steps.push({ kind: 'sql', text: `ALTER ROLE ${quoteIdentifier(user)} ${options}` })
     if (flags.includes('login')) steps.push({ kind: 'password', user })
   }
-  const prepared = spec.prepared.map(({ name }) => [name, `${name}_owner`] as const)
-  for (const [database, owner] of new Map([...prepared, ...spec.databases])) {
+  for (const [database, owner] of databasesOf(spec)) {
     const current = facts.databases.get(database)
     if (current === undefined)
       steps.push({ kind: 'sql', text: `CREATE DATABASE ${quoteIdentifier(database)} OWNER ${quoteIdentifier(owner)}` })
@@ -55,16 +60,25 @@ export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts):
   return steps
 }
 
-/** Those that the manifest names, those of its prepared databases, and the one of the pooler. */
-export function usersOf({ users, pooler, prepared }: Manifest['spec']): Manifest['spec']['users'] {
+/** Owner by database. */
+export function databasesOf({ prepared, databases }: Manifest['spec']): ReadonlyMap<string, string> {
+  return new Map([...prepared.map(({ name }) => [name, `${name}_owner`] as const), ...databases])
+}
+
+/** Those that the manifest names, those of its prepared databases, and those of the pooler and the exporter. */
+export function usersOf({ users, pooler, prepared, monitoring }: Manifest['spec']): Manifest['spec']['users'] {
   const roles = prepared
     .flatMap(preparedRoles)
     .map(({ name, isUser }) => [name, [isUser ? 'login' : 'nologin']] as const)
-  return new Map<string, readonly RoleFlag[]>([...roles, ...users, ...(pooler ? [[pooler.user, []] as const] : [])])
+  const own = [...(pooler ? [pooler.user] : []), ...(monitoring.exporter ? [EXPORTER_USER] : [])]
+  return new Map<string, readonly RoleFlag[]>([...roles, ...users, ...own.map((name) => [name, []] as const)])
 }
 
 /** Who is not said to be unable to log in, can. */
 export function rightsOf(flags: readonly RoleFlag[]): readonly RoleFlag[] {
   const isUser = !flags.includes('nologin')
-  return RIGHTS.filter((right) => flags.includes(right) || (right === 'login' && isUser) || right === 'inherit')
+  return RIGHTS.filter(
+    (right) =>
+      flags.includes(right) || (right === 'login' && isUser) || (right === 'inherit' && !flags.includes('noinherit')),
+  )
 }

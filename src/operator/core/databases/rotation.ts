@@ -1,5 +1,6 @@
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
+import { EXPORTER_USER } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { type Provision, roleOid } from './provision.ts'
 
@@ -10,9 +11,10 @@ const DAY_MS = 86_400_000
 /** Six digits have to fit into the 63 characters of a role's name. */
 export const ROTATED_NAME_MAX = 57
 
-/** Members and poolers read their passwords only when they start: theirs are never rotated. */
+/** Members, poolers and exporters read their passwords only when they start: theirs are never rotated on a schedule. */
 export function rotationWay(user: string, spec: ClusterSpec, settings: Settings): RotationWay {
   if ([settings.super_username, settings.replication_username, spec.pooler?.user].includes(user)) return 'never'
+  if (spec.monitoring.exporter && user === EXPORTER_USER) return 'never'
   const way = spec.rotation.get(user) ?? (settings.enable_password_rotation ? 'new login' : 'never')
   return way === 'new login' && user.length > ROTATED_NAME_MAX ? 'never' : way
 }

@@ -8,7 +8,7 @@ const SERVICE_NAME_MAX = 63
 
 /** Fields that are right each by itself, and cannot be had together. */
 export function contradictions(name: string, spec: ClusterSpec): readonly FieldProblem[] {
-  return [...tooFewMembers(spec), ...requestsAboveLimits(spec), ...longPoolerName(name, spec)]
+  return [...tooFewMembers(spec), ...requestsAboveLimits(spec), ...longPoolerName(name, spec), ...unverifiable(spec)]
 }
 
 /** A single member in synchronous mode is allowed unless the mode is strict: it takes writes alone. */
@@ -24,9 +24,23 @@ function tooFewMembers({ instances, patroni: { dynamic } }: ClusterSpec): readon
 function requestsAboveLimits({ resources }: ClusterSpec): readonly FieldProblem[] {
   return ['cpu', 'memory'].flatMap((name) => {
     const [request, limit] = [textAt(resources, 'requests', name), textAt(resources, 'limits', name)]
-    if (limit === '' || amountOf(request) <= amountOf(limit)) return []
+    if (amountOf(limit) === 0 || amountOf(request) <= amountOf(limit)) return []
     return [{ key: `spec.resources.requests.${name}`, message: `is ${request}: expected at most the limit, ${limit}` }]
   })
+}
+
+function unverifiable({ pod, standby, parameters }: ClusterSpec): readonly FieldProblem[] {
+  if (!pod.verifiesServers) return []
+  const obstacles = [
+    ...(pod.tls && pod.tls.caFile === null ? ['needs spec.tls.caFile'] : []),
+    ...(standby?.host && !pod.tls
+      ? ["needs spec.tls in a standby cluster, with a caFile that covers the source's certificate"]
+      : []),
+    ...['ssl', 'ssl_cert_file']
+      .filter((name) => name in parameters)
+      .map((name) => `cannot be combined with the parameter ${name}`),
+  ]
+  return obstacles.map((message) => ({ key: 'spec.verifyServerCertificates', message }))
 }
 
 function longPoolerName(name: string, { pooler }: ClusterSpec): readonly FieldProblem[] {

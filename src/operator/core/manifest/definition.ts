@@ -80,6 +80,17 @@ const SPEC = map(
     podAnnotations: textMap,
     serviceAnnotations: textMap,
     deletionProtection: flag,
+    verifyServerCertificates: flag,
+    enableLogicalBackup: flag,
+    logicalBackupSchedule: text,
+    logicalBackupRetention: text,
+    monitoring: map({
+      exporter: flag,
+      exporterImage: text,
+      podMonitor: flag,
+      podMonitorLabels: textMap,
+      logToStdout: flag,
+    }),
   },
   ['numberOfInstances', 'postgresql', 'volume'],
 )
@@ -108,7 +119,10 @@ export function clusterDefinition(): JsonObject {
           name: 'v1',
           served: true,
           storage: true,
-          subresources: { status: {} },
+          subresources: {
+            status: {},
+            scale: { specReplicasPath: '.spec.numberOfInstances', statusReplicasPath: '.status.readyInstances' },
+          },
           additionalPrinterColumns: [
             column('Status', '.status.PostgresClusterStatus'),
             column('Primary', '.status.currentPrimary'),

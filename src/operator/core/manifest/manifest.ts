@@ -8,8 +8,8 @@ import type { Window } from './windows.ts'
 export const API_GROUP = 'acid.zalan.do'
 export const API_VERSION = `${API_GROUP}/v1`
 
-/** Room for the suffix `-repl` within the 63 characters of a Service's name. */
-export const NAME_MAX = 58
+/** Kubernetes labels each pod with the name and a hash of up to 11 characters; a label has at most 63. */
+export const NAME_MAX = 52
 export const CLUSTER_NAME = /^[a-z]([-a-z0-9]*[a-z0-9])?$/
 
 /** Where the data lies: nothing else may be put there. */
@@ -26,6 +26,8 @@ export interface Manifest {
   /** It is being deleted, and waits for us. */
   readonly isDeleted: boolean
   readonly deletionAwaits: readonly string[]
+  /** A deletion would have to meet conditions. */
+  readonly isGuarded: boolean
   readonly finalizers: readonly string[]
   readonly spec: ClusterSpec
   /** Fields that are not (yet) supported. The cluster is as if they were not there, and its status says so. */
@@ -56,6 +58,27 @@ export interface ClusterSpec {
   readonly standby: StandbySpec | null
   readonly clone: CloneSpec | null
   readonly deletionProtection: boolean
+  readonly logicalBackup: LogicalBackupSpec | null
+  readonly monitoring: MonitoringSpec
+  /** By role: what it gets beyond its flags. */
+  readonly grants: ReadonlyMap<string, RoleGrants>
+}
+
+export interface RoleGrants {
+  readonly memberOf: readonly string[]
+  readonly parameters: Readonly<Record<string, string>>
+}
+
+export interface LogicalBackupSpec {
+  readonly schedule: string
+  readonly retention: string
+}
+
+export interface MonitoringSpec {
+  /** The image of postgres_exporter; `null`: no such sidecar. */
+  readonly exporter: string | null
+  /** The labels by which Prometheus selects the PodMonitor; `null`: there is none. */
+  readonly podMonitor: Readonly<Record<string, string>> | null
 }
 
 export interface VolumeSpec {
@@ -95,7 +118,7 @@ export interface PodSpec {
   readonly env: readonly Json[]
   readonly envFrom: readonly Json[]
   readonly sidecars: readonly JsonObject[]
-  readonly initContainers: readonly Json[]
+  readonly initContainers: readonly JsonObject[]
   readonly volumes: readonly JsonObject[]
   readonly tolerations: readonly Json[]
   readonly nodeAffinity: Json | null
@@ -108,6 +131,8 @@ export interface PodSpec {
   readonly livenessProbe: Json | null
   readonly sharedMemory: boolean
   readonly tls: TlsSpec | null
+  /** Replicas and poolers check the server's certificate. */
+  readonly verifiesServers: boolean
 }
 
 export interface TlsSpec {
@@ -130,8 +155,11 @@ export interface PoolerSpec {
   readonly resources: JsonObject
 }
 
+/** It follows a server, a WAL-G archive, or both. */
 export interface StandbySpec {
-  readonly host: string
+  readonly host: string | null
+  /** `s3://...` or `gs://...`. */
+  readonly archive: string | null
   readonly port: number
   readonly slot: string | null
 }
@@ -149,5 +177,11 @@ export const ROLE_FLAGS = [
   'createdb',
   'replication',
   'bypassrls',
+  'nosuperuser',
+  'noinherit',
+  'nocreaterole',
+  'nocreatedb',
+  'noreplication',
+  'nobypassrls',
 ] as const
 export type RoleFlag = (typeof ROLE_FLAGS)[number]

@@ -1,11 +1,11 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textForm } from '../../../cluster/values.ts'
-import { readPreparedDatabases } from '../databases/prepared.ts'
+import { preparedRoles, readPreparedDatabases } from '../databases/prepared.ts'
 import { ROTATED_NAME_MAX, type RotationWay } from '../databases/rotation.ts'
-import { deletionAwaits } from '../deletion-guard.ts'
+import { deletionAwaits, isGuarded } from '../deletion-guard.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
-import { DEFAULT_SETTINGS, type Settings } from '../settings.ts'
+import { DEFAULT_SETTINGS, listOf, type Settings } from '../settings.ts'
 import { contradictions } from './contradictions.ts'
 import {
   CLUSTER_NAME,
@@ -13,6 +13,7 @@ import {
   DATA_MOUNT,
   type HaSpec,
   type ManifestOutcome,
+  type MonitoringSpec,
   NAME_MAX,
   type PodSpec,
   type PoolerSpec,
@@ -27,7 +28,7 @@ import { CPU, type FieldProblem, FieldReader, MEMORY } from './reader.ts'
 import { readWindows } from './windows.ts'
 
 const USER_NAME = /^[a-z0-9]([-_a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-_a-z0-9]*[a-z0-9])?)*$/
-const DATABASE_NAME = /^[a-zA-Z_][a-zA-Z0-9_]*$/
+const DATABASE_NAME = /^[a-zA-Z_][-a-zA-Z0-9_]*$/
 /** As in the names of Secrets and of PostgreSQL. */
 const IDENTIFIER_MAX = 63
 const VERSIONS = /^1[2-8]$/
@@ -56,6 +57,7 @@ export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): 
       labels: metadata.textMap('labels') ?? {},
       isDeleted: metadata.has('deletionTimestamp'),
       deletionAwaits: deletionAwaits(object, settings),
+      isGuarded: isGuarded(object, settings),
       finalizers: metadata.texts('finalizers') ?? [],
       spec: understood,
       ignored: spec.unread(),
@@ -70,11 +72,24 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
   const version = required(postgresql, 'version', postgresql.text('version', VERSIONS, 'a major version from 12 to 18'))
   const size = required(volume, 'size', volume.text('size', MEMORY, 'a size such as 10Gi'))
   const users = spec.map('users') ?? {}
+  const prepared = readPreparedDatabases(spec, name)
+  const monitoring = spec.part('monitoring')
+  const owners = [
+    settings.super_username,
+    ...Object.keys(users),
+    ...prepared.flatMap(preparedRoles).map((role) => role.name),
+  ]
+  // Infrastructure roles are known only at run time.
+  const hasOthers = settings.infrastructure_roles_secret_name !== '' || settings.infrastructure_roles_secrets.length > 0
+  const logicalBackup = {
+    schedule: spec.text('logicalBackupSchedule') || settings.logical_backup_schedule,
+    retention: spec.text('logicalBackupRetention') || settings.logical_backup_s3_retention_time,
+  }
   const read: ClusterSpec = {
     team: spec.text('teamId') ?? '',
     instances: instances ?? 0,
     version: version ?? '',
-    parameters: postgresql.textMap('parameters') ?? {},
+    parameters: { ...(monitoring.flag('logToStdout') ? LOG_TO_STDOUT : {}), ...postgresql.textMap('parameters') },
     image: spec.text('dockerImage') ?? null,
     volume: {
       size: size ?? '',
@@ -86,18 +101,32 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
     resources: readResources(spec.part('resources')),
     patroni: readHa(spec.part('patroni')),
     users: readUsers(spec, users),
-    databases: readDatabases(spec, users),
-    prepared: readPreparedDatabases(spec, name),
+    databases: readDatabases(spec, (owner) => hasOthers || owners.includes(owner)),
+    prepared,
     rotation: readRotation(spec),
-    windows: readWindows(spec),
+    windows: readWindows(spec, listOf(settings.maintenance_windows)),
     services: readServices(spec),
     pod: readPod(spec),
     pooler: readPooler(spec, settings),
     standby: readStandby(spec),
     clone: readClone(spec),
     deletionProtection: spec.flag('deletionProtection') ?? false,
+    logicalBackup: spec.flag('enableLogicalBackup') ? logicalBackup : null,
+    monitoring: readMonitoring(monitoring, settings),
+    grants: new Map(),
   }
   return instances === undefined || version === undefined || size === undefined ? null : read
+}
+
+const LOG_TO_STDOUT = { logging_collector: 'off', log_destination: 'stderr' }
+
+function readMonitoring(monitoring: FieldReader, settings: Settings): MonitoringSpec {
+  const image = monitoring.text('exporterImage') || settings.postgres_exporter_image
+  const hasExporter = monitoring.flag('exporter') === true
+  if (hasExporter && image === '')
+    monitoring.complain('exporterImage', 'is missing, and so is the setting postgres_exporter_image')
+  const labels = monitoring.textMap('podMonitorLabels') ?? {}
+  return { exporter: hasExporter ? image : null, podMonitor: monitoring.flag('podMonitor') ? labels : null }
 }
 
 function required<T>(reader: FieldReader, key: string, value: T | undefined): T | undefined {
@@ -167,12 +196,13 @@ function readUsers(spec: FieldReader, written: JsonObject): ClusterSpec['users']
       textForm(flag).toLowerCase(),
     )
     const unknown = flags.find((flag) => !(ROLE_FLAGS as readonly string[]).includes(flag))
+    const denied = flags.find((flag) => flags.includes(`no${flag}`))
     if (!USER_NAME.test(name) || name.length > IDENTIFIER_MAX) {
       spec.complain(key, 'is no name for a user: expected lower-case letters, digits, "-", "_" and "."')
     } else if (unknown !== undefined) {
       spec.complain(key, `has the flag ${unknown}: expected ${ROLE_FLAGS.join(', ')}`)
-    } else if (flags.includes('login') && flags.includes('nologin')) {
-      spec.complain(key, 'has both login and nologin')
+    } else if (denied !== undefined) {
+      spec.complain(key, `has both ${denied} and no${denied}`)
     } else users.set(name, flags as readonly RoleFlag[])
   }
   return users
@@ -197,12 +227,12 @@ function readRotation(spec: FieldReader): ClusterSpec['rotation'] {
   return ways
 }
 
-function readDatabases(spec: FieldReader, users: JsonObject): ClusterSpec['databases'] {
+function readDatabases(spec: FieldReader, isRole: (name: string) => boolean): ClusterSpec['databases'] {
   const databases = new Map<string, string>()
   for (const [name, owner] of Object.entries(spec.textMap('databases') ?? {})) {
     if (!DATABASE_NAME.test(name) || name.length > IDENTIFIER_MAX) {
-      spec.complain(`databases.${name}`, 'is no name for a database: expected letters, digits and "_"')
-    } else if (!Object.hasOwn(users, owner)) {
+      spec.complain(`databases.${name}`, 'is no name for a database: expected letters, digits, "-" and "_"')
+    } else if (!isRole(owner)) {
       spec.complain(`databases.${name}`, `belongs to ${owner}, who is not in spec.users`)
     } else databases.set(name, owner)
   }
@@ -231,15 +261,15 @@ function readServices(spec: FieldReader): ServicesSpec {
   }
 }
 
+const VOLUME_FIELDS = ['name', 'mountPath', 'subPath', 'isSubPathExpr', 'targetContainers', 'volumeSource']
+
 function readPod(spec: FieldReader): PodSpec {
-  const objects = (key: string): readonly JsonObject[] => {
-    const list = spec.list(key) ?? []
-    if (list.some((item) => !isObject(item))) spec.complain(key, 'has an entry that is not a map')
-    return list.filter(isObject)
-  }
-  const volumes = objects('additionalVolumes')
+  const volumes = spec.maps('additionalVolumes', VOLUME_FIELDS)
   for (const volume of volumes) {
     const path = textAt(volume, 'mountPath')
+    // Kubernetes would mount an empty directory that ends with the pod.
+    if (!isObject(volume['volumeSource']) && Object.keys(volume).some((key) => !VOLUME_FIELDS.includes(key)))
+      spec.complain('additionalVolumes', `has ${textAt(volume, 'name')} without a volumeSource`)
     if (path.replace(/\/+$/, '') === DATA_MOUNT)
       spec.complain('additionalVolumes', `mounts ${path}, where the data of PostgreSQL lies`)
   }
@@ -247,8 +277,8 @@ function readPod(spec: FieldReader): PodSpec {
     annotations: spec.textMap('podAnnotations') ?? {},
     env: spec.list('env') ?? [],
     envFrom: spec.list('envFrom') ?? [],
-    sidecars: objects('sidecars'),
-    initContainers: spec.list('initContainers') ?? [],
+    sidecars: spec.maps('sidecars'),
+    initContainers: spec.maps('initContainers'),
     volumes,
     tolerations: spec.list('tolerations') ?? [],
     nodeAffinity: spec.any('nodeAffinity') ?? null,
@@ -261,6 +291,7 @@ function readPod(spec: FieldReader): PodSpec {
     livenessProbe: spec.any('livenessProbe') ?? null,
     sharedMemory: spec.flag('enableShmVolume') ?? true,
     tls: readTls(spec),
+    verifiesServers: spec.flag('verifyServerCertificates') ?? false,
   }
 }
 
@@ -306,14 +337,13 @@ function readPooler(spec: FieldReader, settings: Settings): PoolerSpec | null {
 function readStandby(spec: FieldReader): StandbySpec | null {
   if (!spec.has('standby')) return null
   const standby = spec.part('standby')
-  const host = standby.text('standby_host')
-  if (host === undefined) {
-    standby.complain(
-      'standby_host',
-      'is missing: following an archive alone (s3_wal_path, gs_wal_path) is not supported',
-    )
-    return null
-  }
+  const host = standby.text('standby_host') || null
+  const [archive = null, second] = ['s3', 'gs'].flatMap(
+    (kind) => standby.text(`${kind}_wal_path`, new RegExp(`^(${kind}://\\S+)?$`), `${kind}://BUCKET/PATH`) || [],
+  )
+  if (second !== undefined) standby.complain('', 'has both s3_wal_path and gs_wal_path')
+  if (host === null && archive === null)
+    standby.complain('standby_host', 'is missing, and so are s3_wal_path and gs_wal_path')
   const port = Number(standby.text('standby_port', /^\d{1,5}$/, 'a port number') ?? POSTGRES_PORT)
-  return { host, port, slot: standby.text('standby_primary_slot_name') ?? null }
+  return { host, archive, port, slot: standby.text('standby_primary_slot_name') ?? null }
 }

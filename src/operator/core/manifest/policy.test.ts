@@ -39,3 +39,21 @@ test('a value that is not in force is named', () => {
   assert.match(told({ postgresql: { version: '17', parameters: { max_connections: '10' } } }), /max_connections .*25/)
   assert.match(told({ usersWithInPlaceSecretRotation: ['standby'] }), /^the rotation of standby/)
 })
+
+test("what Zalando's operator takes is taken", () => {
+  const databases = { a: 'postgres', 'my-db': 'app', c: 'b_owner' }
+  assert.equal(told({ users: { app: ['nosuperuser', 'NOINHERIT'] }, databases, preparedDatabases: { b: {} } }), '')
+  assert.equal(told({ resources: { requests: { cpu: '2' }, limits: { cpu: '0' } } }), '')
+  assert.equal(told({ standby: { s3_wal_path: 's3://bucket/wal/17' } }), '')
+})
+
+test('a name that would get no pods, and a misspelt key of a volume, are named', () => {
+  assert.equal(told({}, {}, 'a'.repeat(53)), 'invalid: metadata.name')
+  const volume = { name: 'v', mountPath: '/v', volumeSource: { emptyDir: {} }, targetContainer: ['all'] }
+  assert.equal(told({ additionalVolumes: [volume] }), 'spec.additionalVolumes[0].targetContainer')
+})
+
+test('verification without a CA is refused, not ignored', () => {
+  for (const spec of [{ tls: { secretName: 'own' } }, { standby: { standby_host: 'source' } }])
+    assert.equal(told({ ...spec, verifyServerCertificates: true }), 'invalid: spec.verifyServerCertificates')
+})

@@ -2,20 +2,26 @@ import type { JsonObject } from '../../../cluster/json.ts'
 import { rightsOf, usersOf } from '../databases/roles.ts'
 import { rotationWay } from '../databases/rotation.ts'
 import { mapAt, textAt } from '../fields.ts'
-import { secretOf } from '../names.ts'
-import type { Settings } from '../settings.ts'
+import { EXPORTER_USER, secretOf } from '../names.ts'
+import { listOf, type Settings } from '../settings.ts'
 import type { ClusterSpec, Manifest, ManifestOutcome } from './manifest.ts'
 import { amountOf } from './quantity.ts'
 import type { FieldProblem } from './reader.ts'
 
 /** The manifest within the limits that the settings of the operator put on all clusters. */
 export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
-  const { spec } = manifest
+  const { spec, notes: dropped } = withoutForbidden(manifest.spec, settings)
   const system = [settings.super_username, settings.replication_username]
   const problems: FieldProblem[] = []
   if (spec.pooler && (system.includes(spec.pooler.user) || usersOf({ ...spec, pooler: null }).has(spec.pooler.user))) {
     const message = `is ${spec.pooler.user}: expected a user for the pooler alone, since it may read the passwords of others`
     problems.push({ key: 'spec.connectionPooler.user', message })
+  }
+  if (spec.monitoring.exporter && spec.users.has(EXPORTER_USER))
+    problems.push({ key: `spec.users.${EXPORTER_USER}`, message: 'is the user of spec.monitoring.exporter: remove it' })
+  if (settings.enable_team_id_clustername_prefix && !manifest.name.startsWith(`${spec.team.toLowerCase()}-`)) {
+    const message = `is ${manifest.name}: enable_team_id_clustername_prefix expects spec.teamId and "-" at its beginning`
+    problems.push({ key: 'metadata.name', message })
   }
   problems.push(...sharedSecrets(manifest, settings))
   if (problems.length > 0) return { kind: 'invalid', problems }
@@ -27,6 +33,7 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
     ...manifest.ignored,
     ...(instances === spec.instances ? [] : [limited]),
     ...notes,
+    ...dropped,
     ...withoutEffect(spec, settings),
   ]
   const pod = {
@@ -35,9 +42,41 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
     runAsGroup: spec.pod.runAsGroup ?? (settings.spilo_runasgroup < 0 ? null : settings.spilo_runasgroup),
     fsGroup: spec.pod.fsGroup ?? (settings.spilo_fsgroup < 0 ? null : settings.spilo_fsgroup),
     priorityClass: spec.pod.priorityClass ?? (settings.pod_priority_class_name || null),
+    tolerations:
+      spec.pod.tolerations.length === 0 && Object.keys(settings.toleration).length > 0
+        ? [settings.toleration]
+        : spec.pod.tolerations,
+    sidecars: [
+      ...spec.pod.sidecars,
+      ...settings.sidecars.filter(({ name }) => !spec.pod.sidecars.some((own) => own['name'] === name)),
+    ],
   }
   const windows = settings.enable_maintenance_windows ? spec.windows : []
   return { kind: 'manifest', manifest: { ...manifest, ignored, spec: { ...spec, instances, resources, pod, windows } } }
+}
+
+/** Drops what the settings do not allow the author of a manifest. */
+function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: ClusterSpec; notes: readonly string[] } {
+  const notes: string[] = []
+  const allowed = <T>(items: readonly T[], isAllowed: boolean, note: string): readonly T[] => {
+    if (!isAllowed && items.length > 0) notes.push(note)
+    return isAllowed ? items : []
+  }
+  const { sidecars, initContainers } = spec.pod
+  const pod = {
+    ...spec.pod,
+    sidecars: allowed(sidecars, settings.enable_sidecars, 'spec.sidecars (enable_sidecars is false)'),
+    initContainers: allowed(
+      initContainers,
+      settings.enable_init_containers,
+      'spec.initContainers (enable_init_containers is false)',
+    ),
+  }
+  const protectedRoles = listOf(settings.protected_role_names)
+  const users = [...spec.users].flatMap((user) =>
+    allowed([user], !protectedRoles.includes(user[0]), `spec.users.${user[0]} (it is in protected_role_names)`),
+  )
+  return { spec: { ...spec, pod, users: new Map(users) }, notes }
 }
 
 const BOUNDS = [
@@ -54,7 +93,7 @@ function boundResources(given: JsonObject, settings: Settings): { resources: Jso
   for (const [part, name, key] of BOUNDS) {
     const [value, bound] = [textAt(given, part, name), settings[key]]
     const isBeyond = part === 'limits' ? amountOf(value) < amountOf(bound) : amountOf(value) > amountOf(bound)
-    if (value === '' || !(amountOf(bound) > 0) || !isBeyond) continue
+    if (amountOf(value) === 0 || !(amountOf(bound) > 0) || !isBeyond) continue
     resources = { ...resources, [part]: { ...mapAt(resources, part), [name]: bound } }
     notes.push(`spec.resources.${part}.${name} (${key} of the operator makes it ${bound})`)
   }
@@ -76,7 +115,17 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
   const unrotated = [...spec.rotation].filter(
     ([user, way]) => way !== 'never' && (!users.has(user) || rotationWay(user, spec, settings) === 'never'),
   )
+  const { primary, replica, sources } = spec.services
+  const services = [primary, replica, ...Object.values(spec.pooler?.services ?? {})]
+  const isUnfiltered = sources.length > 0 && services.some((service) => service?.type === 'NodePort')
+  const elsewhere = settings.enable_cross_namespace_secret ? [] : spec.prepared.filter((one) => one.secretNamespace)
+  const lacksImage = spec.logicalBackup !== null && settings.logical_backup_docker_image === ''
   return [
+    ...(isUnfiltered ? ['spec.allowedSourceRanges (Kubernetes does not filter the clients of a NodePort)'] : []),
+    ...(lacksImage ? ['spec.enableLogicalBackup (logical_backup_docker_image is not set)'] : []),
+    ...elsewhere.map(
+      ({ name }) => `spec.preparedDatabases.${name}.secretNamespace (enable_cross_namespace_secret is false)`,
+    ),
     ...small.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
     ...unrotated.map(([user]) => `the rotation of ${user} (expected a user of the application)`),
   ]

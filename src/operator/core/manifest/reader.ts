@@ -88,6 +88,19 @@ export class FieldReader {
     return part
   }
 
+  /** The maps in the list at `key`. Their keys other than `known` count as unread. */
+  maps(key: string, known?: readonly string[]): readonly JsonObject[] {
+    const list = this.list(key) ?? []
+    if (!list.every(isObject)) this.complain(key, 'has an entry that is not a map')
+    const maps = list.filter(isObject)
+    for (const [index, map] of known ? maps.entries() : []) {
+      const part = new FieldReader(map, `${this.#path}.${key}[${index}]`, this.problems)
+      for (const name of known ?? []) part.any(name)
+      this.#parts.push(part)
+    }
+    return maps
+  }
+
   has(key: string): boolean {
     return this.any(key) !== undefined
   }

@@ -1,5 +1,8 @@
 import type { JsonObject } from '../../../cluster/json.ts'
-import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
+import { CLUSTER_NAME } from './manifest.ts'
+
+/** Stored objects may have names this long. A stricter rule would block their status and their deletion, so the operator names the rest. */
+const NAME_MAX = 58
 
 /** `message` stands in where the API server cannot evaluate `words`. */
 const rule = (holds: string, message: string, more: { fieldPath?: string; words?: string } = {}): JsonObject => ({

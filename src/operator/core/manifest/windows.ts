@@ -16,9 +16,10 @@ const TIME = '((?:[01]?[0-9]|2[0-3]):[0-5][0-9])'
 export const WINDOW = new RegExp(`^(?:(${DAYS.join('|')}):)?${TIME}-${TIME}$`)
 
 /** A window includes its last minute, and may go past midnight. */
-export function readWindows(spec: FieldReader): readonly Window[] {
+export function readWindows(spec: FieldReader, otherwise: readonly string[] = []): readonly Window[] {
   const msOf = (time: string): number => (Number(time.slice(0, -3)) * 60 + Number(time.slice(-2))) * MINUTE_MS
-  return (spec.texts('maintenanceWindows') ?? []).flatMap((text) => {
+  const own = spec.texts('maintenanceWindows') ?? []
+  return (own.length > 0 ? own : otherwise).flatMap((text) => {
     const [, day, from, to] = WINDOW.exec(text) ?? []
     if (!from || !to) {
       spec.complain('maintenanceWindows', `has ${text}: expected 01:00-06:00 or Sat:22:00-04:00, in UTC`)

@@ -2,6 +2,7 @@ import type { JsonObject } from '../../../cluster/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { accountOf, labelsOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
+import { cloudIdentity } from './cloud-identity.ts'
 
 /**
  * The account of the pods and what it may do: change the objects of this cluster, and no others. Kubernetes cannot limit `list`,
@@ -21,9 +22,19 @@ export function access(manifest: Manifest, settings: Settings, pods: number): re
     verbs,
     ...(resourceNames ? { resourceNames } : {}),
   })
+  const identity = cloudIdentity(settings).account
   const { keys, members } = changeableNames(name, settings, pods)
   return [
-    { apiVersion: 'v1', kind: 'ServiceAccount', metadata: isShared ? account : { ...account, labels } },
+    {
+      apiVersion: 'v1',
+      kind: 'ServiceAccount',
+      metadata: {
+        ...account,
+        labels: { ...identity.labels, ...(isShared ? {} : labels) },
+        annotations: identity.annotations,
+      },
+      ...identity.rest,
+    },
     {
       apiVersion: 'rbac.authorization.k8s.io/v1',
       kind: 'Role',

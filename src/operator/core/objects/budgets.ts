@@ -9,8 +9,9 @@ const CRITICAL = { 'critical-operation': 'true' }
 /**
  * Evictions that Kubernetes refuses. The leader is never evicted: when its node is drained, another member takes over first, and
  * then the pod is a replica like others.
+ * @param isEvictable the leader has nobody to hand over to, and its node is being drained
  */
-export function budgets(manifest: Manifest, settings: Settings): readonly JsonObject[] {
+export function budgets(manifest: Manifest, settings: Settings, isEvictable = false): readonly JsonObject[] {
   const { name, namespace, spec } = manifest
   const isOn = settings.enable_pod_disruption_budget && spec.instances > 0
   const budget = (budgetName: string, matchLabels: JsonObject, limit: JsonObject): JsonObject => ({
@@ -20,8 +21,8 @@ export function budgets(manifest: Manifest, settings: Settings): readonly JsonOb
     spec: { ...limit, selector: { matchLabels } },
   })
   return [
-    budget(settings.pdb_name_format.replace('{cluster}', name), roleLabels(manifest, settings, 'primary'), {
-      minAvailable: isOn ? 1 : 0,
+    budget(leaderBudget(name, settings), roleLabels(manifest, settings, 'primary'), {
+      minAvailable: isOn && !isEvictable ? 1 : 0,
     }),
     budget(
       `postgres-${name}-critical-op-pdb`,
@@ -32,3 +33,6 @@ export function budgets(manifest: Manifest, settings: Settings): readonly JsonOb
     ),
   ]
 }
+
+export const leaderBudget = (name: string, settings: Settings): string =>
+  settings.pdb_name_format.replace('{cluster}', name)

@@ -1,6 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textAt } from '../fields.ts'
-import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
+import { DATA_MOUNT, type Manifest, type StandbySpec } from '../manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { tlsFiles } from './tls.ts'
@@ -19,7 +19,15 @@ const LOCAL_PARAMETERS = new Set(
 )
 
 /** Options of initdb that have no value. */
-const BARE_OPTIONS = new Set(['data-checksums', 'debug', 'no-locale', 'noclean', 'nosync', 'sync-only'])
+const BARE_OPTIONS = new Set([
+  'data-checksums',
+  'debug',
+  'no-data-checksums',
+  'no-locale',
+  'noclean',
+  'nosync',
+  'sync-only',
+])
 const INITDB: Readonly<Record<string, string>> = { 'auth-host': 'scram-sha-256', 'auth-local': 'trust' }
 
 /** The parameters that are in the dynamic configuration. */
@@ -40,8 +48,33 @@ export function dynamicConfiguration(manifest: Manifest, settings: Settings): Js
   }
 }
 
-function standbySection({ host, port, slot }: NonNullable<Manifest['spec']['standby']>): JsonObject {
-  return { host, port, ...(slot === null ? {} : { primary_slot_name: slot }) }
+/** The image would fill in the archive's part, but a promotion removes only what the operator has set. */
+function standbySection({ host, archive, port, slot }: StandbySpec): JsonObject {
+  const fromArchive = {
+    restore_command: 'envdir /run/etc/wal-e.d/env-standby /scripts/restore_command.sh "%f" "%p"',
+    create_replica_methods: ['bootstrap_standby_with_wale', ...(host === null ? [] : ['basebackup'])],
+  }
+  return {
+    ...(host === null ? {} : { host, port, ...(slot === null ? {} : { primary_slot_name: slot }) }),
+    ...(archive === null ? {} : fromArchive),
+  }
+}
+
+/** Members connect by IP address, which no certificate names: the CA is verified, the host name is not. pg_rewind uses the superuser. */
+function verificationVariables(authority: string | null): readonly (readonly [string, string])[] {
+  if (authority === null) return []
+  return ['REPLICATION', 'SUPERUSER'].flatMap((user) => [
+    [`PATRONI_${user}_SSLMODE`, 'verify-ca'] as const,
+    [`PATRONI_${user}_SSLROOTCERT`, authority] as const,
+  ])
+}
+
+function standbyVariables(standby: StandbySpec | null): readonly (readonly [string, string])[] {
+  if (!standby?.archive) return []
+  return [
+    ['STANDBY_BACKUP_TOOL', 'wal-g'],
+    [`STANDBY_WALG_${standby.archive.slice(0, 2).toUpperCase()}_PREFIX`, standby.archive],
+  ]
 }
 
 /** What the appliance makes its configuration from: the part for the first start, and the part that each member has in its file. */
@@ -54,10 +87,20 @@ export function applianceConfiguration(manifest: Manifest, settings: Settings): 
   return {
     postgresql: {
       ...(Object.keys(local).length > 0 ? { parameters: local } : {}),
-      ...(patroni.pgHba ? { pg_hba: patroni.pgHba } : {}),
+      ...(patroni.pgHba ? { pg_hba: withAgentAccess(patroni.pgHba, settings) } : {}),
     },
     bootstrap: { initdb, dcs: dynamicConfiguration(manifest, settings) },
   }
+}
+
+/** The agent logs in through the Unix socket, which only its own container has. Without a `local` rule the cluster would never start. */
+function withAgentAccess(rules: readonly string[], settings: Settings): readonly string[] {
+  if (rules.length === 0 || rules.some((rule) => /^\s*(local|include\w*)\s/m.test(rule))) return rules
+  return [
+    `local all ${settings.super_username} trust`,
+    `local replication ${settings.replication_username} trust`,
+    ...rules,
+  ]
 }
 
 /**
@@ -95,11 +138,17 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
     ['KUBERNETES_BOOTSTRAP_LABELS', '{"critical-operation":"true"}'],
     ['SPILO_CONFIGURATION', firstConfiguration],
     ...tlsFiles(manifest).variables,
+    ...standbyVariables(spec.standby),
+    ...verificationVariables(tlsFiles(manifest).verifyWith),
   ]
   const fixed = entries.map(([name, value]) => (isObject(value) ? { name, ...value } : { name, value }))
   const taken = new Set(entries.map(([name]) => name.toUpperCase()))
   const own = spec.pod.env.filter((entry) => isObject(entry) && !taken.has(textAt(entry, 'name').toUpperCase()))
-  const bucket = bucketEntries(manifest, settings).filter(
+  const credentials = Object.entries({
+    GOOGLE_APPLICATION_CREDENTIALS: settings.gcp_credentials,
+    AZURE_STORAGE_ACCOUNT: settings.wal_az_storage_account,
+  }).flatMap(([name, value]) => (value === '' ? [] : [{ name, value }]))
+  const bucket = [...bucketEntries(manifest, settings), ...credentials].filter(
     ({ name }) => !own.some((entry) => textAt(entry, 'name') === name),
   )
   return [...fixed, ...bucket, ...own]

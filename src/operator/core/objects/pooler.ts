@@ -1,11 +1,13 @@
 import type { JsonObject } from '../../../cluster/json.ts'
+import { passwordAnnotation } from '../databases/applied-passwords.ts'
 import { mapAt } from '../fields.ts'
 import type { Manifest, PoolerSpec } from '../manifest/manifest.ts'
 import { agentsSecret, labelsOf, podsService, poolerName, RESTARTED_AT, type Role, secretOf } from '../names.ts'
 import { durationMs, type Settings } from '../settings.ts'
+import { affinity } from './placement.ts'
+import { withDefaultResources } from './resources.ts'
 import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
 import { clientService } from './services.ts'
-import { affinity } from './stateful-set.ts'
 import { tlsFiles } from './tls.ts'
 
 type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
@@ -26,12 +28,14 @@ export function poolerReferences(
 /**
  * Pods with PgBouncer and a router, and the Service for their clients; nothing where the manifest does not want this pooler.
  * @param before the Deployment as it is: its selector can never change
+ * @param passwordChanges how often the pooler's password has changed
  */
 export function poolerObjects(
   manifest: Manifest,
   settings: Settings,
   role: Role,
   before?: JsonObject,
+  passwordChanges = 0,
 ): readonly JsonObject[] {
   const { pooler, instances, pod } = manifest.spec
   const service = pooler?.services[role]
@@ -44,7 +48,10 @@ export function poolerObjects(
   // The pooler carries the clients through a restart.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
   const template = {
-    metadata: { labels: { ...matchLabels, ...own }, annotations },
+    metadata: {
+      labels: { ...matchLabels, ...own },
+      annotations: { ...annotations, ...passwordAnnotation(passwordChanges) },
+    },
     spec: {
       automountServiceAccountToken: false,
       enableServiceLinks: false,
@@ -66,7 +73,7 @@ export function poolerObjects(
       metadata,
       spec: { replicas: instances === 0 ? 0 : pooler.instances, selector: { matchLabels }, strategy, template },
     },
-    clientService(manifest, settings, { name, service, isBalanced, selector: own }),
+    clientService(manifest, settings, { name, role, service, isBalanced, selector: own }),
     {
       apiVersion: 'policy/v1',
       kind: 'PodDisruptionBudget',
@@ -85,6 +92,7 @@ function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, r
     POOLER_ROLE: role,
     POOLER_MODE: pooler.mode,
     POOLER_USER: pooler.user,
+    ...(tls.verifyWith === null ? {} : { POOLER_SERVER_CA_FILE: tls.verifyWith }),
     POOLER_MAX_DB_CONNECTIONS: String(Math.max(1, Math.floor(pooler.maxConnections / pooler.instances))),
   })
   return {
@@ -99,7 +107,7 @@ function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, r
       { name: 'POOLER_PASSWORD', valueFrom: secret(secretOf(manifest, pooler.user, settings), 'password') },
       { name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(manifest.name), 'router-password') },
     ],
-    resources: pooler.resources,
+    resources: withDefaultResources(pooler.resources, settings, 'connection_pooler_default'),
     volumeMounts: [...SCRATCH.mounts, ...tls.mounts],
     // PgBouncer starts when the router knows where its clients go.
     readinessProbe: { tcpSocket: { port: 5432 }, periodSeconds: 2 },

@@ -1,4 +1,5 @@
 import type { JsonObject } from '../../../cluster/json.ts'
+import { mapAt, valueAt } from '../fields.ts'
 import type { PodSpec } from '../manifest/manifest.ts'
 
 /** User and group of PostgreSQL in the image. */
@@ -18,13 +19,25 @@ export function podSecurity(pod: Partial<Pick<PodSpec, 'runAsUser' | 'runAsGroup
   }
 }
 
-/** @param user the image writes another user than its own into /etc/passwd, which then has to be writable */
-export function containerSecurity(user: number | null): JsonObject {
+/** @param user earlier images write another user than their own into /etc/passwd, which then has to be writable */
+export function containerSecurity(user: number | null, capabilities: readonly string[] = []): JsonObject {
   return {
     allowPrivilegeEscalation: false,
     readOnlyRootFilesystem: (user ?? USER) === USER,
-    capabilities: { drop: ['ALL'] },
+    capabilities: { drop: ['ALL'], ...(capabilities.length > 0 ? { add: capabilities } : {}) },
   }
+}
+
+/**
+ * A sidecar or init container. Without a security context of its own it meets `restricted` too. One that asks for root is exempted
+ * from the pod's `runAsNonRoot`, or the kubelet would not start it.
+ * @param isLeftBare it runs without a security context, and a new one would replace the pods
+ */
+export function withSecurity(container: JsonObject, isLeftBare: boolean): JsonObject {
+  if (valueAt(container, 'securityContext', 'runAsUser') === 0)
+    return { ...container, securityContext: { runAsNonRoot: false, ...mapAt(container, 'securityContext') } }
+  if (isLeftBare) return container
+  return { securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } }, ...container }
 }
 
 /** Where the image writes. /run holds passwords: it stays off the node's disk. */

@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../../cluster/json.ts'
 import type { Manifest, ServiceSpec } from '../manifest/manifest.ts'
-import { inherited, labelsOf, podsService, replicaService, roleLabels } from '../names.ts'
+import { labelsOf, podsService, ROLE, type Role, replicaService, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
 const NOBODY = '127.0.0.1/32'
@@ -20,12 +20,14 @@ export function services(manifest: Manifest, settings: Settings): readonly JsonO
   return [
     clientService(manifest, settings, {
       name,
+      role: 'primary',
       service: primary,
       isBalanced: settings.enable_master_load_balancer,
       selector,
     }),
     clientService(manifest, settings, {
       name: replicaService(name),
+      role: 'replica',
       service: replica,
       isBalanced: settings.enable_replica_load_balancer,
       selector: roleLabels(manifest, settings, 'replica'),
@@ -39,6 +41,7 @@ export function services(manifest: Manifest, settings: Settings): readonly JsonO
 
 interface ClientService {
   readonly name: string
+  readonly role: Role
   readonly service: ServiceSpec
   /** It is a load balancer unless the manifest says otherwise. */
   readonly isBalanced: boolean
@@ -48,39 +51,60 @@ interface ClientService {
 export function clientService(
   manifest: Manifest,
   settings: Settings,
-  { name, service, isBalanced, selector }: ClientService,
+  { name, role, service, isBalanced, selector }: ClientService,
 ): JsonObject {
   const { nodePort } = service
   const type = service.type ?? (isBalanced ? 'LoadBalancer' : 'ClusterIP')
   const annotations = {
-    ...inherited(manifest, settings, 'annotations'),
+    ...(type === 'LoadBalancer' && settings.db_hosted_zone !== ''
+      ? { [EXTERNAL_DNS]: dnsName(manifest, settings, name, role) }
+      : {}),
     ...settings.custom_service_annotations,
     ...service.annotations,
   }
   const { sources } = manifest.spec.services
-  return object(manifest, settings, name, annotations, {
-    type,
-    ports: [
-      {
-        name: 'postgresql',
-        port: 5432,
-        targetPort: 5432,
-        protocol: 'TCP',
-        ...(type === 'NodePort' && nodePort !== null ? { nodePort } : {}),
-      },
-    ],
-    ...(type === 'LoadBalancer' ? { externalTrafficPolicy: settings.external_traffic_policy } : {}),
-    // A load balancer is open to everybody unless it is told otherwise.
-    ...(type === 'LoadBalancer' ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NOBODY] } : {}),
-    ...(selector ? { selector } : {}),
-  })
+  const labels = { [settings.pod_role_label]: ROLE[role] }
+  return object(
+    manifest,
+    settings,
+    name,
+    { labels, annotations },
+    {
+      type,
+      ports: [
+        {
+          name: 'postgresql',
+          port: 5432,
+          targetPort: 5432,
+          protocol: 'TCP',
+          ...(type === 'NodePort' && nodePort !== null ? { nodePort } : {}),
+        },
+      ],
+      ...(type === 'LoadBalancer' ? { externalTrafficPolicy: settings.external_traffic_policy } : {}),
+      // A load balancer is open to everybody unless it is told otherwise.
+      ...(type === 'LoadBalancer' ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NOBODY] } : {}),
+      ...(selector ? { selector } : {}),
+    },
+  )
+}
+
+const EXTERNAL_DNS = 'external-dns.alpha.kubernetes.io/hostname'
+
+/** The format for replicas adds `-repl` itself. */
+function dnsName({ namespace, spec }: Manifest, settings: Settings, service: string, role: Role): string {
+  return settings[`${ROLE[role]}_dns_name_format`]
+    .replaceAll('{cluster}', role === 'replica' ? service.replace(/-repl$/, '') : service)
+    .replaceAll('{namespace}', namespace)
+    .replaceAll('{team}', spec.team)
+    .replaceAll('{hostedzone}', settings.db_hosted_zone)
+    .toLowerCase()
 }
 
 function object(
   manifest: Manifest,
   settings: Settings,
   name: string,
-  annotations: Readonly<Record<string, string>>,
+  { labels = {}, annotations = {} }: Partial<Record<'labels' | 'annotations', Readonly<Record<string, string>>>>,
   spec: JsonObject,
 ): JsonObject {
   return {
@@ -89,7 +113,7 @@ function object(
     metadata: {
       name,
       namespace: manifest.namespace,
-      labels: { ...inherited(manifest, settings, 'labels'), ...labelsOf(manifest, settings) },
+      labels: { ...labels, ...labelsOf(manifest, settings) },
       annotations,
     },
     spec,

@@ -1,11 +1,17 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
-import { listAt, textAt } from '../fields.ts'
+import { passwordAnnotation } from '../databases/applied-passwords.ts'
+import { listAt, mapAt, textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
 import { accountOf, inherited, labelsOf, secretOf } from '../names.ts'
 import { originSecretOf } from '../origin/clone.ts'
-import { durationMs, type Settings } from '../settings.ts'
+import { durationMs, listOf, type Settings } from '../settings.ts'
+import { cloudIdentity } from './cloud-identity.ts'
+import { CURRENT_DEFAULTS, hasCurrentDefaults } from './defaults.ts'
+import { exporterContainer } from './monitoring.ts'
+import { affinity } from './placement.ts'
 import { podEnvironment } from './pod-environment.ts'
-import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
+import { withDefaultResources } from './resources.ts'
+import { containerSecurity, podSecurity, SCRATCH, withSecurity } from './security.ts'
 import { tlsFiles } from './tls.ts'
 
 export interface StatefulSetFacts {
@@ -13,6 +19,10 @@ export interface StatefulSetFacts {
   readonly replicas: number
   /** What the members got for their first start; it stays as it is, since it would replace the pods and change nothing. */
   readonly firstConfiguration: string
+  /** The template in force, or a pod; none in a new cluster. */
+  readonly before?: JsonObject | undefined
+  /** How often the superuser's or the replication password has changed. */
+  readonly passwordChanges?: number
 }
 
 /** The pods with PostgreSQL. They are replaced one by one by us, never by Kubernetes: it does not know which is the leader. */
@@ -29,9 +39,20 @@ export function statefulSet(manifest: Manifest, settings: Settings, facts: State
       podManagementPolicy: settings.pod_management_policy === 'ordered_ready' ? 'OrderedReady' : 'Parallel',
       updateStrategy: { type: 'OnDelete' },
       selector: { matchLabels: labels },
-      template: podTemplate(manifest, settings, facts.firstConfiguration),
+      template: podTemplate(manifest, settings, facts),
+      persistentVolumeClaimRetentionPolicy: claimRetention(manifest, settings, facts.replicas),
       volumeClaimTemplates: [claimTemplate(manifest)],
     },
+  }
+}
+
+/** Kubernetes deletes claims without asking a guard. A cluster that is stopped, or about to be, keeps its data. */
+function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, replicas: number): JsonObject {
+  const policy = (key: string, isSafe: boolean): string =>
+    isSafe && settings.persistent_volume_claim_retention_policy[key] === 'delete' ? 'Delete' : 'Retain'
+  return {
+    whenDeleted: policy('when_deleted', !isGuarded && settings.enable_persistent_volume_claim_deletion),
+    whenScaled: policy('when_scaled', spec.instances > 0 && replicas > 0),
   }
 }
 
@@ -51,8 +72,16 @@ function claimTemplate({ spec: { volume } }: Manifest): JsonObject {
   }
 }
 
-function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration: string): JsonObject {
+function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
   const { pod, team } = manifest.spec
+  const isCurrent = hasCurrentDefaults(manifest, facts.before)
+  const running = ['containers', 'initContainers'].flatMap((key) => listAt(facts.before, 'spec', key))
+  const completed = (container: JsonObject): JsonObject => {
+    const isBare = running.some((one) => textAt(one, 'name') === container['name'] && !mapAt(one)['securityContext'])
+    if (!isCurrent) return withSecurity(container, isBare)
+    const resources = withDefaultResources(mapAt(container, 'resources'), settings, 'default')
+    return withSecurity({ ...container, resources }, false)
+  }
   const labels = {
     ...inherited(manifest, settings, 'labels'),
     ...labelsOf(manifest, settings),
@@ -67,9 +96,14 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
       { name: 'restapi', containerPort: 8008, protocol: 'TCP' },
       { name: 'postgresql', containerPort: 5432, protocol: 'TCP' },
     ],
-    env: podEnvironment(manifest, settings, firstConfiguration),
+    env: [
+      ...(isCurrent ? [{ name: 'ADD_IMAGE_DEFAULTS', value: 'true' }] : []).filter(
+        ({ name }) => !pod.env.some((own) => textAt(own, 'name') === name),
+      ),
+      ...podEnvironment(manifest, settings, facts.firstConfiguration),
+    ],
     envFrom: environmentSources(manifest, settings),
-    resources: withDefaults(manifest.spec.resources, settings),
+    resources: withDefaultResources(manifest.spec.resources, settings, 'default'),
     volumeMounts: mounts,
     readinessProbe: {
       httpGet: { path: '/readiness', port: 8008, scheme: 'HTTP' },
@@ -77,7 +111,9 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
       failureThreshold: 6,
       timeoutSeconds: 3,
     },
-    securityContext: containerSecurity(pod.runAsUser),
+    securityContext: containerSecurity(pod.runAsUser, listOf(settings.additional_pod_capabilities)),
+    // So that the status can quote why the container has ended.
+    ...(isCurrent ? { terminationMessagePolicy: 'FallbackToLogsOnError' } : {}),
     ...(pod.livenessProbe === null ? {} : { livenessProbe: pod.livenessProbe }),
   }
   return {
@@ -86,7 +122,10 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
       annotations: {
         ...inherited(manifest, settings, 'annotations'),
         ...settings.custom_pod_annotations,
+        ...cloudIdentity(settings).podAnnotations,
         ...pod.annotations,
+        ...(isCurrent ? CURRENT_DEFAULTS : {}),
+        ...passwordAnnotation(facts.passwordChanges ?? 0),
       },
     },
     spec: {
@@ -94,9 +133,14 @@ function podTemplate(manifest: Manifest, settings: Settings, firstConfiguration:
       // A clean end of the primary writes a checkpoint first.
       terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
       securityContext: podSecurity(pod),
-      ...affinity(manifest, settings, labelsOf(manifest, settings)),
-      containers: [postgres, ...sidecars],
-      ...(pod.initContainers.length > 0 ? { initContainers: pod.initContainers } : {}),
+      ...affinity(
+        manifest,
+        settings,
+        labelsOf(manifest, settings),
+        !settings.pod_antiaffinity_preferred_during_scheduling,
+      ),
+      containers: [postgres, ...sidecars.map(completed), ...exporterContainer(manifest, settings)],
+      ...(pod.initContainers.length > 0 ? { initContainers: pod.initContainers.map(completed) } : {}),
       volumes,
       ...(pod.tolerations.length > 0 ? { tolerations: pod.tolerations } : {}),
       ...(pod.spread.length > 0
@@ -124,43 +168,8 @@ function environmentSources({ name, spec }: Manifest, settings: Settings): reado
   ]
 }
 
-function withDefaults(resources: JsonObject, settings: Settings): JsonObject {
-  const part = (key: 'requests' | 'limits', cpu: string, memory: string): JsonObject => {
-    const given = isObject(resources[key]) ? resources[key] : {}
-    return { ...(cpu === '' ? {} : { cpu }), ...(memory === '' ? {} : { memory }), ...given }
-  }
-  const requests = part('requests', settings.default_cpu_request, settings.default_memory_request)
-  const limits = part('limits', settings.default_cpu_limit, settings.default_memory_limit)
-  return {
-    ...(Object.keys(requests).length > 0 ? { requests } : {}),
-    ...(Object.keys(limits).length > 0 ? { limits } : {}),
-  }
-}
-
-/** @param matchLabels of the pods that should be on different nodes */
-export function affinity(manifest: Manifest, settings: Settings, matchLabels: JsonObject): JsonObject {
-  const { nodeAffinity } = manifest.spec.pod
-  // Wished for, not demanded: better two members on one node than one member less.
-  const apart = {
-    preferredDuringSchedulingIgnoredDuringExecution: [
-      {
-        weight: 100,
-        podAffinityTerm: {
-          topologyKey: settings.pod_antiaffinity_topology_key,
-          labelSelector: { matchLabels },
-        },
-      },
-    ],
-  }
-  const parts = {
-    ...(nodeAffinity === null ? {} : { nodeAffinity }),
-    ...(settings.enable_pod_antiaffinity ? { podAntiAffinity: apart } : {}),
-  }
-  return Object.keys(parts).length > 0 ? { affinity: parts } : {}
-}
-
 interface Additions {
-  readonly containers: readonly Json[]
+  readonly containers: readonly JsonObject[]
   readonly volumes: readonly Json[]
   /** Of the container with PostgreSQL. */
   readonly mounts: readonly Json[]
@@ -175,6 +184,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
     ...(volume.subPath === null ? {} : { [volume.isSubPathExpr ? 'subPathExpr' : 'subPath']: volume.subPath }),
   }
   const tls = tlsFiles(manifest)
+  const identity = cloudIdentity(settings)
   const targets = (added: JsonObject): readonly string[] => {
     const named = Array.isArray(added['targetContainers']) ? (added['targetContainers'] as readonly string[]) : []
     return named.length === 0 ? ['postgres'] : named
@@ -194,6 +204,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
       ({ mountPath }) => !mountsFor('postgres').some((own) => textAt(own, 'mountPath') === mountPath),
     ),
     ...tls.mounts,
+    ...identity.mounts,
     ...mountsFor('postgres'),
   ]
   return {
@@ -202,6 +213,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
       ...(pod.sharedMemory ? [{ name: 'dshm', emptyDir: { medium: 'Memory' } }] : []),
       ...SCRATCH.volumes,
       ...tls.volumes,
+      ...identity.volumes,
       ...pod.volumes.map(({ name, volumeSource }) => ({
         name: name as Json,
         ...(isObject(volumeSource) ? volumeSource : {}),
@@ -215,9 +227,15 @@ function additions(manifest: Manifest, settings: Settings): Additions {
         ),
         ...listAt(sidecar, 'env'),
       ],
-      volumeMounts: [data, ...mountsFor(textAt(sidecar, 'name'))],
+      volumeMounts: withOwnMounts([data, ...identity.mounts, ...mountsFor(textAt(sidecar, 'name'))], sidecar),
     })),
   }
+}
+
+/** At the same path, the container's own mount wins. */
+function withOwnMounts(given: readonly Json[], container: JsonObject): readonly Json[] {
+  const mounts = [...given, ...listAt(container, 'volumeMounts')]
+  return [...new Map(mounts.map((mount) => [textAt(mount, 'mountPath'), mount])).values()]
 }
 
 function sidecarEnvironment(manifest: Manifest, settings: Settings): readonly JsonObject[] {

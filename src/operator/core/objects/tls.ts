@@ -7,6 +7,8 @@ export interface TlsFiles {
   readonly mounts: readonly JsonObject[]
   /** They tell the image where the files are. */
   readonly variables: readonly (readonly [name: string, path: string])[]
+  /** The CA file against which servers are verified; `null`: they are not. */
+  readonly verifyWith: string | null
 }
 
 /** How a container gets its certificate: from the Secret that the manifest names, or from that of the cluster's own authority. */
@@ -23,13 +25,15 @@ export function tlsFiles({ name, spec }: Manifest): TlsFiles {
     ...(caSecret === null ? [] : [{ name: 'tls-ca', secretName: caSecret, mountPath: '/tlsca' }]),
   ]
   const at = (folder: string, file: string): string => (file.startsWith('/') ? file : `${folder}/${file}`)
+  const authority = at(caSecret === null ? '/tls' : '/tlsca', caFile ?? 'ca.crt')
   return {
+    verifyWith: spec.pod.verifiesServers ? authority : null,
     volumes: secrets.map(({ name, secretName }) => ({ name, secret: { secretName, defaultMode: 0o640 } })),
     mounts: secrets.map(({ name, mountPath }) => ({ name, mountPath, readOnly: true })),
     variables: [
       ['SSL_CERTIFICATE_FILE', at('/tls', certificateFile)],
       ['SSL_PRIVATE_KEY_FILE', at('/tls', privateKeyFile)],
-      ...(caFile === null ? [] : [['SSL_CA_FILE', at(caSecret === null ? '/tls' : '/tlsca', caFile)] as const]),
+      ...(caFile === null ? [] : [['SSL_CA_FILE', authority] as const]),
     ],
   }
 }

@@ -15,7 +15,7 @@ export function otherStore(pods: readonly JsonObject[], settings: Settings): str
       variables.some((one) => textAt(one, 'name') === variable && textAt(one, 'value') !== '')
     const [isHere, usesMaps] = [has('DCS_ENABLE_KUBERNETES_API'), has('KUBERNETES_USE_CONFIGMAPS')]
     if (!isHere && has('ETCD_HOST'))
-      return `pod ${name} keeps its lock in etcd: this operator needs Kubernetes as the store`
+      return `pod ${name} keeps its lock in etcd: this operator needs Kubernetes as the DCS`
     if (isHere && usesMaps !== settings.kubernetes_use_configmaps)
       return `the setting kubernetes_use_configmaps is ${!usesMaps}: expected ${usesMaps}, since pod ${name} keeps its lock in ${usesMaps ? 'ConfigMaps' : 'Endpoints'}`
   }

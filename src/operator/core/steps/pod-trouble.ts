@@ -12,6 +12,18 @@ export function podTrouble(pod: JsonObject): string | null {
   )
   const waiting = ['initContainerStatuses', 'containerStatuses']
     .flatMap((key) => listAt(pod, 'status', key))
-    .map((container) => valueAt(container, 'state', 'waiting'))
-  return [...unscheduled, ...waiting].map(words).find(Boolean) ?? null
+    .map((container) => {
+      const state = valueAt(container, 'state', 'waiting')
+      const error = state && lastError(textAt(container, 'lastState', 'terminated', 'message'))
+      return error ? `${textAt(state, 'reason')}: ${error}` : words(state)
+    })
+  return [...unscheduled.map(words), ...waiting].find(Boolean) ?? null
+}
+
+/** From the end of a container's log: the last error of PostgreSQL or the image, else the last line. */
+function lastError(log: string): string {
+  const lines = log.trim().split('\n').toReversed()
+  const line = lines.find((one) => /\b(FATAL|PANIC)\b|^matriarch image:.*expected/.test(one)) ?? lines[0] ?? ''
+  // Without its timestamp: a status that differs after each crash would make an event each time.
+  return line.replace(/^.*?\b(?=(FATAL|PANIC|CRITICAL|ERROR)\b)/, '').slice(0, TEXT_MAX)
 }

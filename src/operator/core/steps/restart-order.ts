@@ -20,8 +20,10 @@ const NOT_BELOW_PRIMARY = new Set([
  */
 export function nextRestart(waiting: readonly WaitingMember[]): WaitingMember | undefined {
   const leader = waiting.find(({ isLeader }) => isLeader)
-  const isLowered = leader?.reasons.some(
-    ({ parameter, from, to }) => NOT_BELOW_PRIMARY.has(parameter) && Number(to) < Number(from),
-  )
+  const isLowered = leader?.reasons.some(isLowering)
   return isLowered ? leader : (waiting.find(({ isLeader }) => !isLeader) ?? leader)
+}
+
+export function isLowering({ parameter, from, to }: WaitingMember['reasons'][number]): boolean {
+  return NOT_BELOW_PRIMARY.has(parameter) && Number(to) < Number(from)
 }

@@ -109,7 +109,7 @@ test('a cluster shrinks only after its leader is one of those that stay', () => 
   const members = [member(0, { isLeader: false }), member(1), member(2, { isLeader: true })]
   assert.equal(step({ wanted: 2, members }), 'db-2 to db-0')
   assert.equal(step({ wanted: 2 }), 'scale to 2')
-  assert.equal(step({ wanted: 2, members: null }), 'wait: no member is the leader: nobody knows which pods can go')
+  assert.equal(step({ wanted: 2, members: null }), 'wait: no member is the leader: it is not known which pods can go')
 })
 
 test('a cluster can be stopped and started as a whole', () => {

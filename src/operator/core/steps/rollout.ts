@@ -100,6 +100,15 @@ export function drainStep(facts: DrainFacts): RolloutStep {
   return isDue ? handOver(facts, pod, pods, DRAINED) : { kind: 'nothing' }
 }
 
+/** A single member on a drained node is left to the eviction. If the operator deleted the pod, `kubectl drain` would go on evicting its successor. */
+export function isEvictable({
+  pods,
+  isPaused,
+  isInWindow,
+}: Pick<DrainFacts, 'pods' | 'isPaused' | 'isInWindow'>): boolean {
+  return pods.length === 1 && pods.every(({ mustMove }) => mustMove) && !isPaused && isInWindow
+}
+
 const DRAINED = 'its node is being drained'
 const OUTDATED = 'its template has changed'
 
@@ -120,6 +129,7 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
   if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)
+  if (leaderPod.isCurrent && isEvictable(facts)) return restart(facts)
   if (leaderPod.isCurrent && !facts.isInWindow)
     return { kind: 'wait', reason: `${leaderPod.name} leaves its drained node in the next of spec.maintenanceWindows` }
   const reason = leaderPod.mustMove ? DRAINED : OUTDATED
@@ -138,7 +148,7 @@ function restart({ restarts, isSpreading }: RolloutFacts): RolloutStep {
 /** Pods with the highest numbers go. Kubernetes does not ask whether one of them is the leader. */
 function shrink(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const { wanted, pods, replicas: kept } = facts
-  if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader: nobody knows which pods can go' }
+  if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader: it is not known which pods can go' }
   const below = (limit: number): readonly Pod[] => pods.filter(({ ordinal }) => ordinal < limit)
   const healthy = (some: readonly Pod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
   if (healthy(below(wanted)) < Math.min(wanted, healthy(pods)))

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Json } from '../cluster/json.ts'
+import { initdbOptions } from './cluster.ts'
+import { withImageDefaults } from './completed.ts'
+import { type Environment, Variables } from './variables.ts'
+
+function options(initdb: readonly Json[], env: Environment = {}, major = '17'): unknown {
+  const variables = new Variables({ ADD_IMAGE_DEFAULTS: 'true', LC_ALL: 'C.UTF-8', ...env })
+  return withImageDefaults({ bootstrap: { initdb } }, variables, { major, defaults: initdbOptions(variables) })[
+    'bootstrap'
+  ]
+}
+
+test("initdb options add to the image's locale and checksums only on request", () => {
+  const own = { 'auth-local': 'trust' }
+  assert.deepEqual(options([own], { INITDB_LOCALE: 'de_DE' }), {
+    initdb: [{ encoding: 'UTF8' }, { locale: 'de_DE.UTF-8' }, 'data-checksums', own],
+  })
+  assert.deepEqual(options([own], { ADD_IMAGE_DEFAULTS: '' }), { initdb: [own] })
+})
+
+test('a locale of the user wins, and checksums can be switched off', () => {
+  const off = { 'data-checksums': 'false' }
+  assert.deepEqual(options([{ locale: 'C' }, off]), { initdb: [{ locale: 'C' }] })
+  assert.deepEqual(options([off], { LC_ALL: 'de_DE.UTF-8' }, '18'), { initdb: ['no-data-checksums'] })
+})

@@ -1,0 +1,63 @@
+import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
+import { textForm } from '../cluster/values.ts'
+import type { ImageFacts } from './facts.ts'
+import type { Variables } from './variables.ts'
+
+/** Spilo's monitoring libraries. They hold no data, so a server does without them. */
+const DISPENSABLE = ['bg_mon', 'pg_auth_mon', 'pg_mon']
+/** Extensions that Spilo lets the owner of a database create, and that this image can have. */
+const ALLOWED_EXTENSIONS =
+  'btree_gin,btree_gist,citext,hll,hstore,hypopg,intarray,ltree,pgcrypto,pg_trgm,postgres_fdw,tablefunc,uuid-ossp,vector'
+
+const section = (parent: Json | undefined, key: string): JsonObject => {
+  const value = isObject(parent) ? parent[key] : undefined
+  return isObject(value) ? value : {}
+}
+
+/**
+ * With `ADD_IMAGE_DEFAULTS`, the user's list of initdb options adds to the image's instead of replacing it, and pgextwlist has a list.
+ * @param defaults the image's initdb options
+ */
+export function withImageDefaults(
+  user: JsonObject,
+  variables: Variables,
+  { major, defaults }: { readonly major: string; readonly defaults: readonly Json[] },
+): JsonObject {
+  if (!variables.flag('ADD_IMAGE_DEFAULTS')) return user
+  const [bootstrap, postgresql] = [section(user, 'bootstrap'), section(user, 'postgresql')]
+  const given: readonly Json[] = Array.isArray(bootstrap['initdb']) ? bootstrap['initdb'] : []
+  const nameOf = (option: Json): string => (isObject(option) ? (Object.keys(option)[0] ?? '') : textForm(option))
+  const isOff = (option: Json): boolean =>
+    option === 'no-data-checksums' || (isObject(option) && textForm(option['data-checksums']).toLowerCase() === 'false')
+  const named = new Set(given.map((option) => nameOf(option).replace(/^no-/, '')))
+  // initdb takes the locale from there if no option names one.
+  if (variables.text('INITDB_LOCALE') === null && (variables.text('LC_ALL') ?? 'C.UTF-8') !== 'C.UTF-8')
+    named.add('locale')
+  if (named.has('locale')) named.add('encoding')
+  const initdb = [
+    ...defaults.filter((option) => !named.has(nameOf(option))),
+    ...given.flatMap((option) => (isOff(option) ? (Number(major) >= 18 ? ['no-data-checksums'] : []) : [option])),
+  ]
+  const parameters = { 'extwlist.extensions': ALLOWED_EXTENSIONS, ...section(postgresql, 'parameters') }
+  return { ...user, bootstrap: { ...bootstrap, initdb }, postgresql: { ...postgresql, parameters } }
+}
+
+/** PostgreSQL does not start if it cannot preload a library. Spilo's monitoring libraries are left out, with a note. */
+export function withoutSpiloLibraries(
+  whole: JsonObject,
+  { libraries }: ImageFacts,
+  major: string,
+): { readonly document: JsonObject; readonly note: string | null } {
+  const postgresql = section(whole, 'postgresql')
+  const parameters = section(postgresql, 'parameters')
+  const wanted = textForm(parameters['shared_preload_libraries'])
+    .split(',')
+    .map((name) => name.trim())
+  const absent = wanted.filter((name) => DISPENSABLE.includes(name) && !libraries[major]?.includes(name))
+  if (absent.length === 0) return { document: whole, note: null }
+  const shared_preload_libraries = wanted.filter((name) => !absent.includes(name)).join(',')
+  return {
+    document: { ...whole, postgresql: { ...postgresql, parameters: { ...parameters, shared_preload_libraries } } },
+    note: `shared_preload_libraries: this image has no ${absent.join(', ')}; PostgreSQL starts without`,
+  }
+}

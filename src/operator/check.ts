@@ -1,0 +1,45 @@
+import { readFile } from 'node:fs/promises'
+import { isObject, type Json, type JsonObject, parseJson } from '../cluster/json.ts'
+import { adoptionReport } from './core/adoption/report.ts'
+import { listAt, mapAt, textAt } from './core/fields.ts'
+import { parseSettings } from './core/settings.ts'
+import { yamlValue } from './parts/yaml-value.ts'
+
+const INPUT_MAX = 256 * 1024 * 1024
+const USAGE_ERROR = 2
+
+/** `matriarch operator check`. It reads what kubectl has printed, so it needs no credentials and can change nothing. @returns the exit code */
+export async function checkAdoption(settingsFile: string | undefined): Promise<number> {
+  const refuse = (message: string): number => {
+    process.stderr.write(`matriarch operator check: ${message}\n`)
+    return USAGE_ERROR
+  }
+  const document = settingsFile === undefined ? {} : yamlValue(await readFile(settingsFile, 'utf8'))
+  if (!isObject(document)) return refuse(`${settingsFile}: expected one YAML or JSON mapping`)
+  const input = process.stdin.isTTY ? '' : await readInput()
+  const parsed = parseJson(input) ?? yamlValue(input)
+  const objects = (textAt(parsed, 'kind').endsWith('List') ? listAt(parsed, 'items') : [parsed as Json]).filter(
+    isObject,
+  )
+  if (!objects.some(({ kind }) => kind === 'postgresql'))
+    return refuse(
+      'standard input has no cluster: expected the output of kubectl get postgresql,statefulset,service -A -o json',
+    )
+  const { text, blockers } = adoptionReport(objects, parseSettings(settingsIn(document), yamlValue))
+  process.stdout.write(text)
+  return blockers > 0 ? 1 : 0
+}
+
+function settingsIn(document: JsonObject): JsonObject {
+  if ('kind' in document) return mapAt(document, document['kind'] === 'ConfigMap' ? 'data' : 'configuration')
+  return 'settings' in document ? { docker_image: textAt(document, 'image'), ...mapAt(document, 'settings') } : document
+}
+
+async function readInput(): Promise<string> {
+  let text = ''
+  for await (const chunk of process.stdin.setEncoding('utf8')) {
+    text += String(chunk)
+    if (text.length > INPUT_MAX) throw new Error('standard input exceeds 256 MB: check one namespace at a time')
+  }
+  return text
+}

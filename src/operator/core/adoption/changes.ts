@@ -1,0 +1,137 @@
+import type { Json, JsonObject } from '../../../cluster/json.ts'
+import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
+import type { Manifest } from '../manifest/manifest.ts'
+import { amountOf } from '../manifest/quantity.ts'
+import { labelsOf } from '../names.ts'
+import { withInheritance } from '../objects/metadata.ts'
+import { poolerObjects } from '../objects/pooler.ts'
+import { services } from '../objects/services.ts'
+import { statefulSet } from '../objects/stateful-set.ts'
+import type { Settings } from '../settings.ts'
+
+/** Without them backups end, or go elsewhere. */
+const OF_BACKUPS =
+  /^(WAL_\w+_BUCKET|WAL[EG]_\w+_PREFIX|WAL_BUCKET_SCOPE_SUFFIX|AWS_(ACCESS_KEY_ID|ENDPOINT)|GOOGLE_APPLICATION_CREDENTIALS|AZURE_STORAGE_\w+)$/
+/** With other values the new pods would not find or not enter the cluster. None is a secret. */
+const OF_IDENTITY = ['PGUSER_SUPERUSER', 'PGUSER_STANDBY', 'KUBERNETES_SCOPE_LABEL', 'KUBERNETES_ROLE_LABEL']
+
+/** How the pods of a running StatefulSet differ from ours. Values of variables are not printed: they may be secrets. */
+export function podChanges(
+  manifest: Manifest,
+  settings: Settings,
+  set: JsonObject,
+): { readonly blockers: readonly string[]; readonly changes: readonly string[] } {
+  const before = mapAt(set, 'spec', 'template')
+  const after = mapAt(
+    statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '', before }),
+    'spec',
+    'template',
+  )
+  const [old, next] = [before, after].map((template) => listAt(template, 'spec', 'containers')[0])
+  const variable = (container: Json | undefined, name: string): Json | undefined =>
+    listAt(container, 'env').find((one) => textAt(one, 'name') === name)
+  const lost = missing(old, next, 'env')
+  // Zalando's operator copies the entries of these into `env`; ours refers to them.
+  const hasSources = settings.pod_environment_configmap + settings.pod_environment_secret !== ''
+  const ofBackups = hasSources ? [] : lost.filter((name) => OF_BACKUPS.test(name))
+  const differs = (name: string, ...path: readonly string[]): readonly string[] => {
+    const [from, to] = [old, next].map((container) => textAt(variable(container, name), ...path))
+    return from && to && from !== to
+      ? [`${name} would change from ${from} to ${to}: copy the setting from Zalando's operator`]
+      : []
+  }
+  const version = textAt(variable(old, 'PGVERSION'), 'value')
+  const blockers = [
+    ...Object.entries(labelsOf(manifest, settings))
+      .filter(([key, value]) => textAt(before, 'metadata', 'labels', key) !== value)
+      .map(([key, value]) => `the pods lack the label ${key}=${value}: copy cluster_labels and cluster_name_label`),
+    ...[...OF_IDENTITY, 'WAL_S3_BUCKET', 'WAL_GS_BUCKET'].flatMap((name) => differs(name, 'value')),
+    ...differs('PGPASSWORD_SUPERUSER', 'valueFrom', 'secretKeyRef', 'name'),
+    ...(ofBackups.length > 0 ? [`backups would end without ${ofBackups.join(', ')}: copy their settings`] : []),
+  ]
+  const changes = [
+    ...change('image (a rolling update with one switchover)', textAt(old, 'image'), textAt(next, 'image')),
+    ...(version === '' ? [] : change('major version', version, manifest.spec.version)),
+    ...change('pods', JSON.stringify(valueAt(set, 'spec', 'replicas') ?? 1), String(manifest.spec.instances)),
+    ...change(
+      'service account',
+      textAt(before, 'spec', 'serviceAccountName'),
+      textAt(after, 'spec', 'serviceAccountName'),
+    ),
+    ...['requests', 'limits'].flatMap((part) =>
+      ['cpu', 'memory'].flatMap((name) => {
+        const [from = '', to = ''] = [old, next].map((container) => textAt(container, 'resources', part, name))
+        return amountOf(from) === amountOf(to) ? [] : change(`resources.${part}.${name}`, from, to)
+      }),
+    ),
+    ...change('pod anti-affinity', antiAffinity(before), antiAffinity(after)),
+    ...removed(
+      hasSources ? 'variables, unless pod_environment_configmap or pod_environment_secret has them' : 'variables',
+      lost.filter((name) => !ofBackups.includes(name)),
+    ),
+    ...removed(
+      'containers',
+      ['containers', 'initContainers'].flatMap((key) => missing(before['spec'], after['spec'], key)),
+    ),
+    ...removed('mounts', missing(old, next, 'volumeMounts', 'mountPath')),
+    ...removed('tolerations', missing(before['spec'], after['spec'], 'tolerations', 'key')),
+    ...removed('pod annotations', missingKeys(before, after)),
+    ...listAt(after, 'spec', 'initContainers')
+      .filter((one) => valueAt(one, 'securityContext', 'runAsUser') === undefined)
+      .map(
+        (one) =>
+          `init container ${textAt(one, 'name')} runs as PostgreSQL's user: set its runAsUser to 0 if it needs root`,
+      ),
+  ]
+  return { blockers, changes }
+}
+
+export function serviceChanges(
+  manifest: Manifest,
+  settings: Settings,
+  find: (name: string) => JsonObject | undefined,
+): readonly string[] {
+  const poolers = (['primary', 'replica'] as const).flatMap((role) => poolerObjects(manifest, settings, role))
+  return [...services(manifest, settings), ...poolers.filter(({ kind }) => kind === 'Service')].flatMap((after) => {
+    const name = textAt(after, 'metadata', 'name')
+    const before = find(name)
+    if (!before) return []
+    const [from = '', to = ''] = [before, after].map((service) => textAt(service, 'spec', 'type') || 'ClusterIP')
+    const unmanaged = missingKeys(before, withInheritance(after, manifest, settings)).filter(
+      (key) => !key.startsWith('matriarch/'),
+    )
+    return [
+      ...change(`type of Service ${name}`, from, to),
+      ...(unmanaged.length > 0
+        ? [`annotations of Service ${name} stay, but are no longer maintained: ${unmanaged.join(', ')}`]
+        : []),
+    ]
+  })
+}
+
+function antiAffinity(template: JsonObject): string {
+  return (
+    /^(required|preferred)/.exec(Object.keys(mapAt(template, 'spec', 'affinity', 'podAntiAffinity')).join())?.[0] ?? ''
+  )
+}
+
+function change(what: string, from: string, to: string): readonly string[] {
+  return from === to ? [] : [`${what}: ${from || 'none'} -> ${to || 'none'}`]
+}
+
+function removed(what: string, names: readonly string[]): readonly string[] {
+  return names.length === 0 ? [] : [`dropped ${what}: ${names.join(', ')}`]
+}
+
+/** Entries of a list that only `before` has, by their `key`. */
+function missing(before: Json | undefined, after: Json | undefined, list: string, key = 'name'): readonly string[] {
+  const kept = listAt(after, list).map((one) => textAt(one, key))
+  return listAt(before, list)
+    .map((one) => textAt(one, key))
+    .filter((name) => !kept.includes(name))
+}
+
+function missingKeys(before: JsonObject, after: JsonObject): readonly string[] {
+  const kept = mapAt(after, 'metadata', 'annotations')
+  return Object.keys(mapAt(before, 'metadata', 'annotations')).filter((key) => !(key in kept))
+}

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../../cluster/json.ts'
+import { parseSettings } from '../settings.ts'
+import { adoptionReport } from './report.ts'
+
+const metadata = { name: 'shop', namespace: 'a' }
+const env = Object.entries({ DCS_ENABLE_KUBERNETES_API: 'true', WAL_S3_BUCKET: 'b', OWN: 'hidden' }).map(
+  ([name, value]) => ({ name, value }),
+)
+const template = {
+  metadata: { labels: { application: 'spilo', 'cluster-name': 'shop' } },
+  spec: { containers: [{ name: 'postgres', image: 'spilo', env }, { name: 'logs' }] },
+}
+const spec = { numberOfInstances: 1, postgresql: { version: '17' }, volume: { size: '1Gi' }, streams: [] }
+const objects: readonly JsonObject[] = [
+  { kind: 'postgresql', metadata, spec },
+  { kind: 'StatefulSet', metadata, spec: { template } },
+  { kind: 'Service', metadata, spec: { type: 'LoadBalancer' } },
+]
+const report = (settings: JsonObject) => adoptionReport(objects, parseSettings({ docker_image: 'ours', ...settings }))
+
+test('settings that were not copied block an adoption', () => {
+  const { text, blockers } = report({ enable_secret_deletion: false })
+  assert.equal(blockers, 3)
+  for (const line of [
+    /BLOCKS +enable_secret_deletion is unknown/,
+    /BLOCKS .*kubernetes_use_configmaps/,
+    /BLOCKS +backups would end without WAL_S3_BUCKET/,
+  ])
+    assert.match(text, line)
+})
+
+test('changes and ignored fields are listed, without the values of variables', () => {
+  const { text, blockers } = report({ kubernetes_use_configmaps: false, wal_s3_bucket: 'b', teams_api_url: 'x' })
+  assert.equal(blockers, 0)
+  for (const line of [
+    'spilo -> ours',
+    'variables: OWN',
+    'containers: logs',
+    'LoadBalancer -> ClusterIP',
+    'ignored  spec.streams',
+    'ignored  teams_api_url',
+  ])
+    assert.ok(text.includes(line), line)
+  assert.doesNotMatch(text, /hidden/)
+})

@@ -1,0 +1,99 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { mapAt, textAt } from '../fields.ts'
+import { parseManifest } from '../manifest/parse-manifest.ts'
+import { withinPolicy } from '../manifest/policy.ts'
+import type { Settings, SettingsOutcome } from '../settings.ts'
+import { otherStore } from '../steps/other-store.ts'
+import { podChanges, serviceChanges } from './changes.ts'
+
+interface Findings {
+  /** The operator would refuse, or data or backups would be at risk. */
+  readonly blockers: readonly string[]
+  readonly changes: readonly string[]
+  readonly ignored: readonly string[]
+}
+
+/** What this operator, with these settings, would do to the clusters among the objects. */
+export function adoptionReport(
+  objects: readonly JsonObject[],
+  outcome: SettingsOutcome,
+): { readonly text: string; readonly blockers: number } {
+  const byKey = new Map(objects.map((one) => [`${textAt(one, 'kind')} ${nameOf(one)}`, one]))
+  const sections = [
+    ['Settings', settingFindings(outcome)] as const,
+    ...objects
+      .filter(({ kind }) => kind === 'postgresql')
+      .map((cluster) => {
+        const find = (kind: string, name: string): JsonObject | undefined =>
+          byKey.get(`${kind} ${textAt(cluster, 'metadata', 'namespace')}/${name}`)
+        return [`Cluster ${nameOf(cluster)}`, clusterFindings(cluster, find, outcome.settings)] as const
+      }),
+  ]
+  const blockers = sections.reduce((sum, [, findings]) => sum + findings.blockers.length, 0)
+  const verdict = blockers === 0 ? 'Nothing blocks' : blockers === 1 ? '1 issue blocks' : `${blockers} issues block`
+  return {
+    text: `${sections.map(([title, findings]) => section(title, findings)).join('\n')}\n${verdict} the adoption.\n`,
+    blockers,
+  }
+}
+
+function section(title: string, { blockers, changes, ignored }: Findings): string {
+  const lines = [
+    ...blockers.map((line) => `BLOCKS   ${line}`),
+    ...changes.map((line) => `changes  ${line}`),
+    ...ignored.map((line) => `ignored  ${line}`),
+  ]
+  return `${title}\n${(lines.length > 0 ? lines : ['no findings']).map((line) => `  ${line}\n`).join('')}`
+}
+
+function settingFindings({ settings, problems, unknown, refusals }: SettingsOutcome): Findings {
+  const isRefused = (key: string): boolean => refusals.some((line) => line.startsWith(`${key} `))
+  return {
+    blockers: [
+      ...refusals,
+      ...(settings.docker_image === '' ? ['docker_image is not set'] : []),
+      ...spiloImage('docker_image', settings.docker_image),
+    ],
+    changes: settings.enable_finalizers
+      ? []
+      : ['enable_finalizers is false: deleting a manifest will no longer delete its volumes and Secrets'],
+    ignored: [
+      ...problems.filter(({ key }) => !isRefused(key)).map(({ key, message }) => `${key} ${message}`),
+      ...unknown.filter((key) => !isRefused(key)),
+    ],
+  }
+}
+
+function clusterFindings(
+  object: JsonObject,
+  find: (kind: string, name: string) => JsonObject | undefined,
+  settings: Settings,
+): Findings {
+  const read = parseManifest(object, settings)
+  const parsed = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+  if (parsed.kind === 'invalid')
+    return { blockers: parsed.problems.map(({ key, message }) => `${key} ${message}`), changes: [], ignored: [] }
+  const { manifest } = parsed
+  const set = find('StatefulSet', manifest.name)
+  const template = mapAt(set, 'spec', 'template')
+  const store = set ? otherStore([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null
+  const pods = set
+    ? podChanges(manifest, settings, set)
+    : { blockers: [], changes: ['the input has no StatefulSet of this name: its pods were not compared'] }
+  return {
+    blockers: [
+      ...(store === null ? [] : [store]),
+      ...spiloImage('spec.dockerImage', manifest.spec.image ?? ''),
+      ...pods.blockers,
+    ],
+    changes: [...pods.changes, ...serviceChanges(manifest, settings, (name) => find('Service', name))],
+    ignored: manifest.ignored,
+  }
+}
+
+function spiloImage(key: string, image: string): readonly string[] {
+  return /(^|\/)spilo[^/]*$/.test(image) ? [`${key} is ${image}: expected Matriarch's image`] : []
+}
+
+const nameOf = (object: JsonObject): string =>
+  `${textAt(object, 'metadata', 'namespace')}/${textAt(object, 'metadata', 'name')}`

@@ -1,0 +1,83 @@
+import type { Json, JsonObject } from '../../../cluster/json.ts'
+import { listAt, mapAt, textAt } from '../fields.ts'
+import { type Manifest, ROLE_FLAGS, type RoleFlag, type RoleGrants } from '../manifest/manifest.ts'
+import { plainText } from '../manifest/reader.ts'
+import { EXPORTER_USER } from '../names.ts'
+import { listOf, type Settings } from '../settings.ts'
+
+/** A login that every cluster gets, with the same password. */
+export interface InfrastructureRole extends RoleGrants {
+  readonly name: string
+  readonly password: string
+  readonly flags: readonly RoleFlag[]
+}
+
+/** Each names a Secret in `secretname`, and its keys. */
+export function infrastructureSources(settings: Settings): readonly JsonObject[] {
+  const secretname = settings.infrastructure_roles_secret_name
+  const numbered = { secretname, userkey: 'user', passwordkey: 'password', rolekey: 'inrole', template: true }
+  return [...settings.infrastructure_roles_secrets, ...(secretname === '' ? [] : [numbered])]
+}
+
+/**
+ * The roles of one source.
+ * @param described the parsed entries of the ConfigMap with the Secret's name, by role
+ * @returns what is wrong, as text
+ */
+export function infrastructureRoles(
+  source: JsonObject,
+  secret: Readonly<Record<string, string>>,
+  described: Readonly<Record<string, Json | undefined>>,
+): readonly InfrastructureRole[] | string {
+  const entry = (key: string, suffix: string): string => secret[textAt(source, key) + suffix] ?? ''
+  const numbers = Object.keys(secret).map((_, index) => String(index + 1))
+  const suffixes = source['template'] === true ? numbers.filter((number) => entry('userkey', number)) : ['']
+  const roles = [
+    ...suffixes.map((suffix) => ({
+      name: entry('userkey', suffix) || textAt(source, 'defaultuservalue'),
+      password: entry('passwordkey', suffix),
+      memberOf: listOf(entry('rolekey', suffix) || textAt(source, 'defaultrolevalue')),
+      flags: [],
+      parameters: {},
+    })),
+    ...Object.entries(described).map(([name, details]) => ({
+      name,
+      password: secret[name] ?? '',
+      memberOf: listAt(details, 'inrole').map(plainText),
+      flags: listAt(details, 'user_flags').map((flag) => plainText(flag).toLowerCase() as RoleFlag),
+      parameters: Object.fromEntries(
+        Object.entries(mapAt(details, 'db_parameters')).map(([key, value]) => [key, plainText(value)]),
+      ),
+    })),
+  ]
+  for (const { name, password, flags } of roles) {
+    const unknown = flags.find((flag) => !ROLE_FLAGS.includes(flag))
+    if (!/^[a-z0-9]([-_.a-z0-9]{0,61}[a-z0-9])?$/.test(name))
+      return `a role is named "${name}": expected lower-case letters, digits, "-", "_" and "."`
+    if (password === '') return `${name} has no password`
+    if (unknown !== undefined) return `${name} has the flag ${unknown}: expected ${ROLE_FLAGS.join(', ')}`
+  }
+  return roles
+}
+
+/** System users and `protected_role_names` are never overwritten. */
+export function isReserved(name: string, { spec }: Manifest, settings: Settings): boolean {
+  const system = [settings.super_username, settings.replication_username, spec.pooler?.user]
+  return [...system, spec.monitoring.exporter && EXPORTER_USER, ...listOf(settings.protected_role_names)].includes(name)
+}
+
+/** The roles replace users of the same name, and are never rotated. */
+export function withInfrastructureRoles(manifest: Manifest, roles: readonly InfrastructureRole[]): Manifest {
+  const { spec } = manifest
+  const byName = <T>(value: (role: InfrastructureRole) => T): readonly (readonly [string, T])[] =>
+    roles.map((role) => [role.name, value(role)] as const)
+  return {
+    ...manifest,
+    spec: {
+      ...spec,
+      users: new Map([...spec.users, ...byName(({ flags }) => flags)]),
+      rotation: new Map([...spec.rotation, ...byName(() => 'never' as const)]),
+      grants: new Map(byName(({ memberOf, parameters }) => ({ memberOf, parameters }))),
+    },
+  }
+}

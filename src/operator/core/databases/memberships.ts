@@ -1,0 +1,57 @@
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
+import type { ClusterSpec } from '../manifest/manifest.ts'
+import { EXPORTER_USER } from '../names.ts'
+import { listOf, type Settings } from '../settings.ts'
+import { type Provision, roleOid } from './provision.ts'
+import { databasesOf } from './roles.ts'
+
+/** Group memberships and role parameters: of infrastructure roles, of database owners and of the exporter. */
+export function membershipProvisions(spec: ClusterSpec, settings: Settings): readonly Provision[] {
+  const owners = new Set(databasesOf(spec).values())
+  return [
+    ...(spec.monitoring.exporter ? membership(EXPORTER_USER, 'pg_monitor') : []),
+    ...[...spec.grants].flatMap(([role, { memberOf, parameters }]) => [
+      ...memberOf.flatMap((group) => membership(role, group)),
+      ...Object.entries(parameters).map(([name, value]) => parameter(role, name, value)),
+    ]),
+    ...listOf(settings.additional_owner_roles).flatMap((group) =>
+      [...owners].filter((owner) => owner !== group).flatMap((owner) => membership(owner, group)),
+    ),
+  ]
+}
+
+/** A missing group is created: Spilo's image comes with some, such as `admin`, and ours does not. */
+function membership(role: string, group: string): readonly Provision[] {
+  return [
+    {
+      isThere: `SELECT FROM pg_roles WHERE rolname = ${quoteLiteral(group)}`,
+      make: `CREATE ROLE ${quoteIdentifier(group)} NOLOGIN`,
+    },
+    {
+      isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(role)} AND roleid = ${roleOid(group)}`,
+      make: `GRANT ${quoteIdentifier(group)} TO ${quoteIdentifier(role)}`,
+    },
+  ]
+}
+
+function parameter(role: string, name: string, value: string): Provision {
+  // As one literal, a search path would name a single schema.
+  const items = name === 'search_path' ? listOf(value.replace(/['"]/g, '')) : [value]
+  return {
+    isThere: `SELECT FROM pg_roles, unnest(rolconfig) setting WHERE rolname = ${quoteLiteral(role)}
+      AND lower(replace(setting, '"', '')) = lower(${quoteLiteral(`${name}=${items.join(', ')}`.replaceAll('"', ''))})`,
+    make: `ALTER ROLE ${quoteIdentifier(role)} SET ${quoteIdentifier(name)} = ${items.map(quoteLiteral).join(', ')}`,
+  }
+}
+
+/** A clone has the pooler user of its source, whose password would read every hash here. */
+export function closedSourcePooler({ clone, pooler, users }: ClusterSpec): readonly Provision[] {
+  if (!clone || pooler?.user === 'pooler' || users.has('pooler')) return []
+  return [
+    {
+      isThere: `SELECT WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = 'pooler' AND rolcanlogin AND NOT rolsuper
+        AND has_table_privilege(oid, 'pg_shadow', 'SELECT'))`,
+      make: 'ALTER ROLE pooler NOLOGIN PASSWORD NULL',
+    },
+  ]
+}

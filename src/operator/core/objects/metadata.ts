@@ -1,0 +1,52 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { mapAt, textAt } from '../fields.ts'
+import { API_VERSION, type Manifest } from '../manifest/manifest.ts'
+import { inherited } from '../names.ts'
+import { listOf, type Settings } from '../settings.ts'
+
+/** The labels, annotations and owner reference that an object of this kind gets from its manifest. Empty parts are left out. */
+export function inheritedMetadata(manifest: Manifest, settings: Settings, kind: string): JsonObject {
+  const labels = inherited(manifest, settings, 'labels')
+  const annotations = {
+    ...inherited(manifest, settings, 'annotations'),
+    ...(kind === 'StatefulSet' || kind === 'Deployment' ? forDownscaler(manifest, settings) : {}),
+  }
+  // The garbage collector asks no guard, and would delete Secrets that the settings keep.
+  const isOwned =
+    settings.enable_owner_references && !manifest.isGuarded && (kind !== 'Secret' || keepsNothing(settings))
+  const owner = {
+    apiVersion: API_VERSION,
+    kind: 'postgresql',
+    name: manifest.name,
+    uid: manifest.uid,
+    controller: true,
+  }
+  return {
+    ...(Object.keys(labels).length > 0 ? { labels } : {}),
+    ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
+    ...(isOwned ? { ownerReferences: [owner] } : {}),
+  }
+}
+
+/** Volumes that outlive their manifest need their passwords. */
+function keepsNothing(settings: Settings): boolean {
+  return settings.enable_secrets_deletion && settings.enable_persistent_volume_claim_deletion
+}
+
+/** The object's own labels and annotations win. */
+export function withInheritance(object: JsonObject, manifest: Manifest, settings: Settings): JsonObject {
+  const added = inheritedMetadata(manifest, settings, textAt(object, 'kind'))
+  const own = mapAt(object, 'metadata')
+  const merged = ['labels', 'annotations']
+    .filter((key) => key in added)
+    .map((key) => [key, { ...mapAt(added, key), ...mapAt(own, key) }] as const)
+  return { ...object, metadata: { ...added, ...own, ...Object.fromEntries(merged) } }
+}
+
+/** `downscaler/*` and `downscaler/.*` name all keys with that beginning. */
+function forDownscaler({ annotations }: Manifest, settings: Settings): JsonObject {
+  const matches = (key: string, pattern: string): boolean =>
+    pattern.endsWith('*') ? key.startsWith(pattern.replace(/\.?\*$/, '')) : key === pattern
+  const patterns = listOf(settings.downscaler_annotations)
+  return Object.fromEntries(Object.entries(annotations).filter(([key]) => patterns.some((one) => matches(key, one))))
+}

@@ -1,0 +1,44 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { mapAt, textAt } from '../fields.ts'
+import { amountOf } from '../manifest/quantity.ts'
+import type { Settings } from '../settings.ts'
+
+/**
+ * A container's resources, completed by the settings with this prefix. A limit of 0 means none. A default gives way to an amount of the
+ * manifest, since Kubernetes refuses a request above its limit.
+ */
+export function withDefaultResources(
+  given: JsonObject,
+  settings: Settings,
+  prefix: 'default' | 'connection_pooler_default' | 'logical_backup',
+): JsonObject {
+  const requests = { ...mapAt(given, 'requests') }
+  const limits = { ...mapAt(given, 'limits') }
+  for (const name of ['cpu', 'memory'] as const) {
+    const own = { request: amountAt(requests, name), limit: amountAt(limits, name) }
+    let request = own.request || settings[`${prefix}_${name}_request`]
+    let limit = own.limit || settings[`${prefix}_${name}_limit`]
+    if (prefix === 'connection_pooler_default' && name === 'memory' && !own.limit) limit = atLeast(limit, POOLER_MEMORY)
+    if (own.limit && !own.request && amountOf(limit) > 0 && amountOf(request) > amountOf(limit)) request = limit
+    if (!own.limit) limit = atLeast(limit, request)
+    if (request !== '') requests[name] = request
+    if (amountOf(limit) > 0) limits[name] = limit
+    else delete limits[name]
+  }
+  return {
+    ...given,
+    ...('requests' in given || Object.keys(requests).length > 0 ? { requests } : {}),
+    ...('limits' in given || Object.keys(limits).length > 0 ? { limits } : {}),
+  }
+}
+
+/** Zalando's default of 100Mi is for PgBouncer alone; our pods also run the router. */
+const POOLER_MEMORY = '256Mi'
+
+function atLeast(limit: string, least: string): string {
+  return amountOf(limit) > 0 && amountOf(limit) < amountOf(least) ? least : limit
+}
+
+function amountAt(amounts: JsonObject, name: string): string {
+  return typeof amounts[name] === 'number' ? String(amounts[name]) : textAt(amounts, name)
+}

@@ -1,0 +1,89 @@
+import type { Json } from '../../../cluster/json.ts'
+import { listAt, textAt, valueAt } from '../fields.ts'
+import { isLowering, type WaitingMember } from './restart-order.ts'
+
+/** A restart that the operator has carried out. Kept in `status.restarts`, so that the next operator knows it too. */
+export type RestartRecord = {
+  readonly member: string
+  /** The changes that were pending. */
+  readonly changes: string
+  /** Of the manifest: a new one earns a new attempt. */
+  readonly generation: number
+  readonly attempts: number
+  readonly atMs: number
+}
+
+export interface RestartVerdict {
+  /** Members for which a restart can still help. */
+  readonly restarts: readonly WaitingMember[]
+  /** A member has just restarted, and may not have published the result. */
+  readonly isSettling: boolean
+  readonly failure: string | null
+  /** The records that still matter. */
+  readonly records: readonly RestartRecord[]
+}
+
+const SETTLE_MS = 15_000
+/** A replica keeps a higher limit until it has replayed the leader's restart, so its first attempt can come too early. */
+const REPLICA_ATTEMPTS = 2
+
+/** Holds back restarts that have already failed to put their parameters in force. */
+export function judgeRestarts(
+  waiting: readonly WaitingMember[],
+  stored: Json | undefined,
+  { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
+): RestartVerdict {
+  const isFresh = ({ atMs }: RestartRecord): boolean => Math.abs(nowMs - atMs) < SETTLE_MS
+  const pendingOf = ({ member, changes }: RestartRecord): WaitingMember | undefined =>
+    waiting.find((one) => one.name === member && changesOf(one) === changes)
+  const records = listAt(stored)
+    .map(readRecord)
+    .filter((record) => record.generation === generation && (isFresh(record) || pendingOf(record)))
+  const futile = records.flatMap((record) => {
+    const member = pendingOf(record)
+    return member && !isFresh(record) && (member.isLeader || record.attempts >= REPLICA_ATTEMPTS) ? [member] : []
+  })
+  // What the leader cannot take, its replicas cannot either.
+  const isFutile = (one: WaitingMember): boolean =>
+    futile.some((other) => other === one || (other.isLeader && changesOf(other) === changesOf(one)))
+  return {
+    restarts: waiting.filter((one) => !isFutile(one)),
+    isSettling: records.some((record) => isFresh(record) && pendingOf(record)),
+    failure: futile[0] ? explanation(futile[0]) : null,
+    records,
+  }
+}
+
+export function withRestart(
+  records: readonly RestartRecord[],
+  member: WaitingMember,
+  { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
+): readonly RestartRecord[] {
+  const changes = changesOf(member)
+  const earlier = records.find((one) => one.member === member.name && one.changes === changes)
+  const record = { member: member.name, changes, generation, attempts: (earlier?.attempts ?? 0) + 1, atMs: nowMs }
+  return [...records.filter((one) => one.member !== member.name), record]
+}
+
+function explanation(member: WaitingMember): string {
+  const advice = member.reasons
+    .filter(isLowering)
+    .map(
+      ({ parameter, from }) =>
+        `; its source runs with ${parameter} ${from}: set spec.postgresql.parameters.${parameter} to at least that`,
+    )
+  return `a restart of ${member.name} did not apply ${changesOf(member)}, and is not repeated until the manifest changes${advice.join('')}`
+}
+
+function changesOf({ reasons }: WaitingMember): string {
+  return reasons
+    .map(({ parameter, from, to }) => `${parameter} (${from} to ${to})`)
+    .sort()
+    .join(', ')
+}
+
+function readRecord(stored: Json): RestartRecord {
+  const number = (key: string): number => Number(valueAt(stored, key)) || 0
+  const [member, changes] = [textAt(stored, 'member'), textAt(stored, 'changes')]
+  return { member, changes, generation: number('generation'), attempts: number('attempts'), atMs: number('atMs') }
+}

@@ -1,0 +1,54 @@
+import {
+  type InfrastructureRole,
+  infrastructureRoles,
+  infrastructureSources,
+  isReserved,
+  withInfrastructureRoles,
+} from '../core/databases/infrastructure-roles.ts'
+import { textAt } from '../core/fields.ts'
+import type { Manifest } from '../core/manifest/manifest.ts'
+import { secretOf } from '../core/names.ts'
+import { readData } from '../origin/variables.ts'
+import { ensureSecret, updateSecret } from '../secrets.ts'
+import { type Look, messageOf } from './look.ts'
+import { yamlValue } from './yaml-value.ts'
+
+/** Adds the infrastructure roles to the manifest's users, and copies their passwords into the cluster's Secrets. A bad source stops no other. */
+export async function addInfrastructureRoles(
+  look: Look,
+): Promise<{ readonly manifest: Manifest; readonly failures: readonly string[] }> {
+  const { api, manifest, settings, budget } = look
+  const roles: InfrastructureRole[] = []
+  const failures: string[] = []
+  for (const source of infrastructureSources(settings)) {
+    const [name = '', namespace = settings.operator_namespace] = textAt(source, 'secretname').split('/').toReversed()
+    try {
+      const secret = await readData({ api, namespace, budget }, 'Secret', name)
+      if (Object.keys(secret).length === 0) throw new Error('it is missing or empty')
+      const described = Object.entries(await readData({ api, namespace, budget }, 'ConfigMap', name))
+      const found = infrastructureRoles(
+        source,
+        secret,
+        Object.fromEntries(described.map(([role, text]) => [role, yamlValue(text)])),
+      )
+      if (typeof found === 'string') throw new Error(found)
+      for (const role of found) {
+        if (isReserved(role.name, manifest, settings))
+          throw new Error(`${role.name} is a system user or a protected role`)
+        await copyPassword(look, role)
+        roles.push(role)
+      }
+    } catch (error) {
+      failures.push(`infrastructure roles in Secret ${namespace}/${name}: ${messageOf(error)}`)
+    }
+  }
+  return { manifest: withInfrastructureRoles(manifest, roles), failures }
+}
+
+async function copyPassword(look: Look, { name: username, password }: InfrastructureRole): Promise<void> {
+  const name = secretOf(look.manifest, username, look.settings)
+  const stored = await ensureSecret(look, name, () => ({ username, password }))
+  if (typeof stored === 'string') throw new Error(stored)
+  const trouble = stored['password'] === password ? null : await updateSecret(look, name, { username, password })
+  if (trouble !== null) throw new Error(trouble)
+}

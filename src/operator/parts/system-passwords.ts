@@ -1,0 +1,92 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Client } from 'pg'
+import {
+  type AppliedPasswords,
+  appliedAfter,
+  parseApplied,
+  type SystemPasswords,
+} from '../core/databases/applied-passwords.ts'
+import { appliedSecret, EXPORTER_USER, secretOf } from '../core/names.ts'
+import { setPassword } from '../databases.ts'
+import type { Observation } from '../observation.ts'
+import { readData } from '../origin/variables.ts'
+import { ensureSecret, updateSecret } from '../secrets.ts'
+import { type Access, inDatabase, withLeader } from './leader-access.ts'
+import { type Look, messageOf } from './look.ts'
+
+const INVALID_PASSWORD = '28P01'
+
+/** @returns `null`: none are recorded yet. @throws when the API server does not answer */
+export async function readApplied({ api, manifest, budget }: Look): Promise<AppliedPasswords | null> {
+  return parseApplied(
+    await readData({ api, namespace: manifest.namespace, budget }, 'Secret', appliedSecret(manifest.name)),
+  )
+}
+
+/**
+ * Carries an edited Secret of a system user through: first to the server, then to the record, whose counters replace the pods.
+ * @returns whether the record has changed; what went wrong, as text
+ */
+export async function applySystemPasswords(
+  look: Look,
+  { leader, members, isPaused }: Pick<Observation, 'leader' | 'members' | 'isPaused'>,
+  before: AppliedPasswords | null,
+  wanted: SystemPasswords,
+): Promise<boolean | string> {
+  const { manifest, settings, recent, log } = look
+  const after = appliedAfter(before, wanted)
+  const changes = after.memberChanges + after.poolerChanges
+  const isChange = before !== null && changes > before.memberChanges + before.poolerChanges
+  // No pod is replaced in a pause, and the replicas would be left with the old password.
+  if (isChange && isPaused) return 'a Secret of a system user has changed: resume the cluster to apply it'
+  // A standby cluster gets its roles from its source.
+  if (changes > 0 && !manifest.spec.standby && settings.enable_database_access) {
+    if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return false
+    const candidates = [wanted.superuser, before?.superuser ?? '', before?.previousSuperuser ?? '']
+    const failure = await recent.unlessDone(`${manifest.uid} system passwords`, [wanted, leader.uid], () =>
+      withLeader(look, leader, new Map(), (access) =>
+        loggedIn(access, candidates, (client) => setAll(client, look, wanted)),
+      ).then(
+        () => null,
+        (error: unknown) =>
+          `the system passwords, such as in Secret ${secretOf(manifest, settings.super_username, settings)}, cannot be set: ${messageOf(error)}`,
+      ),
+    )
+    if (failure !== null) return failure
+  }
+  const name = appliedSecret(manifest.name)
+  const data = Object.fromEntries(Object.entries(after).map(([key, value]) => [key, String(value)]))
+  const stored = await ensureSecret(look, name, () => data)
+  if (typeof stored === 'string') return stored
+  if (isChange) log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
+  return (isDeepStrictEqual(parseApplied(stored), after) ? null : await updateSecret(look, name, data)) ?? isChange
+}
+
+async function setAll(client: Client, { manifest, settings }: Look, wanted: SystemPasswords): Promise<void> {
+  const { rows } = await client.query<{ rolname: string; rolpassword: string | null }>(
+    'SELECT rolname, rolpassword FROM pg_authid',
+  )
+  const passwords = new Map([
+    [settings.replication_username, wanted.replication],
+    [manifest.spec.pooler?.user, wanted.pooler],
+    [EXPORTER_USER, wanted.exporter],
+    [settings.super_username, wanted.superuser],
+  ])
+  for (const { rolname, rolpassword } of rows)
+    await setPassword(client, rolname, passwords.get(rolname) ?? '', rolpassword ?? '')
+}
+
+/** With the first of the passwords that the server takes. */
+async function loggedIn(
+  access: Access,
+  candidates: readonly string[],
+  work: (client: Client) => Promise<void>,
+): Promise<void> {
+  const [password = '', ...others] = new Set(candidates.filter(Boolean))
+  try {
+    await inDatabase({ ...access, login: { ...access.login, password } }, 'postgres', work)
+  } catch (error) {
+    if (others.length === 0 || (error as { code?: unknown }).code !== INVALID_PASSWORD) throw error
+    await loggedIn(access, others, work)
+  }
+}

@@ -1,0 +1,8 @@
+import type { Json } from '../../cluster/json.ts'
+import { parseYaml } from '../../config/yaml.ts'
+
+/** @returns `undefined`: the text is neither YAML nor JSON */
+export function yamlValue(text: string): Json | undefined {
+  const parsed = parseYaml(text)
+  return parsed.kind === 'error' ? undefined : parsed.value
+}

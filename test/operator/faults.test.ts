@@ -1,0 +1,152 @@
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
+import { Clients } from '../harness/operator/clients.ts'
+import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
+import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { whyNoPods } from '../harness/pods/permission.ts'
+import { sleep, until } from '../harness/wait.ts'
+
+const skip =
+  controllersBinary() === null
+    ? 'there is no control plane: node scripts/kubernetes.mjs installs it or says why'
+    : await whyNoPods()
+
+let place: OperatorLab
+before(async () => {
+  if (!skip) place = await startOperatorLab()
+})
+after(() => place?.close())
+
+async function create(name: string, spec: object, parameters: object = {}): Promise<ManagedCluster> {
+  const least = {
+    numberOfInstances: 1,
+    postgresql: { version: place.major, parameters: { shared_buffers: '16MB', ...parameters } },
+    volume: { size: '1Gi' },
+    patroni: { loop_wait: 2 },
+  }
+  await place.lab.apply(
+    JSON.stringify({
+      apiVersion: 'acid.zalan.do/v1',
+      kind: 'postgresql',
+      metadata: { name },
+      spec: { ...least, ...spec },
+    }),
+  )
+  return new ManagedCluster(place.lab, name)
+}
+
+const uids = async (cluster: ManagedCluster): Promise<readonly string[]> =>
+  (await cluster.pods()).map(({ metadata }) => metadata.uid)
+
+function eventually(what: string, holds: () => Promise<boolean>): Promise<unknown> {
+  return until(what, SETTLE_MS, () => sleep(500).then(holds))
+}
+
+function reasonMatches(cluster: ManagedCluster, wanted: RegExp): Promise<unknown> {
+  return eventually(`the reason is ${wanted}`, async () => wanted.test((await cluster.read()).status?.reason ?? ''))
+}
+
+/** Each has clusters of its own. */
+function scenario(title: string, work: () => Promise<void>): void {
+  test(title, { skip, timeout: 3 * SETTLE_MS }, async () => {
+    try {
+      await work()
+    } catch (error) {
+      const objects = await kubectl(place.lab.api, ['get', 'pg,pods', '-o=wide']).catch(String)
+      throw new Error(`${String(error)}\n${objects}\n${place.lab.logTails(25)}`, { cause: error })
+    }
+    await kubectl(place.lab.api, ['delete', 'pg', '--all'])
+  })
+}
+
+scenario('the system passwords change under load, and no connected client sees an error', async () => {
+  const shop = await create('shop', {
+    numberOfInstances: 2,
+    users: { app: [] },
+    databases: { shop: 'app' },
+    connectionPooler: { numberOfInstances: 1 },
+  })
+  await shop.settled()
+  const edit = (user: string): Promise<unknown> =>
+    place.lab.api.call('PATCH', `${NAMESPACE}/secrets/${user}.shop.credentials.postgresql.acid.zalan.do`, {
+      stringData: { password: `new-${user}` },
+    })
+  const clients = (service: string, user: string): Clients =>
+    new Clients(place, shop, { service, user, database: 'shop' })
+  await clients('shop', 'app').prepare()
+  const [old, poolers] = [await uids(shop), await shop.addresses('shop-pooler')]
+  const { errors, transactions } = await clients('shop-pooler', 'app').during(async () => {
+    await Promise.all(['postgres', 'standby'].map(edit))
+    await eventually('the members are replaced', async () => !(await uids(shop)).some((uid) => old.includes(uid)))
+    await shop.settled()
+    await edit('pooler')
+    await eventually('the pooler is replaced', async () => {
+      const now = await shop.addresses('shop-pooler')
+      return now.length > 0 && !now.some((address) => poolers.includes(address))
+    })
+  })
+  assert.deepEqual(errors, [])
+  assert.equal(await clients('shop-pooler', 'app').ask('SELECT count(*) FROM pgbench_history'), String(transactions))
+  const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+  assert.equal(await shop.credential('postgres', 'password'), 'new-postgres')
+  assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
+})
+
+scenario('a running cluster begins to verify its servers, and no client of the pooler sees an error', async () => {
+  const bank = await create('bank', {
+    numberOfInstances: 2,
+    users: { app: [] },
+    databases: { bank: 'app' },
+    connectionPooler: { numberOfInstances: 1 },
+  })
+  await bank.settled()
+  const clients = new Clients(place, bank, { service: 'bank-pooler', user: 'app', database: 'bank' })
+  await clients.prepare()
+  const { errors, transactions } = await clients.during(async () => {
+    await bank.change({ verifyServerCertificates: true })
+    await bank.settled()
+  })
+  assert.deepEqual(errors, [])
+  assert.equal(await clients.ask('SELECT count(*) FROM pgbench_history'), String(transactions))
+  const replica = (await bank.settled()) === 'bank-0' ? 'bank-1' : 'bank-0'
+  assert.match((await bank.ask(replica, 'SELECT conninfo FROM pg_stat_wal_receiver')) ?? '', /sslmode=verify-ca/)
+  const poolers = ['get', 'pods', '-l=connection-pooler', '-o=jsonpath={.items[*].metadata.name}']
+  await eventually('the old pooler is gone', async () => !(await kubectl(place.lab.api, poolers)).includes(' '))
+  const pooler = place.lab.container(await kubectl(place.lab.api, poolers))
+  assert.match((await pooler.run(['cat', '/run/pooler/pgbouncer.ini'], 30_000)) ?? '', /server_tls_sslmode = verify-ca/)
+})
+
+scenario('a standby cluster with a lower limit than its source is restarted once, and says why', async () => {
+  await (await create('source', {}, { max_connections: '200' })).settled()
+  const copy = await create('copy', { standby: { standby_host: 'source' } }, { max_connections: '100' })
+  await reasonMatches(copy, /source runs with max_connections 200/)
+  const status = await kubectl(place.lab.api, ['get', 'pg/copy', '-o=jsonpath={.status.restarts[*].attempts}'])
+  assert.equal(status, '1')
+  await copy.change({ postgresql: { parameters: { max_connections: '200' } } })
+  await copy.settled()
+})
+
+scenario('a single member is drained in spite of a misspelt field, and a broken database stops no other', async () => {
+  const one = await create('one', { users: { app: ['nosuperuser'] }, databases: { 'my-db': 'app' } })
+  await one.settled()
+  await one.ask('one-0', `ALTER DATABASE "my-db" SET local_preload_libraries = 'nosuch'`)
+  await one.change({ connectionPooler: { numberOfInstances: 1 }, preparedDatabases: { bar: {} } })
+  await one.settled()
+  assert.equal(await one.ask('one-0', "SELECT count(*) FROM pg_namespace WHERE nspname = 'data'", 'bar'), '1')
+  await one.change({ connectionPooler: null })
+  await one.settled()
+  await one.change({ tolerations: [{ key: 'db', efect: 'NoSchedule' }] })
+  await reasonMatches(one, /efect/)
+  const node = (await one.pods())[0]?.spec.nodeName ?? ''
+  await kubectl(place.lab.api, ['drain', node, '--delete-emptydir-data', '--pod-selector=cluster-name=one'])
+  await one.change({ tolerations: null })
+  await one.settled()
+  assert.notEqual((await one.pods())[0]?.spec.nodeName, node)
+  await kubectl(place.lab.api, ['uncordon', node])
+})
+
+scenario('the status quotes why PostgreSQL does not start', async () => {
+  const broken = await create('broken', {}, { shared_preload_libraries: 'bg_mon,nosuch' })
+  await reasonMatches(broken, /could not access file "nosuch"/)
+})
