@@ -10,6 +10,7 @@ const PROGRAMS = [
   'operator.cjs',
   'kubectl-plugin.cjs',
   'dashboard.html.gz',
+  'kubectl-ui.html.gz',
 ]
 /** Native code for the watchdog and systemd: what `import()` needs of its package, without its sources. */
 const KOFFI = ['package.json', 'LICENSE.txt', 'index.js', 'src/koffi/index.js', 'src/koffi/src/static.js']

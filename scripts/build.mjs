@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import { rolldown } from 'rolldown'
 import { thirdPartyNotices } from './notices.mjs'
-import { buildPage } from './page.mjs'
+import { buildPage, PAGES } from './page.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -93,15 +93,14 @@ if (missing.length > 0) {
   process.exitCode = 1
 }
 const modules = new Set()
-const PAGE = 'dist/dashboard.html.gz'
-if (asked.length === 0 || asked.includes(PAGE)) {
+for (const source of PAGES.filter(({ file }) => asked.length === 0 || asked.includes(file))) {
   try {
-    const page = await buildPage(root)
-    writeAtomically(join(root, PAGE), page.bytes)
+    const page = await buildPage(root, source)
+    writeAtomically(join(root, source.file), page.bytes)
     for (const id of page.modules) modules.add(id)
-    process.stdout.write(`${PAGE}  ${Math.ceil(page.bytes.length / 1024)} kB\n`)
+    process.stdout.write(`${source.file}  ${Math.ceil(page.bytes.length / 1024)} kB\n`)
   } catch (error) {
-    process.stderr.write(`build: ${PAGE}: ${stripVTControlCharacters(error.message)}\n`)
+    process.stderr.write(`build: ${source.file}: ${stripVTControlCharacters(error.message)}\n`)
     process.exitCode = 1
   }
 }

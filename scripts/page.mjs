@@ -1,4 +1,4 @@
-// The page of GET /dashboard: one document that needs nothing else, compressed. `npm run build` makes it.
+// The pages of GET /dashboard and of kubectl matriarch ui: each one compressed document that needs nothing else.
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,14 +8,23 @@ import { rolldown } from 'rolldown'
 /** Somebody may open it over a phone. */
 const COMPRESSED_MAX = 40 * 1024
 
+export const PAGES = [
+  { file: 'dist/dashboard.html.gz', entry: 'main.tsx', styles: ['page.css', 'charts.css'] },
+  {
+    file: 'dist/kubectl-ui.html.gz',
+    entry: 'kubectl/main.tsx',
+    styles: ['page.css', 'charts.css', 'kubectl/form.css'],
+  },
+]
+
 /**
  * @param root of the checkout
  * @returns the compressed document, and the paths of the modules in it
  */
-export async function buildPage(root) {
+export async function buildPage(root, { entry, styles }) {
   const folder = join(root, 'src/dashboard')
   const bundle = await rolldown({
-    input: join(folder, 'main.tsx'),
+    input: join(folder, entry),
     platform: 'browser',
     cwd: root,
     tsconfig: join(folder, 'tsconfig.json'),
@@ -25,7 +34,7 @@ export async function buildPage(root) {
   const [{ code, moduleIds }] = output
   // The end of an element must not stand in its text.
   const script = code.trim().replaceAll('</script', '<\\/script')
-  const style = ['page.css', 'charts.css']
+  const style = styles
     .map((name) => readFileSync(join(folder, name), 'utf8'))
     .join('')
     .replaceAll(/\/\*.*?\*\//gs, '')

@@ -20,6 +20,8 @@ test('a line that might mean something else is refused', () => {
     ['restart -- --all', /CLUSTER is "--all"/],
     ['restart orders --standby', /no option --standby/],
     ['backup orders --timeout 5', /--timeout is 5/],
+    ['ui orders', /ui has no use for orders/],
+    ['ui --port 70000', /--port is 70000/],
     ['stop orders', /expected status, promote/],
   ] as const)
     assert.throws(() => parseCommandLine(line.split(' ')), complaint)

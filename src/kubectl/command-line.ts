@@ -11,6 +11,7 @@ commands:
   restart CLUSTER             replace all pods one by one, the leader last
   backup CLUSTER              make a Backup: [--incremental] [--name NAME]
   logs CLUSTER [POD]          what the agents have written: [-f] [--tail 50] [--since 1h] [--previous]
+  ui                          serve a local page that lists and creates clusters: [--port PORT]
 
 POD is the name of a pod, or its number.
 
@@ -22,12 +23,14 @@ options:
 
 type Command =
   | { readonly kind: 'status' | 'restart' | 'promote standby' }
+  | { readonly kind: 'ui'; readonly port: number }
   | { readonly kind: 'promote'; readonly pod: string }
   | { readonly kind: 'backup'; readonly type: 'full' | 'incremental'; readonly name: string | undefined }
   | { readonly kind: 'logs'; readonly pod: string | undefined; readonly flags: readonly string[] }
 
 export interface CommandLine {
   readonly command: Command
+  /** Empty for `ui`. */
   readonly cluster: string
   /** For each call of kubectl. */
   readonly flags: readonly string[]
@@ -50,6 +53,7 @@ const OPTIONS = {
   tail: text,
   since: text,
   previous: flag,
+  port: text,
 } as const
 
 const COMMON = ['namespace', 'context', 'kubeconfig']
@@ -61,6 +65,7 @@ const OWN_OPTIONS = new Map<string, readonly string[]>([
   ['restart', WAITING],
   ['backup', [...WAITING, 'incremental', 'name']],
   ['logs', OF_LOGS],
+  ['ui', ['port']],
 ])
 const WAIT_MAX_MS = 168 * 3_600_000
 
@@ -74,6 +79,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   if (!own) throw new Error(`the command is "${word}": expected ${[...OWN_OPTIONS.keys()].join(', ')}`)
   const stranger = Object.keys(values).find((name) => !COMMON.includes(name) && !own.includes(name))
   if (stranger) throw new Error(`${word} has no option --${stranger}`)
+  if (word === 'ui') return uiLine(positionals.slice(1), values)
   if (!/^[a-z][-a-z0-9]*$/.test(cluster))
     throw new Error(`CLUSTER is "${cluster}": expected a name that kubectl get postgresql shows`)
   const pod = word === 'promote' || word === 'logs' ? rest.shift()?.replace(/^\d+$/, `${cluster}-$&`) : undefined
@@ -90,6 +96,14 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
     flags: flagsOf(values, COMMON),
     waitMs: waits ? waitMs : null,
   }
+}
+
+function uiLine(rest: readonly string[], values: Values): CommandLine {
+  const { port = '0' } = values
+  if (rest.length > 0) throw new Error(`ui has no use for ${rest.join(' ')}`)
+  if (!/^\d{1,5}$/.test(port) || Number(port) > 65535)
+    throw new Error(`--port is ${port}: expected a number up to 65535`)
+  return { command: { kind: 'ui', port: Number(port) }, cluster: '', flags: flagsOf(values, COMMON), waitMs: null }
 }
 
 function commandOf(word: string, pod: string | undefined, values: Values): Command {

@@ -31,6 +31,11 @@ export class Kubectl {
     return this.#object(['create', '--filename=-'], JSON.stringify(object))
   }
 
+  /** The current context of the kubeconfig, with its secrets redacted. */
+  configuration(): Promise<JsonObject> {
+    return this.#object(['config', 'view', '--minify'])
+  }
+
   /** The object as it is now, and again each second until the signal. */
   async *follow(resource: string, name: string, signal: AbortSignal): AsyncGenerator<JsonObject> {
     while (!signal.aborted) {

@@ -4,6 +4,7 @@ import { visible } from '../terminal/visible.ts'
 import { type CommandLine, parseCommandLine, USAGE } from './command-line.ts'
 import { backup, logs, promoteMember, promoteStandby, restart, status } from './commands.ts'
 import { Kubectl } from './kubectl.ts'
+import { ui } from './ui.ts'
 
 /** The plugin `kubectl matriarch`. @returns the exit code: 1 where the command has failed, 2 where it was not understood */
 async function perform(args: readonly string[]): Promise<number> {
@@ -30,16 +31,17 @@ async function run({ command, cluster, flags, waitMs }: CommandLine): Promise<nu
   const waiting = waitMs === null ? null : patience(waitMs)
   const invocation = { kubectl: new Kubectl(flags), name: cluster, nowMs: systemClock.wallMs(), say, waiting }
   if (command.kind === 'logs') return logs(invocation, command.pod, command.flags)
-  if (command.kind === 'promote') await promoteMember(invocation, command.pod)
+  if (command.kind === 'ui') await ui(flags, command.port, say, patience(null))
+  else if (command.kind === 'promote') await promoteMember(invocation, command.pod)
   else if (command.kind === 'backup') await backup(invocation, command.type, command.name)
   else await { status, restart, 'promote standby': promoteStandby }[command.kind](invocation)
   return 0
 }
 
 /** Ends after that time, or with Ctrl-C. */
-function patience(waitMs: number): AbortSignal {
+function patience(waitMs: number | null): AbortSignal {
   const end = new AbortController()
-  setTimeout(() => end.abort(), waitMs)
+  if (waitMs !== null) setTimeout(() => end.abort(), waitMs)
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => end.abort())
   return end.signal
 }

@@ -67,18 +67,24 @@ function podRow(pod: JsonObject, status: JsonObject): readonly string[] {
     listAt(status, 'instances').find((one) => textAt(one, 'name') === name),
     'lagBytes',
   )
-  const state =
-    textAt(container, 'state', 'waiting', 'reason') || textAt(member, 'replication_state') || textAt(member, 'state')
   return [
     name,
     textAt(member, 'role'),
-    textAt(pod, 'metadata', 'deletionTimestamp') === '' ? state || textAt(pod, 'status', 'phase') : 'Terminating',
+    podState(pod),
     textForm(valueAt(member, 'timeline') ?? ''),
     typeof lag === 'number' ? byteText(lag) : '',
     textAt(ready, 'status') === 'True' ? 'yes' : 'no',
     textForm(valueAt(container, 'restartCount') ?? ''),
     textAt(pod, 'spec', 'nodeName'),
   ]
+}
+
+export function podState(pod: JsonObject): string {
+  if (textAt(pod, 'metadata', 'deletionTimestamp') !== '') return 'Terminating'
+  const member = parseJson(textAt(pod, 'metadata', 'annotations', 'status'))
+  const container = listAt(pod, 'status', 'containerStatuses').find((one) => textAt(one, 'name') === 'postgres')
+  const agent = textAt(member, 'replication_state') || textAt(member, 'state')
+  return textAt(container, 'state', 'waiting', 'reason') || agent || textAt(pod, 'status', 'phase')
 }
 
 function backupLines(summary: JsonObject, nowMs: number): readonly string[] {

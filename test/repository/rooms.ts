@@ -29,7 +29,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/ha': { rooms: PURE, packages: [] },
   'src/citus': { rooms: PURE, packages: [] },
   'src/diagnostics': { rooms: PURE, packages: [] },
-  'src/dashboard': { rooms: [...PURE, 'diagnostics'], packages: ['preact'] },
+  'src/dashboard': { rooms: [...PURE, 'diagnostics'], packages: ['preact', 'preact/hooks'] },
   'src/raft/core': { rooms: PURE, packages: [] },
   'src/raft/kv': { rooms: PURE, packages: [] },
   'src/raft/replica': { rooms: [...PURE, 'raft/core', 'raft/kv'], packages: [] },
@@ -102,7 +102,10 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     rooms: [...BORDER, 'system', 'client', 'kubernetes', 'pg-client', 'postgres', 'upgrade/core', 'operator/core'],
     packages: ['node:', 'pg'],
   },
-  'src/kubectl': { rooms: [...PURE, 'system', 'terminal', 'operator/core'], packages: ['node:'] },
+  'src/kubectl': {
+    rooms: [...PURE, 'system', 'http', 'terminal', 'diagnostics', 'operator/core'],
+    packages: ['node:'],
+  },
   'src/image': { rooms: [...BORDER, 'pg-tools', 'backup', 'backup/core', 'system', 'kubernetes'], packages: ['node:'] },
   'test/simulation': {
     rooms: [...PURE, 'upgrade', 'upgrade/core', 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT],

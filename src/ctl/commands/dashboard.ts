@@ -3,6 +3,9 @@ import { integer, variadic } from '../cli/options.ts'
 import { Clusters } from '../dashboard/clusters.ts'
 import { clusterNames } from '../dashboard/names.ts'
 
+const pageAt = (path: string): string | null =>
+  /^(clusters|[^/]+\/dashboard)$/.test(path) ? 'dashboard.html.gz' : null
+
 /** All clusters of a store on one page. */
 export default defineCommand({
   description:
@@ -14,6 +17,9 @@ export default defineCommand({
     const clusters = new Clusters(session, clusterNames(session, args.clusters))
     const opened = (url: string): void =>
       terminal.write(`Open this in a browser: ${url}clusters\nThe address contains the access token. Ctrl-C ends it.\n`)
-    await tools.serve({ port: options.port ?? 0, opened, answer: (request) => clusters.answer(request) }, signal)
+    await tools.serve(
+      { port: options.port ?? 0, pageAt, opened, answer: (request) => clusters.answer(request) },
+      signal,
+    )
   },
 })

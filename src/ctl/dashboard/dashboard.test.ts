@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import type { LocalAnswer, LocalRequest } from '../term/tools.ts'
+import type { LocalAnswer, LocalRequest } from '../../http/local-server.ts'
 import { answered, ORDERS, testWorld } from '../testing/world.ts'
 
 const state = (scope: string, code: string): JsonObject => ({

@@ -4,8 +4,8 @@ import { accessSync, constants, readFileSync, rmSync, statSync, writeFileSync } 
 import { readFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
+import { serveLocally } from '../../http/local-server.ts'
 import { CtlError } from '../errors.ts'
-import { serveLocally } from './local-server.ts'
 import type { Tools } from './tools.ts'
 
 export interface ProcessTools extends Tools {
@@ -60,7 +60,10 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
           ? exitCode('/bin/sh', ['-c', `${commandLine} "$@"`, commandLine, argument])
           : exitCode(commandLine, [argument]),
       ),
-    serve: serveLocally,
+    serve: (service, signal) =>
+      serveLocally(service, signal).catch((error: Error) => {
+        throw new CtlError(error.message)
+      }),
     page: (program, args, text) => lend(() => feed(program, args, text)),
     cleanUp: () => {
       for (const path of temporary) rmSync(path, { force: true })

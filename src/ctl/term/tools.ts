@@ -1,3 +1,4 @@
+import type { LocalService } from '../../http/local-server.ts'
 /** Files and programs on the operator's machine. */
 export interface Tools {
   /** @throws {CtlError} where the file cannot be read */
@@ -21,29 +22,6 @@ export interface Tools {
   serve(service: LocalService, signal: AbortSignal): Promise<void>
   /** Shows text through a program that has the terminal. */
   page(program: string, args: readonly string[], text: string): Promise<void>
-}
-
-export interface LocalService {
-  /** 0: any that is free. */
-  readonly port: number
-  /** Told once, when browsers can come. @param url ends with a slash */
-  readonly opened: (url: string) => void
-  readonly answer: (request: LocalRequest) => Promise<LocalAnswer>
-}
-
-/** What the page asks for. */
-export interface LocalRequest {
-  readonly method: string
-  /** Without a slash before it, decoded. */
-  readonly path: string
-  /** With its question mark; empty: there is none. */
-  readonly query: string
-  readonly body: string
-}
-
-export interface LocalAnswer {
-  readonly status: number
-  readonly body: string
 }
 
 export interface TemporaryFile {

@@ -3,6 +3,7 @@ import type { Json, JsonObject } from '../../cluster/json.ts'
 import { type StoredValue, version } from '../../cluster/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { type ClusterView, viewFromKeys } from '../../cluster/view.ts'
+import type { LocalAnswer, LocalRequest } from '../../http/local-server.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { DONE, type StoreOutcome } from '../../ports/dcs.ts'
 import { CLEAR } from '../../terminal/visible.ts'
@@ -10,7 +11,7 @@ import { CtlError } from '../errors.ts'
 import { runProgram, type World } from '../program.ts'
 import type { MemberAnswer, MemberCall, RaftGroup } from '../session.ts'
 import type { Keywords, SqlClient } from '../sql/client.ts'
-import type { LocalAnswer, LocalRequest, TemporaryFile } from '../term/tools.ts'
+import type { TemporaryFile } from '../term/tools.ts'
 
 /** Keys of a cluster relative to its tree, as text or as a document. */
 export type Keys = Readonly<Record<string, Json>>

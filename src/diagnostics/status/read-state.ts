@@ -67,7 +67,7 @@ function readWork(fields: Fields): RunningWork | null {
   }
 }
 
-function readMember(fields: Fields): MemberState | null {
+export function readMember(fields: Fields): MemberState | null {
   const name = fields.text('name')
   if (name === null) return null
   const takeover = fields.in('takeover')

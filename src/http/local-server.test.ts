@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
-import { serveLocally } from './local-server.ts'
-import type { LocalAnswer, LocalRequest } from './tools.ts'
+import { type LocalAnswer, type LocalRequest, serveLocally } from './local-server.ts'
 
 const PAGE = { 'X-Matriarch': 'page' }
 
@@ -26,7 +25,7 @@ test('only the page, under its secret address, is answered', async (t) => {
       asked.push(path + query)
       return { status: 200, body: '<img>' }
     }
-    serveLocally({ port: 0, opened, answer }, end.signal).catch(refused)
+    serveLocally({ port: 0, pageAt: () => null, opened, answer }, end.signal).catch(refused)
   })
   const answer = await fetch(`${url}a%20b/activity?member=x`, { headers: PAGE })
   assert.deepEqual(
@@ -37,5 +36,7 @@ test('only the page, under its secret address, is answered', async (t) => {
   assert.equal(await statusOf(`${origin}/clusters/state`, PAGE), 404)
   assert.equal(await statusOf(`${url}clusters/state`, { ...PAGE, Host: 'evil.example' }), 404)
   assert.equal(await statusOf(`${url}clusters/state`, {}), 403)
+  assert.equal(await statusOf(`${url}clusters/state`, { ...PAGE, Origin: 'http://127.0.0.1:1' }), 403)
   assert.equal(asked.length, 1)
+  assert.equal(await statusOf(`${url}clusters/state`, { ...PAGE, Origin: origin }), 200)
 })

@@ -2,8 +2,31 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { dirname, join } from 'node:path'
-import { CtlError, messageOf } from '../errors.ts'
-import type { LocalAnswer, LocalRequest, LocalService } from './tools.ts'
+
+export interface LocalService {
+  /** 0: any that is free. */
+  readonly port: number
+  /** The name of the compressed page at this path, beside the program; `null`: the path is for `answer`. */
+  readonly pageAt: (path: string) => string | null
+  /** Told once, when browsers can come. @param url ends with a slash */
+  readonly opened: (url: string) => void
+  readonly answer: (request: LocalRequest) => Promise<LocalAnswer>
+}
+
+/** What the page asks for. */
+export interface LocalRequest {
+  readonly method: string
+  /** Without a slash before it, decoded. */
+  readonly path: string
+  /** With its question mark; empty: there is none. */
+  readonly query: string
+  readonly body: string
+}
+
+export interface LocalAnswer {
+  readonly status: number
+  readonly body: string
+}
 
 const BODY_BYTES_MAX = 64 * 1024
 const HEADERS = {
@@ -15,17 +38,20 @@ const HEADERS = {
 /**
  * Serves the page to browsers of this machine, and what it asks for. Other users of the machine reach the port too, and this tool
  * has a password: who does not know the secret part of the address gets nothing.
- * @throws {CtlError} when the port cannot be used
+ * @throws {Error} when the port cannot be used
  */
-export async function serveLocally({ port, opened, answer }: LocalService, signal: AbortSignal): Promise<void> {
+export async function serveLocally(service: LocalService, signal: AbortSignal): Promise<void> {
+  const { port, opened } = service
   const secret = `/${randomBytes(16).toString('hex')}/`
   const server = createServer((request, response) => {
-    respond(request, response, secret, answer).catch((error: unknown) => {
-      response.writeHead(500, HEADERS).end(messageOf(error))
+    respond(request, response, secret, service).catch((error: unknown) => {
+      response
+        .writeHead(500, { ...HEADERS, 'Content-Type': 'text/plain;charset=utf-8' })
+        .end(error instanceof Error ? error.message : String(error))
     })
   })
   const found = await new Promise<number>((resolve, reject) => {
-    server.once('error', (error) => reject(new CtlError(`Can not listen on port ${port}: ${error.message}`)))
+    server.once('error', (error) => reject(new Error(`Can not listen on port ${port}: ${error.message}`)))
     server.listen(port, '127.0.0.1', () => {
       const address = server.address()
       resolve(typeof address === 'object' && address ? address.port : port)
@@ -47,7 +73,7 @@ async function respond(
   request: IncomingMessage,
   response: ServerResponse,
   secret: string,
-  answer: (request: LocalRequest) => Promise<LocalAnswer>,
+  { pageAt, answer }: LocalService,
 ): Promise<void> {
   const { method = '', url = '', headers } = request
   // A page of another site may have its name lead here for a moment; it does not know the secret either.
@@ -57,14 +83,18 @@ async function respond(
   }
   const { pathname, search } = new URL(url, 'http://localhost')
   const path = pathname.slice(secret.length)
-  if (path === 'clusters' || /^[^/]+\/dashboard$/.test(path)) {
-    const page = await readFile(join(dirname(process.argv[1] ?? ''), 'dashboard.html.gz'))
+  const file = pageAt(path)
+  if (file !== null) {
+    const page = await readFile(join(dirname(process.argv[1] ?? ''), file))
     const more = { 'Content-Type': 'text/html;charset=utf-8', 'Content-Encoding': 'gzip' }
     const policy = { 'Content-Security-Policy': "connect-src 'self'; frame-ancestors 'none'" }
     response.writeHead(200, { ...HEADERS, ...more, ...policy }).end(page)
     return
   }
-  if (headers['x-matriarch'] === undefined) {
+  if (
+    headers['x-matriarch'] === undefined ||
+    (headers.origin !== undefined && headers.origin !== `http://${headers.host}`)
+  ) {
     response.writeHead(403, HEADERS).end('only the page may ask for this')
     return
   }

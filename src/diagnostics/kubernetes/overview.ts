@@ -1,0 +1,43 @@
+import type { Json } from '../../cluster/json.ts'
+import { Fields } from '../status/fields.ts'
+import { readMember } from '../status/read-state.ts'
+import type { MemberState } from '../status/state.ts'
+
+/** A cluster of the operator, as `kubectl matriarch ui` lists it. */
+export interface ManagedCluster {
+  readonly name: string
+  /** `PostgresClusterStatus` */
+  readonly status: string
+  readonly tone: 'good' | 'bad' | 'unsure'
+  readonly reason: string
+  /** `PostgreSQL 17, 2 of 3 instances ready, 10Gi` */
+  readonly summary: string
+  /** From a new manifest to a running cluster. */
+  readonly steps: readonly { readonly text: string; readonly isDone: boolean }[]
+  readonly members: readonly MemberState[]
+}
+
+export interface Overview {
+  readonly context: string | null
+  readonly namespace: string | null
+  readonly clusters: readonly ManagedCluster[]
+  /** Why the pods are missing from it. */
+  readonly warning: string | null
+}
+
+export function readKubernetesOverview(document: Json | undefined): Overview {
+  const all = new Fields(document)
+  const clusters = all.list(
+    'clusters',
+    (one): ManagedCluster => ({
+      name: one.text('name') ?? '',
+      status: one.text('status') ?? '',
+      tone: (['good', 'bad'] as const).find((tone) => tone === one.text('tone')) ?? 'unsure',
+      reason: one.text('reason') ?? '',
+      summary: one.text('summary') ?? '',
+      steps: one.list('steps', (step) => ({ text: step.text('text') ?? '', isDone: step.flag('isDone') })),
+      members: one.list('members', readMember),
+    }),
+  )
+  return { context: all.text('context'), namespace: all.text('namespace'), clusters, warning: all.text('warning') }
+}

@@ -1,0 +1,69 @@
+import { type Json, type JsonObject, parseJson } from '../cluster/json.ts'
+import type { ManagedCluster } from '../diagnostics/kubernetes/overview.ts'
+import type { MemberState } from '../diagnostics/status/state.ts'
+import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { ordinalOf } from '../operator/core/names.ts'
+import { isObserved, podState } from './status.ts'
+
+/** Kubernetes knows only a part of what an agent reports of a member. */
+export type ListedCluster = Omit<ManagedCluster, 'members'> & { readonly members: readonly Partial<MemberState>[] }
+
+/** @param allPods of the namespace; `null`: the user may not list them */
+export function listedCluster(cluster: JsonObject, allPods: readonly JsonObject[] | null): ListedCluster {
+  const name = textAt(cluster, 'metadata', 'name')
+  const status = mapAt(cluster, 'status')
+  const word = textAt(status, 'PostgresClusterStatus')
+  const pods = (allPods ?? []).filter((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), name) >= 0)
+  const wanted = numberAt(cluster, 'spec', 'numberOfInstances') ?? 0
+  const ready = numberAt(status, 'readyInstances') ?? 0
+  const scheduled = pods.filter((pod) => textAt(pod, 'spec', 'nodeName') !== '').length
+  const hasFailed = word === 'Invalid' || word.endsWith('Failed')
+  const isRunning = word === 'Running' && isObserved(cluster)
+  const phase = textAt(status, 'phase')
+  const isDown = phase === 'Unavailable' && word !== 'Creating'
+  return {
+    name,
+    status: word || 'Pending',
+    tone: hasFailed || isDown ? 'bad' : isRunning && phase !== 'Degraded' ? 'good' : 'unsure',
+    reason:
+      isObserved(cluster) || hasFailed
+        ? textAt(status, 'reason')
+        : 'waiting for the operator to reconcile the manifest',
+    summary: `PostgreSQL ${textAt(cluster, 'spec', 'postgresql', 'version')}, ${ready} of ${wanted} instances ready, volume ${textAt(cluster, 'spec', 'volume', 'size')}`,
+    steps: [
+      { text: 'Manifest accepted by the operator', isDone: isObserved(cluster) && word !== 'Invalid' },
+      ...(allPods ? [{ text: `Pods scheduled: ${scheduled} of ${wanted}`, isDone: scheduled >= wanted }] : []),
+      { text: 'Leader running', isDone: phase === 'Healthy' || phase === 'Degraded' },
+      { text: `Instances ready: ${ready} of ${wanted}`, isDone: ready >= wanted },
+      { text: 'Cluster reconciled', isDone: isRunning },
+    ],
+    members: pods.map((pod) => memberOf(pod, status)),
+  }
+}
+
+function memberOf(pod: JsonObject, status: JsonObject): Partial<MemberState> {
+  const name = textAt(pod, 'metadata', 'name')
+  const instance = listAt(status, 'instances').find((one) => textAt(one, 'name') === name)
+  const role = textAt(instance, 'role')
+  const state = podState(pod)
+  const unscheduled = listAt(pod, 'status', 'conditions').find(
+    (one) => textAt(one, 'type') === 'PodScheduled' && textAt(one, 'status') === 'False',
+  )
+  return {
+    name,
+    role: role.replace('_', ' '),
+    state,
+    answers: true,
+    isLeader: role === 'leader',
+    isStreaming: state === 'streaming',
+    syncState: role === 'sync_standby' ? 'sync' : role === 'replica' ? 'async' : null,
+    replayedBehind: numberAt(instance, 'lagBytes'),
+    timeline: numberAt(parseJson(textAt(pod, 'metadata', 'annotations', 'status')), 'timeline'),
+    stalls: unscheduled ? [textAt(unscheduled, 'message')] : [],
+  }
+}
+
+function numberAt(object: Json | undefined, ...path: readonly string[]): number | null {
+  const value = valueAt(object, ...path)
+  return typeof value === 'number' ? value : null
+}

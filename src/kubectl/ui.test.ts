@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parse } from 'yaml'
+import type { JsonObject } from '../cluster/json.ts'
+import { manifestOf, manifestText, readForm } from '../diagnostics/kubernetes/cluster-form.ts'
+import { readKubernetesOverview } from '../diagnostics/kubernetes/overview.ts'
+import { parseManifest } from '../operator/core/manifest/parse-manifest.ts'
+import { answerPage } from './ui.ts'
+
+const TARGET = { context: 'east', namespace: 'shop' }
+const FILLED = { name: 'orders', storageClass: 'fast', database: 'no', synchronous: 'on', pooler: 'on' }
+
+function page(clusters: readonly JsonObject[] = [], pods: readonly JsonObject[] | Error = []) {
+  const created: JsonObject[] = []
+  const kubectl = {
+    async get(resource: string): Promise<JsonObject> {
+      if (resource !== 'pods') return { items: clusters }
+      if (pods instanceof Error) throw pods
+      return { items: pods }
+    },
+    async create(object: JsonObject): Promise<JsonObject> {
+      created.push(object)
+      return object
+    },
+  }
+  const send = (method: string, body: JsonObject = {}) =>
+    answerPage(kubectl, TARGET, { method, path: 'clusters', query: '', body: JSON.stringify(body) })
+  return { created, send, list: async () => readKubernetesOverview(JSON.parse((await send('GET')).body)) }
+}
+
+test('the manifest that is shown is the one that is created, and the operator understands all of it', async () => {
+  const { created, send } = page()
+  assert.equal((await send('POST', FILLED)).status, 201)
+  const shown = manifestText(manifestOf(readForm(FILLED), 'shop'))
+  assert.deepEqual(created, [parse(shown, { version: '1.1' })])
+  const outcome = parseManifest(created[0] ?? {})
+  assert.ok(outcome.kind === 'manifest', JSON.stringify(outcome))
+  const { ignored, spec, namespace } = outcome.manifest
+  assert.deepEqual(
+    [ignored, namespace, spec.patroni.dynamic['synchronous_mode'], spec.pooler !== null, [...spec.databases]],
+    [[], 'shop', true, true, [['no', 'app']]],
+  )
+})
+
+test('a wrong field is named with its value, and nothing is created', async () => {
+  const { created, send } = page()
+  const { status, body } = await send('POST', { name: 'Orders', volume: '10 GB', instances: 0 })
+  assert.deepEqual([status, created], [400, []])
+  assert.match(body, /^Name is "Orders": expected .*\nInstances is "0": .*\nVolume size is "10 GB": expected a size/)
+  assert.equal((await send('DELETE')).status, 405)
+})
+
+test('a new cluster shows its steps and why a pod waits; without access to pods it is still listed', async () => {
+  const status = { PostgresClusterStatus: 'Creating', observedGeneration: 1, phase: 'Degraded', readyInstances: 1 }
+  const cluster = { metadata: { name: 'orders', generation: 1 }, spec: { numberOfInstances: 2 }, status }
+  const conditions = [{ type: 'PodScheduled', status: 'False', message: 'Insufficient memory' }]
+  const pods = [
+    { metadata: { name: 'orders-0' }, spec: { nodeName: 'a' } },
+    { metadata: { name: 'orders-1' }, status: { phase: 'Pending', conditions } },
+    { metadata: { name: 'orders-old-0' }, spec: { nodeName: 'a' } },
+  ]
+  const [listed] = (await page([cluster], pods).list()).clusters
+  const pending = listed?.steps.filter(({ isDone }) => !isDone).map(({ text }) => text)
+  assert.deepEqual(pending, ['Pods scheduled: 1 of 2', 'Instances ready: 1 of 2', 'Cluster reconciled'])
+  assert.deepEqual(
+    listed?.members.map(({ stalls }) => stalls),
+    [[], ['Insufficient memory']],
+  )
+  const { warning, clusters } = await page([{ ...cluster, status: {} }], new Error('pods is forbidden')).list()
+  assert.deepEqual([warning, clusters[0]?.status, clusters[0]?.tone], ['pods is forbidden', 'Pending', 'unsure'])
+})

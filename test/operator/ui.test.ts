@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { chromium } from 'playwright-core'
+import { parse } from 'yaml'
+import { sleep, until } from '../harness/wait.ts'
+import { applyCluster, ask, run, running, story, useKubernetes } from './site.ts'
+
+const LIMIT_MS = 240_000
+
+useKubernetes()
+
+story(
+  'kubectl matriarch ui lists clusters, creates the manifest that it shows, and follows the new cluster',
+  async () => {
+    const executablePath = spawnSync('which', ['chromium'], { encoding: 'utf8' }).stdout.trim()
+    assert.notEqual(executablePath, '', 'this test needs chromium')
+    await assert.rejects(run('kubectl matriarch ui'), /doesn't have a resource type "postgresqls"/)
+    await run('kubectl apply -f examples/operator/install.yaml && kubectl wait --for=condition=Established crd --all')
+    await applyCluster('archive', { numberOfInstances: 0 })
+    const version = await run("kubectl get pg archive -o jsonpath='{.spec.postgresql.version}'")
+    const browser = await chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-dev-shm-usage'] })
+    const pid = Number(await run('kubectl matriarch ui >"$HOME/ui.log" 2>&1 & echo $!'))
+    try {
+      const url = await until('the URL is printed', LIMIT_MS, async () => {
+        await sleep(200)
+        return /http:\S+/.exec(await run('cat "$HOME/ui.log"'))?.[0] ?? false
+      })
+      const page = await browser.newPage({ viewport: { width: 360, height: 740 } })
+      page.setDefaultTimeout(LIMIT_MS)
+      const mistakes: string[] = []
+      page.on('pageerror', (error) => mistakes.push(error.message))
+      await page.goto(url)
+      await page.getByRole('link', { name: /^archive: / }).waitFor()
+      await page.getByRole('link', { name: 'New cluster' }).click()
+      await page.getByLabel('Name').fill('<img src=x>')
+      await page.getByText('Name is "<img src=x>": expected').waitFor()
+      await page.getByLabel('PostgreSQL version').selectOption(version)
+      await page.getByLabel('Instances').fill('2')
+      await page.getByLabel('Synchronous replication').check()
+      await page.getByLabel('Name').fill('archive')
+      await page.getByRole('button', { name: 'Create cluster' }).click()
+      await page.getByRole('alert').getByText('"archive" already exists').waitFor()
+      await page.getByLabel('Name').fill('orders')
+      const shown = parse(await page.locator('pre').filter({ hasText: 'name: orders' }).innerText())
+      assert.ok(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'))
+      await page.getByRole('button', { name: 'Create cluster' }).click()
+      await page.getByText('Instances ready: 0 of 2').waitFor()
+      assert.deepEqual(JSON.parse(await run('kubectl get pg orders -o json')).spec, shown.spec)
+      await page.getByText('Pods scheduled: 2 of 2').waitFor()
+      await page.getByRole('status').getByText('orders: Running').waitFor()
+      await page
+        .getByRole('list', { name: /^Replicas of orders-/ })
+        .getByText('sync', { exact: true })
+        .waitFor()
+      assert.equal(
+        await ask(await running('orders'), "SELECT datdba::regrole FROM pg_database WHERE datname = 'app'"),
+        'app',
+      )
+      assert.deepEqual([mistakes, await page.getByRole('img', { name: 'pending' }).count()], [[], 0])
+    } finally {
+      process.kill(pid, 'SIGTERM')
+      await browser.close()
+    }
+  },
+)
