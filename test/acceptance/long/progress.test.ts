@@ -70,7 +70,8 @@ told('a backup, a test restore and a clone show their progress on a terminal', a
     const { backups, running } = JSON.parse((await ctl(cluster, ['backups', '-f', 'json'])).stdout)
     return backups.length > 0 && running === null
   })
-  await cluster.member('n1').sql('CREATE TABLE bulk AS SELECT md5(n::text) FROM generate_series(1, 1500000) n')
+  for (let table = 0; table < 40; table += 1)
+    await cluster.member('n1').sql(`CREATE TABLE bulk${table} AS SELECT md5(n::text) FROM generate_series(1, 30000) n`)
   const backup = await onTerminal('backups --make full --wait')
   assert.match(backup, /\] pgbackrest: [\d.]+ [kM]B of \d+ MB \(\d+%\).*Success: the full backup on n1 is complete/s)
   assert.match(await onTerminal('backups --test --wait'), /Success: the test restore on n2 is complete/)
