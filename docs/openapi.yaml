@@ -3777,6 +3777,9 @@ components:
         gentle:
           type: boolean
           description: "`true`: refused rather than that a transaction of a client is ended; needs routers"
+        allow_slot_loss:
+          type: boolean
+          description: "`true`: also to a member that lacks logical replication slots"
     FailoverRequest:
       type: object
       minProperties: 1

@@ -69,9 +69,23 @@ async function obstacle(
   )
 }
 
-function keyOf({ leader, candidate, scheduledAt, gentle, site }: ManualRequest): Omit<FailoverRequest, 'version'> {
+function keyOf({
+  leader,
+  candidate,
+  scheduledAt,
+  gentle,
+  site,
+  allowSlotLoss,
+}: ManualRequest): Omit<FailoverRequest, 'version'> {
   const at = scheduledAt && printTimestamp(scheduledAt)
-  return { leader, candidate, scheduledAt: at, ...(gentle ? { gentle } : {}), ...(site ? { site } : {}) }
+  return {
+    leader,
+    candidate,
+    scheduledAt: at,
+    ...(gentle ? { gentle } : {}),
+    ...(site ? { site } : {}),
+    ...(allowSlotLoss ? { allowSlotLoss } : {}),
+  }
 }
 
 async function write(before: ClusterView, request: ManualRequest, call: Call): Promise<ApiResponse> {

@@ -535,6 +535,8 @@ export interface SwitchoverRequest {
   readonly site?: string | null
   /** `true`: refused rather than that a transaction of a client is ended; needs routers */
   readonly gentle?: boolean
+  /** `true`: also to a member that lacks logical replication slots */
+  readonly allow_slot_loss?: boolean
 }
 
 export interface FailoverRequest {

@@ -16,6 +16,8 @@ export interface FailoverRequest {
   readonly scheduledAt: string | null
   /** Only if no client notices it. Patroni ignores the key. */
   readonly gentle?: true
+  /** Also to a member that lacks logical slots. Patroni ignores the key. */
+  readonly allowSlotLoss?: true
   /** Of a blank key: why the leader refused the last request. Patroni ignores it. */
   readonly refusal?: string
 }
@@ -41,6 +43,7 @@ export function parseFailoverRequest(stored: StoredValue | undefined): FailoverR
     ...(site === null ? {} : { site }),
     scheduledAt: text('scheduled_at'),
     ...(document['gentle'] === true ? { gentle: true } : {}),
+    ...(document['allow_slot_loss'] === true ? { allowSlotLoss: true } : {}),
     ...(refusal === null ? {} : { refusal: inOneLine(refusal, REFUSAL_MAX) }),
   }
 }
@@ -52,6 +55,7 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
     ...(request.site ? { site: request.site } : {}),
     ...(request.scheduledAt ? { scheduled_at: request.scheduledAt } : {}),
     ...(request.gentle ? { gentle: true } : {}),
+    ...(request.allowSlotLoss ? { allow_slot_loss: true } : {}),
     ...(request.refusal ? { refusal: request.refusal } : {}),
   }
 }

@@ -49,6 +49,12 @@ export const PROBLEM_CODES = [
   'dcs_outdated',
   /** The DCS answers reads, and writes fail. */
   'dcs_write_fails',
+  /** The consumer of a logical slot cannot get every change. It lasts until the gap is acknowledged. */
+  'slot_gap',
+  /** A wanted replication slot cannot be created, or an unwanted one is the last copy. */
+  'slot_unusable',
+  /** For minutes this standby could not have served a logical slot after a promotion. */
+  'slot_not_ready',
   /** From a newer agent. */
   'other',
 ] as const

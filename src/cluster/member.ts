@@ -1,5 +1,6 @@
 import { INSTANCE_STATES, type InstanceState, parseRole, type Role } from './instance.ts'
 import { isObject, type JsonObject, parseJson } from './json.ts'
+import { parseSlotStates, type SlotStates } from './logical-slots.ts'
 import { type Lsn, parseLsn } from './lsn.ts'
 import { type MemberProblem, parseProblems } from './member-problem.ts'
 import type { Version } from './stored.ts'
@@ -39,6 +40,8 @@ export interface MemberData {
   readonly paused: boolean
   /** Of a leader: the routers that lead clients to it, and let them wait when it moves as planned. */
   readonly routers: readonly string[]
+  /** `null`: it does not say. */
+  readonly logicalSlots: SlotStates | null
   /** What a person has to mend there. */
   readonly problems: readonly MemberProblem[]
 }
@@ -86,6 +89,7 @@ export function memberDataFrom(raw: JsonObject): MemberData {
     scheduledRestart: isObject(restart) ? restart : null,
     paused: raw['pause'] === true,
     routers: Array.isArray(routers) ? textItems(routers).slice(0, ROUTERS_MAX) : [],
+    logicalSlots: parseSlotStates(raw['logical_slots']),
     problems: parseProblems(raw['problems']),
   }
 }

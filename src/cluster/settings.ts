@@ -1,6 +1,8 @@
 import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
 import { type ClusterSwap, parseClusterSwap } from './cluster-swap.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
+import { parseAcknowledgedGaps } from './logical-slots.ts'
+import type { Lsn } from './lsn.ts'
 import { peerLeaseMs } from './peer-lease.ts'
 import { type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, textForm, textItems } from './values.ts'
@@ -51,7 +53,13 @@ export interface ClusterSettings {
   readonly useSlots: boolean
   /** Permanent slots, name to attributes, as written. */
   readonly permanentSlots: JsonObject
+  /** `slots` is no mapping: any slot may be meant. */
+  readonly hasUnreadableSlots: boolean
   readonly ignoreSlots: readonly JsonObject[]
+  /** By logical slot: gaps up to this position are accepted. */
+  readonly acknowledgedSlotGaps: Readonly<Record<string, Lsn>>
+  /** `synchronized_standby_slots` follows the synchronous standbys. */
+  readonly managesStandbySlots: boolean
   /** How long a primary that is about to stop waits for the poolers to hold their clients. */
   readonly routingHoldLimitMs: number
   /** Routers without which no primary is stopped as planned. */
@@ -175,7 +183,10 @@ export function clusterSettings(
     clusterSwap: parseClusterSwap(document['cluster_swap']),
     useSlots: useSlots ?? true,
     permanentSlots: permanentSlots(document),
+    hasUnreadableSlots: isTruthy(document['slots']) && !isObject(document['slots']),
     ignoreSlots: Array.isArray(document['ignore_slots']) ? document['ignore_slots'].filter(isObject) : [],
+    acknowledgedSlotGaps: parseAcknowledgedGaps(document['acknowledged_slot_gaps']),
+    managesStandbySlots: flag('manage_synchronized_standby_slots'),
     routingHoldLimitMs: holdLimitMs(isObject(routing) ? routing['hold_limit'] : undefined),
     routingMaxLagBytes: parseInteger(isObject(routing) ? routing['max_lag'] : undefined, 'B') ?? MAX_LAG_BYTES,
     routingRequired: requiredRouters(isObject(routing) ? routing['required'] : undefined),

@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject, parseJson } from './json.ts'
+import { parseSlotRecords, printSlotRecords, type SlotRecords } from './logical-slots.ts'
 import { type Lsn, parseLsn, ZERO_LSN } from './lsn.ts'
 import type { StoredValue, Version } from './stored.ts'
 import { parseTimeline, type Timeline } from './timeline.ts'
@@ -10,6 +11,8 @@ export interface Status {
   readonly shutdownLsn?: Lsn
   /** Slot name to position; `null` where none were published. */
   readonly slots: Readonly<Record<string, Lsn>> | null
+  /** Missing where there are none. Patroni drops it. */
+  readonly logicalSlots?: SlotRecords
   /** Names of slots to keep for members that are away, sorted. */
   readonly retainSlots: readonly string[]
   /** The site of the last leader. */
@@ -65,10 +68,15 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     slots: parseSlots(parsed['slots']),
     retainSlots: parseNames(parsed['retain_slots']),
     ...(typeof site === 'string' && site !== '' ? { currentSite: site } : {}),
+    ...withSlotRecords(parseSlotRecords(parsed['logical_slots'])),
     ...(timeline === null ? {} : { timeline }),
     ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
     ...(leader === null ? {} : { leader }),
   }
+}
+
+export function withSlotRecords(logicalSlots: SlotRecords = {}): Pick<Status, 'logicalSlots'> {
+  return Object.keys(logicalSlots).length > 0 ? { logicalSlots } : {}
 }
 
 /** Kubernetes keeps the two structures as JSON text inside strings. */
@@ -130,6 +138,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.slots && Object.keys(status.slots).length > 0 ? { slots: status.slots } : {}),
     ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
     ...(status.currentSite === undefined ? {} : { current_site: status.currentSite }),
+    ...(status.logicalSlots === undefined ? {} : { logical_slots: printSlotRecords(status.logicalSlots) }),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
     ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
     ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),

@@ -20,6 +20,8 @@ export interface ManualRequest {
   readonly scheduledAt: Timestamp | null
   /** Only if no client notices it. */
   readonly gentle?: true
+  /** Also to a member that lacks logical slots. */
+  readonly allowSlotLoss?: true
 }
 
 export interface Refusal {
@@ -37,17 +39,19 @@ export interface RawRequest {
   readonly scheduledAt: Json | undefined
   readonly gentle: Json | undefined
   readonly site?: Json
+  readonly allowSlotLoss?: Json
 }
 
 /** Reads the body of `POST /switchover` and `/failover`; `member` is the old name of `candidate`. */
 export function rawRequest(body: JsonObject): RawRequest {
-  const { leader, candidate, member, scheduled_at, gentle, site } = body
+  const { leader, candidate, member, scheduled_at, gentle, site, allow_slot_loss: allowSlotLoss } = body
   return {
     leader,
     candidate: isTruthy(candidate) ? candidate : member,
     scheduledAt: scheduled_at,
     gentle,
     ...(site === undefined ? {} : { site }),
+    ...(allowSlotLoss === undefined ? {} : { allowSlotLoss }),
   }
 }
 
@@ -68,6 +72,8 @@ export function checkRequest(
   if (action === 'switchover' && leader === null)
     return refused(400, 'Switchover could be performed only from a specific leader')
   if (!['undefined', 'boolean'].includes(typeof raw.gentle)) return refused(400, 'gentle: expected true or false')
+  if (!['undefined', 'boolean'].includes(typeof raw.allowSlotLoss))
+    return refused(400, 'allow_slot_loss: expected true or false')
   if (raw.gentle === true && leader === null) return refused(400, 'Only a switchover can be gentle')
   const site = candidate === null && isTruthy(raw.site) ? raw.site : undefined
   if (site !== undefined && typeof site !== 'string') return refused(400, 'site: expected the name of a site')
@@ -85,6 +91,7 @@ export function checkRequest(
     ...(site === undefined ? {} : { site }),
     scheduledAt: due?.at ?? null,
     ...(raw.gentle === true ? { gentle: true } : {}),
+    ...(raw.allowSlotLoss === true ? { allowSlotLoss: true } : {}),
   }
   return { kind: 'valid', request }
 }

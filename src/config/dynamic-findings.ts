@@ -23,6 +23,7 @@ import { parametersMapping } from './enforced-parameters.ts'
 import { misplacedKeys } from './misplaced-keys.ts'
 import { type Finding, Section } from './section.ts'
 import { postgresqlConfig } from './section-postgresql.ts'
+import { slotFindings } from './slot-findings.ts'
 
 /** What a value of a key must be, and what counts where it is something else. */
 interface Rule {
@@ -93,6 +94,8 @@ const RULES: Readonly<Record<string, Rule>> = {
   slots: { ...MAPPING, instead: 'there are none' },
   permanent_slots: { ...MAPPING, instead: 'there are none' },
   permanent_replication_slots: { ...MAPPING, instead: 'there are none' },
+  acknowledged_slot_gaps: { ...MAPPING, instead: 'no gap is acknowledged' },
+  manage_synchronized_standby_slots: BOOLEAN,
   ignore_slots: {
     fits: (value) => Array.isArray(value) && (value as readonly Json[]).every(isObject),
     expected: 'a list of dictionaries',
@@ -154,7 +157,7 @@ export function dynamicFindings(document: JsonObject): Finding[] {
     const message = `${shortForm(value)} is not usable, ${rule.instead}; expected: ${rule.expected}`
     return [{ severity: 'error', path, message }]
   })
-  return [...wrong, ...misplacedKeys(document), ...sectionFindings(document['postgresql'])]
+  return [...wrong, ...misplacedKeys(document), ...slotFindings(document), ...sectionFindings(document['postgresql'])]
 }
 
 /** What the reading of the section finds odd, without what only a file can say. */

@@ -31,6 +31,7 @@ export interface ManualOptions {
   readonly wait: boolean
   /** Of a switchover: only if no client notices it. */
   readonly gentle?: boolean
+  readonly allowSlotLoss?: boolean
 }
 
 /** What will be asked of the cluster, after all questions. */
@@ -43,6 +44,7 @@ interface Order {
   readonly site: string | null
   readonly at: Timestamp | null
   readonly isGentle: boolean
+  readonly allowsSlotLoss: boolean
 }
 
 /** Moves the leadership by hand (spec ctl.md 8.13). */
@@ -89,7 +91,15 @@ async function settle(session: Session, group: Group, options: ManualOptions): P
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
   const site = candidate ? null : (options.site ?? null)
-  const order = { action, leader, candidate, site, at, isGentle: options.gentle === true }
+  const order = {
+    action,
+    leader,
+    candidate,
+    site,
+    at,
+    isGentle: options.gentle === true,
+    allowsSlotLoss: options.allowSlotLoss === true,
+  }
   if (!force) await confirmOrder(session, order, options.cluster, siteChange(group, order))
   return order
 }
@@ -178,6 +188,7 @@ async function send(session: Session, group: Group, order: Order): Promise<Membe
     ...(order.site ? { site: order.site } : {}),
     ...(order.at ? { scheduled_at: printTimestamp(order.at) } : {}),
     ...(order.isGentle ? { gentle: true } : {}),
+    ...(order.allowsSlotLoss ? { allow_slot_loss: true } : {}),
   }
   const post = (endpoint: string): Promise<MemberAnswer> =>
     callMember(session, { name, member }, { method: 'POST', endpoint, body, limitMs })
@@ -236,6 +247,7 @@ async function fallBack(session: Session, snapshot: Snapshot, order: Order, reas
     ...(site ? { site } : {}),
     scheduledAt: at ? printTimestamp(at) : null,
     ...(isGentle ? { gentle: true as const } : {}),
+    ...(order.allowsSlotLoss ? { allowSlotLoss: true as const } : {}),
   }
   const written = await tryStore(session, { cluster: snapshot.cluster, group: number }, (store, budget) =>
     store.writeFailover(request, view.failover?.version ?? null, budget),

@@ -16,6 +16,7 @@ import { type CycleResult, result } from './messages.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
 import { awaitReplay } from './replay-wait.ts'
 import { whenDue } from './schedule.ts'
+import { handOverSlots } from './slot-handover.ts'
 import { type Cycle, did } from './world.ts'
 
 const HURRIED_QUERY_MS = 700
@@ -96,13 +97,17 @@ function failoverTerms(c: Pick<Cycle, 'settings' | 'postgres'>, seen: Observatio
 }
 
 /** Loses no commit: either a successor has all WAL, or this member stays the primary. */
-async function switchOver(c: Cycle, { gentle }: FailoverRequest, seen: Observation | null): Promise<boolean> {
+async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation | null): Promise<boolean> {
   const { signal } = c
+  const { gentle } = request
   // Its data may be ahead of every replica, and its stop would write no shutdown checkpoint to prove the opposite.
   if (seen?.inRecovery && !c.settings.standbyCluster) {
     await stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
     return true
   }
+  const slots = await handOverSlots(c, request, seen)
+  if (slots.kind === 'refused') await stayLeader(c, slots.because)
+  if (slots.kind !== 'ready') return true
   const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
   const lacking = flushed === null ? null : await objectionBeforeStop(c, flushed)
   if (lacking === null && seen && !seen.inRecovery) await awaitReplay(c, seen)

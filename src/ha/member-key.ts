@@ -33,7 +33,7 @@ export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
 
 /** What a member says about itself is made of this. */
 export type OwnMember = Pick<Ha, 'name' | 'identity' | 'actions' | 'problems' | 'routers' | 'configuration'> &
-  Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal' | 'fastFailover'>
+  Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal' | 'fastFailover' | 'slots'>
 
 /** The member key (spec ha.md 18.2, dcs.md 2.5), with whatever can be known at this moment. */
 export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<JsonObject> {
@@ -62,6 +62,8 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (fastFailover) data['fast_failover'] = fastFailover
   const routers = isLeader(ha) ? ha.routers.present : []
   if (routers.length > 0) data['routers'] = [...routers].sort()
+  const { states } = ha.slots
+  if (states) data['logical_slots'] = states
   const idle = actions.running === null || actions.running.kind === 'promote'
   if (
     idle &&

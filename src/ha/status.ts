@@ -1,15 +1,18 @@
+import type { SlotRecords } from '../cluster/logical-slots.ts'
 import { type Lsn, ZERO_LSN } from '../cluster/lsn.ts'
 import { isVersionBelow } from '../cluster/member.ts'
 import { slotName } from '../cluster/slot-name.ts'
-import { type LastLeader, NO_STATUS, type Status } from '../cluster/status.ts'
+import { type LastLeader, NO_STATUS, type Status, withSlotRecords } from '../cluster/status.ts'
 import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../cluster/timeline.ts'
+import type { Observation } from '../ports/postgres-sql.ts'
 import { publishFailsafeRecord } from './failsafe.ts'
 import { type Look, observation, slotPositions, walPosition } from './local-server.ts'
 import { retainedSlots } from './retention.ts'
 import { type Cycle, type Ha, inStore } from './world.ts'
 
 /** What `status` is made of, and written with. */
-export type StatusScope = Look & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'identity' | 'log'>
+export type StatusScope = Look &
+  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'identity' | 'log' | 'slots'>
 
 /** What a renewal may wait for, so that its store needs one request instead of two. */
 const AT_ONCE_MS = 100
@@ -36,12 +39,20 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
     ...(seen.inRecovery && !c.settings.standbyCluster && shutdownLsn !== undefined ? { shutdownLsn } : {}),
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
+    ...withSlotRecords(currentSlotRecords(c, seen)),
     ...usedTimelines(c, c.view.status, seen.timeline),
     ...lastStallFailover(c.view.status),
     // Who fails before its promotion ends has not moved the cluster to its site.
     ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
     ...lastLeader(c, !seen.inRecovery || c.postgres.role === 'promoted'),
   }
+}
+
+export function currentSlotRecords(c: Pick<Cycle, 'view' | 'settings' | 'slots'>, seen: Observation): SlotRecords {
+  const known = c.view.status.logicalSlots
+  return known || seen.slots.some(({ type }) => type === 'logical')
+    ? c.slots.records(known ?? {}, c.settings, seen)
+    : {}
 }
 
 /** Only a primary names itself: the record also says that `timeline` is kept up to date, which it is not in a standby cluster. */
@@ -108,6 +119,7 @@ export async function writeLastLsn(
     shutdownLsn: lastLsn,
     slots: known?.slots ?? null,
     retainSlots: known?.retainSlots ?? [],
+    ...withSlotRecords(known?.logicalSlots),
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
     ...lastStallFailover(known ?? NO_STATUS),
     ...currentSite(known?.currentSite),

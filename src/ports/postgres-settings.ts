@@ -1,6 +1,8 @@
+import type { SlotRecords, SlotStates } from '../cluster/logical-slots.ts'
 import type { Member } from '../cluster/member.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { ClusterView } from '../cluster/view.ts'
+import type { Observation } from './postgres-sql.ts'
 import type { Upstream } from './upstream.ts'
 
 /** What the running server is configured with. */
@@ -22,6 +24,10 @@ export type RecoveryDifference = 'none' | 'reload' | 'restart'
 
 /** Replication slots of this server (spec postgres.md 7). */
 export interface ReplicationSlots {
+  /** The logical slots that this server could serve as a primary; `null`: there is no logical decoding, or no look yet. */
+  readonly states: SlotStates | null
+  /** What a leader publishes about logical slots and their gaps. @param known what the DCS has */
+  records(known: SlotRecords, settings: ClusterSettings, seen: Observation): SlotRecords
   /** Creates, advances and drops slots so that the server has those of spec ha.md 18.3. @returns logical slots to copy */
   sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]>
   /** Copies them from the leader: stops the server, writes, starts it. */

@@ -132,6 +132,9 @@ told('21 nor does one that is switched over', async () => {
   for (let turn = 0; turn < 2; turn += 1) {
     const from = await cluster.healthy(LIMIT_MS)
     const to = await synchronous(from)
+    await until(`${to.name} has the logical slot`, LIMIT_MS, async () =>
+      (await cluster.store.get(cluster.key(`members/${to.name}`)))?.includes('"changes"'),
+    )
     const answer = await from.rest('POST', '/switchover', { leader: from.name, candidate: to.name }, 30_000)
     assert.deepEqual([answer?.status, answer?.text], [200, `Successfully switched over to "${to.name}"`])
     assert.equal(await cluster.healthy(LIMIT_MS), to)

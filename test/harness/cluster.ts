@@ -205,7 +205,7 @@ export class Cluster {
       const leader = await this.leader()
       if (!leader) return null
       const [row] = await leader.sql(
-        "SELECT NOT pg_is_in_recovery() AS writable, (SELECT count(*)::int FROM pg_stat_replication WHERE state = 'streaming') AS streaming",
+        "SELECT NOT pg_is_in_recovery() AS writable, (SELECT count(*)::int FROM pg_stat_replication WHERE state = 'streaming' AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE active AND slot_type = 'logical')) AS streaming",
       )
       const reports = await Promise.all(running.map((member) => member.report()))
       const allRun = reports.every((report) => report?.state === 'running' || report?.state === 'streaming')

@@ -90,6 +90,11 @@ export const CLUSTER_KEYS: readonly Key[] = [
     'slots.<name>.database': ['Database of a logical slot.', { type: 'string' }],
     'slots.<name>.plugin': ['Output plugin of a logical slot.', { type: 'string' }],
     'slots.<name>.cluster_type': ['Only in a cluster of this type: `primary`, `standby`.', { type: 'string' }],
+    acknowledged_slot_gaps: ['Slot name to the LSN of a gap that is accepted.', { default: {}, type: 'mapping' }],
+    manage_synchronized_standby_slots: [
+      'In synchronous mode `synchronized_standby_slots` names the synchronous standbys; PostgreSQL 17+.',
+      { default: false, type: 'boolean' },
+    ],
     ignore_slots: [
       'Slots that are left alone: a list of mappings with `name`, `type`, `database`, `plugin`.',
       { default: [], schema: { type: 'array', items: { type: 'object' } } },

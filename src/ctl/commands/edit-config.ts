@@ -8,6 +8,7 @@ import { CtlError } from '../errors.ts'
 import { clusterName, groupOrConfigured, readSnapshot, tryStore } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { showDiff } from '../show-diff.ts'
+import { tellSlotOutcome } from '../slot-outcome.ts'
 import { yamlText } from '../table/format.ts'
 import { confirm } from '../term/prompts.ts'
 
@@ -39,7 +40,8 @@ export default defineCommand({
     const { terminal, stores } = session
     const cluster = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
-    const { config, members } = (await readSnapshot(session, cluster, group)).groups[0].view
+    const [read] = (await readSnapshot(session, cluster, group)).groups
+    const { config, members } = read.view
     if (!config) throw new CtlError(`The config key does not exist in the cluster ${cluster}`)
     const before = await yamlText(config.document)
     const after =
@@ -63,6 +65,7 @@ export default defineCommand({
         `${stores.description} did not answer, the configuration may or may not have been changed: ${written.reason}`,
       )
     terminal.write('Configuration changed\n')
+    await tellSlotOutcome(session, cluster, read, after.value)
   },
 })
 

@@ -85,7 +85,10 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
       }
       break
     case 'failover':
-      put(KEYS.failover, document(annotations, ['leader', 'member', 'site', 'scheduled_at', 'gentle', 'refusal']))
+      put(
+        KEYS.failover,
+        document(annotations, ['leader', 'member', 'site', 'scheduled_at', 'gentle', 'allow_slot_loss', 'refusal']),
+      )
       break
     case 'sync':
       // A blank one is as good as none: deleted means without annotations.
@@ -109,12 +112,13 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
         'slots',
         'retain_slots',
         'current_site',
+        'logical_slots',
         'timeline',
         'stall_failover_at',
         'last_leader',
       ])
     case KEYS.failover:
-      return chosen(['leader', 'member', 'site', 'scheduled_at', 'gentle', 'refusal'])
+      return chosen(['leader', 'member', 'site', 'scheduled_at', 'gentle', 'allow_slot_loss', 'refusal'])
     case KEYS.sync:
       return chosen(['leader', 'sync_standby', 'quorum'])
     default:
@@ -144,6 +148,7 @@ function statusText(annotations: Annotations): string | undefined {
     optime,
     slots,
     retain_slots: retained,
+    logical_slots: logical,
     stall_failover_at: stalledAt,
     current_site: site,
     timeline,
@@ -157,6 +162,7 @@ function statusText(annotations: Annotations): string | undefined {
     ...(slots === undefined ? {} : { slots: parseJson(slots) ?? slots }),
     ...(retained === undefined ? {} : { retain_slots: parseJson(retained) ?? retained }),
     ...(site === undefined ? {} : { current_site: site }),
+    ...(logical === undefined ? {} : { logical_slots: parseJson(logical) ?? logical }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
     ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
     ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),
@@ -169,7 +175,7 @@ function document(annotations: Annotations, names: readonly string[]): string {
     Object.fromEntries(
       names.flatMap((name): (readonly [string, Json])[] => {
         const text = annotations[name]
-        if (name === 'gentle') return text === 'true' ? [[name, true]] : []
+        if (name === 'gentle' || name === 'allow_slot_loss') return text === 'true' ? [[name, true]] : []
         return text === undefined ? [] : [[name, name === 'quorum' ? (parseInteger(text) ?? text) : text] as const]
       }),
     ),

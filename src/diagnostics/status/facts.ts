@@ -1,4 +1,6 @@
 import type { Position, Verdict } from '../../cluster/journal-event.ts'
+import { requiredSlots, shortfallWords, slotShortfall } from '../../cluster/logical-slots.ts'
+import { mayBePromoted } from '../../cluster/member.ts'
 import type { ProblemCode } from '../../cluster/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
@@ -84,20 +86,32 @@ function dcsObstacle(members: readonly SeenMember[], member: string): string | n
   return reporters('dcs_outdated').includes(member) ? 'has found the DCS outdated' : null
 }
 
+/** What a takeover by this member would mean for change data capture, after its name; `null`: nothing. */
+export function slotWords({ view, settings }: ClusterFacts, name: string): string | null {
+  const member = memberNamed(view, name)
+  if (!member || !mayBePromoted(member) || name === lockOwner(view) || settings.standbyCluster) return null
+  return shortfallWords(slotShortfall(requiredSlots(view.status.logicalSlots), member.data.logicalSlots))
+}
+
 /** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
-export function candidateWords({ members }: ClusterFacts, { member, verdict, detail }: Candidate): string {
-  if (verdict === 'fit') return dcsObstacle(members, member) ?? verdictWords({ verdict })
+export function candidateWords(facts: ClusterFacts, { member, verdict, detail }: Candidate): string {
+  const { members } = facts
+  const slots = slotWords(facts, member)
+  if (verdict === 'fit')
+    return dcsObstacle(members, member) ?? `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
   const report = members.find(({ name }) => name === member)?.report
   if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
   return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
 }
 
 /** Members that could take over now, the best first. */
-export function successors({ candidates, members, view }: ClusterFacts): readonly string[] {
+export function successors(facts: ClusterFacts): readonly string[] {
+  const { candidates, members, view } = facts
+  const lacksSlots = (name: string): number => (slotWords(facts, name) === null ? 0 : 1)
   const lsnOf = (name: string): number => members.find((member) => member.name === name)?.report?.lsn ?? 0
   const priorityOf = (name: string): number => failoverPriority(memberNamed(view, name)?.data.tags ?? {})
   const fit = candidates
     .filter(({ member, verdict }) => verdict === 'fit' && dcsObstacle(members, member) === null)
     .map(({ member }) => member)
-  return fit.sort((a, b) => lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a))
+  return fit.sort((a, b) => lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a) || lacksSlots(a) - lacksSlots(b))
 }

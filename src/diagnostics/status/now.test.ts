@@ -452,6 +452,30 @@ describe('the diagnosis of a sick cluster', () => {
     assert.deepEqual([able('dcs_outdated'), able('dcs_write_fails')], [['n3'], []])
   })
 
+  test('a member that lacks a logical slot could take over, comes last, and is warned of', () => {
+    const keys = {
+      status: { optime: WAL, logical_slots: { cdc: { lsn: 5, timeline: 4, database: 'd', plugin: 'p' } } },
+      'members/n2': { logical_slots: {} },
+      'members/n3': { logical_slots: { cdc: 'ready' } },
+    }
+    const state = stateOf(factsOf({ keys }))
+    assert.deepEqual(state.members[1]?.takeover, { can: true, words: 'could take over, but lacks logical slot cdc' })
+    assert.deepEqual(
+      state.problems.map(({ member, text }) => [member, text]),
+      [['n2', 'it lacks logical slot cdc']],
+    )
+    assert.match(state.ifLeaderIsLost ?? '', /now: n3 takes over/)
+  })
+
+  test('diverged commits are a warning about the consumers of logical slots too', () => {
+    const found = { found_at: NOW, timeline: 3, commits: 2, directory: '/d', discarded_by: 'pg_rewind' }
+    const members = { n2: replica({}, { diverged_wal: [found] }) }
+    const status = { optime: WAL, logical_slots: { cdc: { lsn: 5, timeline: 4, database: 'd', plugin: 'p' } } }
+    const warns = (keys: JsonObject): boolean =>
+      stateOf(factsOf({ members, keys })).problems.some(({ text }) => text.includes('logical slots (cdc) may have'))
+    assert.deepEqual([warns({ status }), warns({})], [true, false])
+  })
+
   test('a member whose agent answers is not said to be silent', () => {
     const members = { n3: replica({ state: 'start failed', xlog: null }) }
     const state = stateOf(factsOf({ members, facts: { candidates: [{ member: 'n3', verdict: 'unreachable' }] } }))

@@ -12,9 +12,11 @@ import {
   hearsStore,
   leaderOf,
   type SeenMember,
+  slotWords,
   successors,
 } from './facts.ts'
 import { failoverDelayText, fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
+import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { isAsIntended, type Verdict } from './verdict.ts'
@@ -157,6 +159,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   (member, facts) => notStreaming(member, facts),
   (member, facts) => tooFarBehind(member, facts),
   divergedCommits,
+  consumersMayBeAhead,
   ({ report }) =>
     report.replayPaused
       ? {
@@ -166,7 +169,8 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           command: 'SELECT pg_wal_replay_resume()',
         }
       : null,
-  ({ report }) => report.slots.flatMap((slot) => slotProblem(slot) ?? []),
+  ({ report }, facts) => report.slots.flatMap((slot) => (hasGap(facts, slot.name) ? [] : (slotProblem(slot) ?? []))),
+  logicalSlotProblems,
   ({ report }) => report.disks.flatMap((disk) => diskProblem(disk) ?? []),
   ({ report }) =>
     report.watchdogFailed
@@ -292,7 +296,7 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
     return `If ${leader.name} were lost now: ${next} could not take over until it reaches the DCS again.`
   const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
   const rank = (name: string): string =>
-    `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})}`
+    `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})} ${slotWords(facts, name) === null}`
   // Among equals the faster one wins.
   const equals = successors(facts).filter((name) => rank(name) === rank(next))
   return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, ${failoverDelayText(facts)}; ${lossText(syncMode(settings), leader, theirs)}.`

@@ -25,6 +25,7 @@ import {
 } from './request-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { hasShutdownWal } from './shutdown-wal.ts'
+import { slotsGoFirst } from './slot-rules.ts'
 /** What a free lock is raced for. An operator's request changes who may take it, and how much is asked of that member. */
 export type Contest = 'open' | 'ordered-to-me' | 'ordered-to-another' | 'switchover-to-me' | 'switchover'
 
@@ -52,6 +53,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     currentTimeline,
     betterCopyStarts,
     bestCopy,
+    slotsGoFirst,
   ],
   'ordered-to-me': [outdatedRequest, primaryWithoutAgent, primaryWithLease, noSecondPrimary],
   'ordered-to-another': [

@@ -112,6 +112,11 @@ const LAST_LEADER = {
   lease_ms: 30_000,
 }
 const SNAPSHOT = { status: { optime: 1000, last_leader: LAST_LEADER }, sync: { leader: 'b', sync_standby: 'a' } }
+const ONLY_C_HAS_SLOT = {
+  status: { optime: 1000, logical_slots: { cdc: { lsn: 900, timeline: 1, database: 'd', plugin: 'p' } } },
+  'members/a': { api_url: 'http://a:8008/', logical_slots: {} },
+  'members/c': { api_url: 'http://c:8008/', logical_slots: { cdc: 'ready' } },
+}
 const ON_TIMELINE_2 = { lsn: lsn(1000), timeline: timeline(2), cameBy: null }
 
 /** Each rule by its name: where it decides, and the situation next to it where it does not. */
@@ -244,6 +249,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     decides: { keys: { ...SWITCHOVER, status: { optime: 1001, shutdown_lsn: 1001 } } },
     silent: { keys: { ...SWITCHOVER, status: { optime: 1002, shutdown_lsn: 1001 } } },
   },
+  'among members with the same WAL one that has the logical slots gets a head start': {
+    decides: { keys: ONLY_C_HAS_SLOT },
+    silent: { keys: ONLY_C_HAS_SLOT, c: { lsn: lsn(999) } },
+  },
   'not even an order makes a second primary': {
     decides: { keys: ORDER, b: { inRecovery: false } },
     silent: { keys: ORDER, b: { lsn: lsn(5000) } },
@@ -262,6 +271,16 @@ for (const [name, { decides, silent }] of Object.entries(CASES)) {
     assert.notEqual(deciding(situation(silent)), name)
   })
 }
+
+test('a member without the logical slots leads when the head start is over, or the other one cannot or would not', () => {
+  const others: readonly Situation[] = [
+    { facts: { freeSince: (NOW - 3000) as Instant } },
+    { facts: { tags: { failover_priority: 2 } } },
+    { c: null },
+    { c: { watchdogFailed: true } },
+  ]
+  for (const other of others) assert.equal(deciding(situation({ keys: ONLY_C_HAS_SLOT, ...other })), null)
+})
 
 test('each rule of who may lead has a test with its name, and says what it prevents', () => {
   const rules: readonly Rule<never>[] = [...OWN_RULES, ...Object.values(RACE_RULES).flat()]

@@ -103,6 +103,7 @@ const ADDED_VALUES: ReadonlyMap<string, unknown> = new Map([
   ['postgres.hasKilledProcesses', false],
   ['configuration.syncOverride', null],
   ['fence.firesAt', null],
+  ['slots.states', null],
 ])
 
 function replayedWorld(recording: CycleRecording, answers: Answers): World {

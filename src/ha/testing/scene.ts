@@ -576,6 +576,8 @@ export class Scene {
         sync: async () => [],
         copyLogical: async () => true,
         scheduleReload: () => {},
+        states: null,
+        records: (known) => known,
       },
       configuration: {
         pendingRestart: {},

@@ -65,7 +65,7 @@ export class ConfigurationFiles implements ServerFiles {
   /** Remembered for the next time postgresql.conf is written. */
   recovery: RecoverySettings | null = null
   syncNames: ManagedSyncNames = undefined
-  feedbackForced = false
+  forcedForSlots: Readonly<Record<string, string>> = {}
   custom: CustomBootstrap | null = null
   pendingRestart: PendingRestart = {}
   /** The part of it that only we know: the server was started with more than is configured. */
@@ -198,12 +198,12 @@ export class ConfigurationFiles implements ServerFiles {
 
   async writeServerConfiguration(signal: AbortSignal, role = this.#parts.server.role): Promise<void> {
     const { originalUmask, passwordFile, log } = this.#parts
-    const { feedbackForced, custom: customBootstrap, isReadElsewhere } = this
+    const { forcedForSlots, custom: customBootstrap, isReadElsewhere } = this
     const version = await this.exactVersion(signal)
     const recovery = this.recovery && writtenSettings(this.recovery, version, passwordFile.path)
     const config = this.config(role)
     const { parameters } = this.inForce
-    const written = { config, parameters, recovery, version, feedbackForced, customBootstrap }
+    const written = { config, parameters, recovery, version, forcedForSlots, customBootstrap }
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
     await writeMainFile({ ...written, originalUmask, isReadElsewhere, ownsSyncNames }, this.#binary, log, signal)
     this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)

@@ -1,4 +1,5 @@
 import { realpath } from 'node:fs/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { DERIVED_PARAMETERS, ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
@@ -21,6 +22,7 @@ import { isRecoverySetting } from './recovery-names.ts'
 import type { RecoverySettings } from './recovery-settings.ts'
 import { Refusals } from './refusals.ts'
 import { candidateNames, type SettingRow, settingChanges, WAL_BUFFER_FACTS } from './setting-changes.ts'
+import { STANDBY_SLOTS } from './standby-slots.ts'
 
 const MAIN_FILE = 'config_file'
 
@@ -82,20 +84,22 @@ export class Configuration implements ServerConfiguration {
     const files = this.#files
     if (files.syncNames === text) return
     files.syncNames = text
-    const wanted = valueOf(files.compute().parameters, SYNC_NAMES) ?? null
+    const { parameters } = files.compute()
+    const wanted = valueOf(parameters, SYNC_NAMES) ?? null
     const before = files.inForce
     if (wanted === (valueOf(before.parameters, SYNC_NAMES) ?? null)) return
     if (wanted !== null && syncMode(this.#parts.settings()) !== 'off')
       this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
-    files.effective = { ...before, parameters: withParameters(before.parameters, { [SYNC_NAMES]: wanted }) }
+    const changes = { [SYNC_NAMES]: wanted, [STANDBY_SLOTS]: valueOf(parameters, STANDBY_SLOTS) ?? null }
+    files.effective = { ...before, parameters: withParameters(before.parameters, changes) }
     await this.#writeAndReload(signal)
     this.#parts.sql.forgetObservation()
   }
 
-  /** Replicas that hold logical slots must keep their catalogue rows on the primary (spec 7.8). */
-  async forceFeedback(forced: boolean, signal: AbortSignal): Promise<void> {
-    if (this.#files.feedbackForced === forced) return
-    this.#files.feedbackForced = forced
+  /** What logical slots need, whatever is configured: replicas must keep their catalogue rows on the primary (spec 7.8). */
+  async forceForSlots(forced: Readonly<Record<string, string>>, signal: AbortSignal): Promise<void> {
+    if (isDeepStrictEqual(this.#files.forcedForSlots, forced)) return
+    this.#files.forcedForSlots = forced
     await this.#writeAndReload(signal)
   }
 

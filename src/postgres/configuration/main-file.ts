@@ -25,7 +25,7 @@ export interface MainFileContent {
   readonly recovery: Parameters | null
   /** Exact where it is known. */
   readonly version: ServerVersion
-  readonly feedbackForced: boolean
+  readonly forcedForSlots: Readonly<Record<string, string>>
   readonly customBootstrap: CustomBootstrap | null
   readonly originalUmask: number
   /** The running server was started by somebody else and reads another postgresql.conf until it is restarted: Debian's in /etc. */
@@ -85,9 +85,9 @@ function isSyncNames(name: string): boolean {
 }
 
 function fileParameters(content: MainFileContent): Parameters {
-  const { parameters, feedbackForced, customBootstrap } = content
+  const { parameters, forcedForSlots, customBootstrap } = content
   return withParameters(parameters, {
-    ...(feedbackForced ? { hot_standby_feedback: 'on' } : {}),
+    ...forcedForSlots,
     // the temporary rules must be the ones that count, wherever the user's are
     ...(customBootstrap ? { hba_file: null } : {}),
   })

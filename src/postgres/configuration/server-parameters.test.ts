@@ -183,3 +183,14 @@ test('2.2 a restored cluster recovers cold where its replay could meet raised pa
   assert.equal(cold({ pause_at_recovery_target: false }), true)
   assert.equal(cold({ recovery_target_action: 'promote' }, 90400), false)
 })
+
+test('synchronized_standby_slots follows the synchronous standbys where it is managed, and never names the member itself', () => {
+  const parameters = { synchronized_standby_slots: 'node_1, node_2,other' }
+  const slots = (given: Given) => value('synchronized_standby_slots', { parameters, version: 170000, ...given })
+  const dynamic = { synchronous_mode: 'quorum', manage_synchronized_standby_slots: true }
+  assert.equal(slots({ dynamic, syncNames: 'ANY 1 ("node-2","node-3")' }), 'node_2,node_3')
+  for (const syncNames of [null, undefined, STRICT_PLACEHOLDER]) assert.equal(slots({ dynamic, syncNames }), undefined)
+  assert.equal(slots({ dynamic: { synchronous_mode: true }, syncNames: '"node-3"' }), 'node_2,other')
+  assert.equal(slots({ dynamic: { manage_synchronized_standby_slots: true } }), 'node_2,other')
+  assert.equal(slots({ dynamic, syncNames: 'n2', parameters: {}, version: 160000 }), undefined)
+})

@@ -14,6 +14,7 @@ import { CONTROL_FILE_MINIMA } from './control-file-minima.ts'
 import { derivedParameters } from './derived-parameters.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from './parameters.ts'
 import { isRecoverySetting, triggerFileName } from './recovery-names.ts'
+import { standbySlots } from './standby-slots.ts'
 
 /**
  * Text of synchronous_standby_names that the agent maintains. `undefined`: it has none yet; `null`: it decided on none.
@@ -44,6 +45,7 @@ export function serverParameters(input: ParametersInput): ServerParameters {
   const major = majorOf(version)
   const configured = withDefaults(parametersFrom(config.postgresql.parameters))
   let parameters = withParameters(configured, { ...derivedParameters(config), ...syncNames(configured, input) })
+  parameters = withParameters(parameters, standbySlots(configured, input))
   parameters = withParameters(parameters, walLevel(parameters, major))
   parameters = withParameters(parameters, walKeep(parameters, major))
   if (config.citus) parameters = withParameters(parameters, citusParameters(parameters, config))

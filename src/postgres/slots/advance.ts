@@ -1,4 +1,4 @@
-import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { type Lsn, maxLsn, printLsn } from '../../cluster/lsn.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { failureText, type SqlConnection } from '../sql.ts'
 import type { SlotParts } from './slots.ts'
@@ -6,13 +6,16 @@ import type { SlotParts } from './slots.ts'
 type AdvanceParts = Pick<SlotParts, 'clock' | 'connector' | 'log' | 'sql'>
 
 const ADVANCE_LIMIT_MS = 3_600_000
-/** The WAL is gone; the slot was invalidated. */
-const BROKEN = ['58P01', '55000']
+/** `undefined_file`: the WAL that the slot needs is gone. */
+const WAL_IS_GONE = '58P01'
+/** A target behind the slot would be an error. */
+const ADVANCE = `SELECT pg_catalog.pg_replication_slot_advance(slot_name, GREATEST(confirmed_flush_lsn, $2::pg_catalog.pg_lsn))
+FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
 /** `object_in_use`: somebody else holds the slot at this moment; the next cycle looks again. */
 export const SLOT_IN_USE = '55006'
 
 /**
- * Moves logical slots of a standby forward, beside the loop: decoding can take long. The newest target of a slot counts
+ * Moves logical slots of a standby forward, beside the loop: decoding can take long. The farthest target of a slot counts
  * (spec postgres.md 7.5).
  */
 export class LogicalAdvance {
@@ -27,7 +30,7 @@ export class LogicalAdvance {
   }
 
   schedule(name: string, database: string, lsn: Lsn): void {
-    this.#queue.set(name, { database, lsn })
+    this.#queue.set(name, { database, lsn: maxLsn(lsn, this.#queue.get(name)?.lsn) })
     this.#begin()
   }
 
@@ -77,13 +80,9 @@ export class LogicalAdvance {
 
   async #advance(connection: SqlConnection, name: string, lsn: Lsn, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#parts
-    const outcome = await connection.query(
-      'SELECT pg_catalog.pg_replication_slot_advance($1, $2::pg_catalog.pg_lsn)',
-      [name, printLsn(lsn)],
-      budgetOf(clock, ADVANCE_LIMIT_MS, signal),
-    )
+    const outcome = await connection.query(ADVANCE, [name, printLsn(lsn)], budgetOf(clock, ADVANCE_LIMIT_MS, signal))
     if (outcome.kind === 'rows' || signal.aborted || outcome.sqlState === SLOT_IN_USE) return
     log.error(`Failed to advance logical replication slot '${name}': ${failureText(outcome)}`)
-    if (outcome.kind === 'error' && BROKEN.includes(outcome.sqlState)) this.#broken.add(name)
+    if (outcome.kind === 'error' && outcome.sqlState === WAL_IS_GONE) this.#broken.add(name)
   }
 }

@@ -53,8 +53,10 @@ const WANTED = { kind: 'logical', name: 'x', database: 'app', plugin: 'pgoutput'
 
 test('7.6 only what is on the leader as it is configured is copied; from 17 on no slot that servers copy themselves', async () => {
   const state = Uint8Array.of(7)
-  const right = asking([{ name: 'x', database: 'app', plugin: 'pgoutput', state }])
-  assert.deepEqual(await readSlots(right.deps, LEADER, [WANTED], 160000, never), [{ name: 'x', state }])
+  const positions = { restart_lsn: '0/10', confirmed_flush_lsn: '0/20', is_lost: false }
+  const right = asking([{ name: 'x', database: 'app', plugin: 'pgoutput', state, ...positions }])
+  const original = { restartLsn: 16, confirmedFlushLsn: 32, isLost: false }
+  assert.deepEqual(await readSlots(right.deps, LEADER, [WANTED], 160000, never), [{ name: 'x', state, original }])
   assert.match(right.asked[0] ?? '', /NOT pg_catalog.pg_is_in_recovery\(\)/)
   assert.doesNotMatch(right.asked[0] ?? '', /failover/)
   await readSlots(right.deps, LEADER, [WANTED], 170000, never)

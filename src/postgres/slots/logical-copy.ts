@@ -1,12 +1,14 @@
 import { chmod, mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { parseLsn } from '../../cluster/lsn.ts'
 import type { Member } from '../../cluster/member.ts'
 import type { Context } from '../context.ts'
 import { rewindUser, upstreamKeywords } from '../credentials.ts'
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
-import { askOnce, failureText, nullableText, type SqlOutcome, textColumn } from '../sql.ts'
+import { askOnce, failureText, nullableText, type SqlOutcome, type SqlRow, textColumn } from '../sql.ts'
 import type { ServerVersion } from '../version.ts'
-import type { PrimaryHorizons } from './readiness.ts'
+import type { Original } from './copy-limits.ts'
+import type { Horizon } from './readiness.ts'
 import type { WantedSlot } from './wanted.ts'
 
 type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
@@ -15,10 +17,31 @@ type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
 export interface SlotCopy {
   readonly name: string
   readonly state: Uint8Array
+  readonly original: Original
 }
 
 const ANSWER_LIMIT_MS = 3000
 const OPTIONS = '-c statement_timeout=2000 -c search_path=pg_catalog'
+
+function positionColumns(version: ServerVersion): string {
+  return `restart_lsn::text AS restart_lsn, confirmed_flush_lsn::text AS confirmed_flush_lsn,
+${version >= 130000 ? "wal_status = 'lost'" : 'false'} AS is_lost`
+}
+
+function originalOf(row: SqlRow): Original {
+  return {
+    restartLsn: parseLsn(row['restart_lsn']),
+    confirmedFlushLsn: parseLsn(row['confirmed_flush_lsn']),
+    isLost: row['is_lost'] === true,
+  }
+}
+
+/** `null`: the leader has no address. */
+export function leaderSession(context: Pick<Context, 'config'>, leader: Member, version: ServerVersion) {
+  const config = context.config()
+  const keywords = upstreamKeywords({ kind: 'member', member: leader }, rewindUser(config, version), config)
+  return keywords && { connect_timeout: '3', ...keywords, options: OPTIONS }
+}
 
 async function askLeader(
   context: QuestionContext,
@@ -27,10 +50,8 @@ async function askLeader(
   question: { readonly sql: string; readonly parameters: readonly unknown[] },
   signal: AbortSignal,
 ): Promise<SqlOutcome> {
-  const config = context.config()
-  const keywords = upstreamKeywords({ kind: 'member', member: leader }, rewindUser(config, version), config)
-  if (!keywords) return { kind: 'unreachable', reason: `${leader.name} has no address` }
-  const session = { connect_timeout: '3', ...keywords, options: OPTIONS }
+  const session = leaderSession(context, leader, version)
+  if (!session) return { kind: 'unreachable', reason: `${leader.name} has no address` }
   return askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
 }
 
@@ -42,7 +63,7 @@ export async function readSlots(
   version: ServerVersion,
   signal: AbortSignal,
 ): Promise<readonly SlotCopy[]> {
-  const sql = `SELECT slot_name::text AS name, database::text AS database, plugin::text AS plugin,
+  const sql = `SELECT slot_name::text AS name, database::text AS database, plugin::text AS plugin, ${positionColumns(version)},
 pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state') AS state
 FROM pg_catalog.pg_replication_slots
 WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name = ANY($1)${version >= 170000 ? ' AND NOT failover' : ''}`
@@ -57,14 +78,14 @@ WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name
     const want = wanted.find((slot) => slot.name === name)
     const { state } = row
     if (want?.database === row['database'] && want?.plugin === row['plugin'] && state instanceof Uint8Array)
-      return [{ name, state }]
+      return [{ name, state, original: originalOf(row) }]
     context.log.warning(`Will not copy the logical slot ${name}: its database or plugin is another one than configured`)
     return []
   })
 }
 
 /** Puts copies in place while the server is down; each slot is whole or not there (spec postgres.md 7.6 step 2). */
-export async function writeSlots(dataDir: string, slots: readonly SlotCopy[]): Promise<void> {
+export async function writeSlots(dataDir: string, slots: readonly Pick<SlotCopy, 'name' | 'state'>[]): Promise<void> {
   const modes = await dataDirectoryModes(dataDir)
   const all = join(dataDir, 'pg_replslot')
   for (const { name, state } of slots) {
@@ -81,23 +102,22 @@ export async function writeSlots(dataDir: string, slots: readonly SlotCopy[]): P
   }
 }
 
-const HORIZONS = `SELECT slot_name::text AS name, slot_type AS type, catalog_xmin::text AS catalog_xmin, pg_catalog.pg_is_in_recovery() AS recovering
-FROM pg_catalog.pg_get_replication_slots() WHERE slot_name = ANY($1)`
-
-/** How far back the primary keeps catalogue rows for these slots; `null`: it cannot be asked now. */
-export async function readHorizons(
+/** These slots as the primary has them, by name; `null`: it cannot be asked now. */
+export async function readOriginals(
   context: QuestionContext,
   leader: Member,
   names: readonly string[],
   version: ServerVersion,
   signal: AbortSignal,
-): Promise<PrimaryHorizons | null> {
-  const outcome = await askLeader(context, leader, version, { sql: HORIZONS, parameters: [names] }, signal)
+): Promise<ReadonlyMap<string, Original & Horizon> | null> {
+  const sql = `SELECT slot_name::text AS name, slot_type AS type, catalog_xmin::text AS catalog_xmin, ${positionColumns(version)},
+pg_catalog.pg_is_in_recovery() AS recovering FROM pg_catalog.pg_get_replication_slots() WHERE slot_name = ANY($1)`
+  const outcome = await askLeader(context, leader, version, { sql, parameters: [names] }, signal)
   if (outcome.kind !== 'rows' || outcome.rows.some((row) => row['recovering'] === true)) return null
   return new Map(
     outcome.rows.map((row) => {
       const type = row['type'] === 'logical' ? 'logical' : 'physical'
-      return [textColumn(row, 'name'), { type, catalogXmin: nullableText(row, 'catalog_xmin') }]
+      return [textColumn(row, 'name'), { type, catalogXmin: nullableText(row, 'catalog_xmin'), ...originalOf(row) }]
     }),
   )
 }

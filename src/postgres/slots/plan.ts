@@ -1,15 +1,26 @@
 import { roleClass } from '../../cluster/instance.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { isInterrupted, isUpgradeSlot, ofSlot, type SlotRecords } from '../../cluster/logical-slots.ts'
 import { type Lsn, maxLsn } from '../../cluster/lsn.ts'
 import { isTruthy } from '../../cluster/values.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { isSlotOfCitus } from '../citus/own-slots.ts'
-import type { SlotSituation, WantedSlot } from './wanted.ts'
+import { type FailoverSlotFacts, isOwnFailoverSlot, onPrimary, ownSlotFate } from './failover-slots.ts'
+import { isAcknowledged, isConfigured } from './gaps.ts'
+import type { LogicalSlot, SlotSituation, WantedSlot } from './wanted.ts'
 
 /** One thing to do about one slot. */
 export type SlotStep =
-  | { readonly kind: 'drop'; readonly name: string; readonly message: string | null }
+  | {
+      readonly kind: 'drop'
+      readonly name: string
+      readonly message: string | null
+      /** The slot stays unless this one can be created in its place. */
+      readonly successor?: LogicalSlot
+    }
+  /** Not wanted as it is, but the configuration names it and no other member may have it. */
+  | { readonly kind: 'leave-last'; readonly name: string }
   /** Not wanted, but somebody uses it. */
   | { readonly kind: 'leave-active'; readonly name: string }
   | { readonly kind: 'create-physical'; readonly name: string }
@@ -19,25 +30,32 @@ export type SlotStep =
   /** Only a copy of the primary's own can be used after a failover. */
   | { readonly kind: 'copy-logical'; readonly name: string }
 
-export interface PlanInput {
-  readonly situation: SlotSituation
+export interface PlanInput extends FailoverSlotFacts {
   readonly wanted: ReadonlyMap<string, WantedSlot>
-  readonly observation: Observation
+  /** On a primary as it is about to publish them. */
+  readonly records: SlotRecords
+  /** Copies whose WAL is gone. */
+  readonly broken?: readonly string[]
 }
 
 /** What must be done so that the wanted slots exist and move on (spec postgres.md 7.4, 7.5). Nothing, most of the time. */
 export function planSlots(input: PlanInput): SlotStep[] {
-  const { situation, wanted, observation } = input
-  const existing = observation.slots.filter((slot) => !isSyncedByServer(slot))
+  const { wanted, observation } = input
+  const existing = observation.slots.filter((slot) => !(observation.inRecovery && isSyncedByServer(slot)))
   const gone = existing.flatMap((slot) => unwanted(slot, input))
   const dropped = new Set(gone.filter((step) => step.kind === 'drop').map((step) => step.name))
   const left = new Map(observation.slots.filter((slot) => !dropped.has(slot.name)).map((slot) => [slot.name, slot]))
   const steps = [...wanted.values()].flatMap((slot) => {
     const present = left.get(slot.name)
     if (slot.kind === 'physical') return physical(slot, present, input)
-    return observation.inRecovery ? logicalOnStandby(slot, present, input) : logicalOnPrimary(slot, present, situation)
+    return observation.inRecovery ? logicalOnStandby(slot, present, input) : logicalOnPrimary(slot, present, input)
   })
-  return [...gone, ...steps]
+  const own = [...left.values()].filter((slot) => isOwnFailoverSlot(slot) && !wanted.has(slot.name))
+  return [
+    ...gone,
+    ...steps,
+    ...own.flatMap((slot) => advanced(slot, onPrimary(input.situation.view, slot.name)?.lsn, input)),
+  ]
 }
 
 /** From 17 on the server copies failover slots by itself, and refuses to let anybody touch them. */
@@ -50,23 +68,56 @@ function hasOtherLeader({ view, name }: SlotSituation): boolean {
   return owner !== null && owner !== name
 }
 
-function unwanted(slot: SlotFact, { situation, wanted, observation }: PlanInput): SlotStep[] {
+function unwanted(slot: SlotFact, input: PlanInput): SlotStep[] {
+  const { situation, wanted, observation } = input
   const { settings, version } = situation
   const isFailover = slot.type === 'logical' && slot.failover && version >= 170000
-  // a former primary's own failover slot stands in the way of the copy that the server would make of the new one's
-  if (isFailover && observation.inRecovery && hasOtherLeader(situation))
-    return [{ kind: 'drop', name: slot.name, message: null }]
+  if (isFailover && observation.inRecovery)
+    return hasOtherLeader(situation) && ownSlotFate(slot, input) === 'drop'
+      ? [{ kind: 'drop', name: slot.name, message: null }]
+      : []
   const want = wanted.get(slot.name)
-  if (want && !isSameSlot(want, slot)) {
-    const change = `from ${describe(slot)} to ${describeWanted(want)}`
-    return [dropOrLeave(slot, `Trying to drop replication slot '${slot.name}' because value is changing ${change}`)]
-  }
-  if (isFailover || settings.paused || isIgnored(slot, settings.ignoreSlots)) return []
+  if (want && !isSameSlot(want, slot)) return changed(slot, want, input)
+  if (settings.paused || isIgnored(slot, settings.ignoreSlots) || (isFailover && !want)) return []
   if (!observation.inRecovery && isSlotOfCitus(slot, situation.citusDatabase ?? null)) return []
+  if (!want && isLastCopy(slot, input)) return observation.inRecovery ? [] : [{ kind: 'leave-last', name: slot.name }]
   if (!want) return [dropOrLeave(slot, `Trying to drop unknown replication slot '${slot.name}'`)]
-  if (slot.walStatus === 'lost')
-    return [dropOrLeave(slot, `Trying to drop replication slot '${slot.name}' with wal_status=lost`)]
-  return []
+  return unusable(slot, input)
+}
+
+function changed(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[] {
+  const change = `from ${describe(slot)} to ${describeWanted(want)}`
+  const step = dropOrLeave(slot, `Trying to drop replication slot '${slot.name}' because value is changing ${change}`)
+  if (step.kind !== 'drop' || !isLastCopy(slot, input)) return [step]
+  if (input.observation.inRecovery) return []
+  if (want.kind === 'logical') return [{ ...step, successor: want }]
+  // A forgotten `plugin` makes a slot physical too.
+  const entry = ofSlot(input.situation.settings.permanentSlots, slot.name)
+  return isObject(entry) && entry['type'] === 'physical' ? [step] : [{ kind: 'leave-last', name: slot.name }]
+}
+
+/** Of a logical slot that the configuration names. Only taking it out of there gives it up. */
+function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
+  const { settings } = situation
+  // Nothing advances a logical slot in a standby cluster: it would fill the disk.
+  if (slot.type !== 'logical' || settings.standbyCluster || !isConfigured(settings, slot.name)) return false
+  if (!observation.inRecovery) return true
+  return ofSlot(records, slot.name) !== undefined && onPrimary(situation.view, slot.name) === null
+}
+
+function unusable(slot: SlotFact, { situation, observation, broken }: PlanInput): SlotStep[] {
+  const { name } = slot
+  const drop = (why: string): SlotStep[] => [dropOrLeave(slot, `Trying to drop replication slot '${name}' ${why}`)]
+  if (slot.type === 'logical' && observation.inRecovery) {
+    if (broken?.includes(name)) return drop('whose WAL is gone')
+    if (onPrimary(situation.view, name)?.failover) return drop('because PostgreSQL synchronizes it from now on')
+  }
+  if (slot.walStatus !== 'lost') return []
+  // A new slot would let its consumer skip changes without an error.
+  const hidesGap = slot.type === 'logical' && !observation.inRecovery && !isUpgradeSlot(name)
+  return hidesGap && !isAcknowledged(situation.settings, name, slot.confirmedFlushLsn)
+    ? []
+    : drop('with wal_status=lost')
 }
 
 function dropOrLeave(slot: SlotFact, message: string): SlotStep {
@@ -132,21 +183,26 @@ function nearest(wanted: Lsn | null, end: Lsn): Lsn | null {
   return wanted !== null && wanted > end ? end : wanted
 }
 
-function logicalOnPrimary(want: Logical, slot: SlotFact | undefined, { role }: SlotSituation): SlotStep[] {
-  return slot || roleClass(role) !== 'primary' ? [] : [{ kind: 'create-logical', slot: want }]
+function logicalOnPrimary(want: Logical, slot: SlotFact | undefined, { situation, records }: PlanInput): SlotStep[] {
+  const isReplaced = !slot && !isInterrupted(ofSlot(records, want.name))
+  return isReplaced && roleClass(situation.role) === 'primary' ? [{ kind: 'create-logical', slot: want }] : []
 }
 
-function logicalOnStandby(
-  want: Logical,
-  slot: SlotFact | undefined,
-  { observation, situation }: PlanInput,
-): SlotStep[] {
+function logicalOnStandby(want: Logical, slot: SlotFact | undefined, input: PlanInput): SlotStep[] {
+  const { situation, records } = input
+  const record = ofSlot(records, want.name)
+  // During a gap a copy stays where it is: it may be the only way to the missing changes.
+  if (situation.version < 110000 || want.lsn === null || isInterrupted(record)) return []
+  if (slot) return isSameSlot(want, slot) && !isSyncedByServer(slot) ? advanced(slot, want.lsn, input) : []
+  return record?.failover || roleClass(situation.role) === 'primary' ? [] : [{ kind: 'copy-logical', name: want.name }]
+}
+
+function advanced(slot: SlotFact, published: Lsn | undefined, { observation, situation }: PlanInput): SlotStep[] {
+  const { name, database, confirmedFlushLsn } = slot
   // being promoted, it is no standby any more: its slots move by themselves from here on
-  if (situation.version < 110000 || want.lsn === null || roleClass(situation.role) === 'primary') return []
-  if (!slot) return [{ kind: 'copy-logical', name: want.name }]
-  if (!isSameSlot(want, slot) || slot.confirmedFlushLsn === null || isSyncedByServer(slot)) return []
-  const target = nearest(want.lsn, observation.replayedLsn)
-  return target !== null && slot.confirmedFlushLsn < target
-    ? [{ kind: 'advance-logical', name: want.name, database: want.database, lsn: target }]
+  if (!observation.inRecovery || roleClass(situation.role) === 'primary') return []
+  const target = nearest(published ?? null, observation.replayedLsn)
+  return target !== null && database !== null && confirmedFlushLsn !== null && confirmedFlushLsn < target
+    ? [{ kind: 'advance-logical', name, database, lsn: target }]
     : []
 }

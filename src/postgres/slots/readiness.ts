@@ -1,11 +1,14 @@
 import type { Log } from '../../ports/log.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 
+/** How far back the primary keeps catalogue rows for a slot. */
+export interface Horizon {
+  readonly type: 'physical' | 'logical'
+  readonly catalogXmin: string | null
+}
+
 /** What the primary says about slots that matter for this node's copies, by name; those that it does not have are missing. */
-export type PrimaryHorizons = ReadonlyMap<
-  string,
-  { readonly type: 'physical' | 'logical'; readonly catalogXmin: string | null }
->
+export type PrimaryHorizons = ReadonlyMap<string, Horizon>
 
 /**
  * Copies of logical slots that must not be used yet: they may point to catalogue rows that the primary has already
@@ -73,6 +76,12 @@ export class CopyReadiness {
   }
 }
 
+/** `held` is that of the oldest slot here: it says nothing of how far this one is. */
 function isSafe(onPrimary: string | null, held: string, local: string | null): boolean {
-  return onPrimary !== null && local !== null && Number(onPrimary) <= Number(held) && Number(held) <= Number(local)
+  return onPrimary !== null && local !== null && isNoLater(onPrimary, local) && isNoLater(held, local)
+}
+
+/** Transaction ids wrap around. */
+function isNoLater(one: string, other: string): boolean {
+  return ((Number(one) - Number(other)) | 0) <= 0
 }

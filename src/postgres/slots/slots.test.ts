@@ -2,13 +2,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Role } from '../../cluster/instance.ts'
 import type { JsonObject } from '../../cluster/json.ts'
+import type { SlotRecord, SlotRecords } from '../../cluster/logical-slots.ts'
 import type { Lsn } from '../../cluster/lsn.ts'
 import { type Member, memberDataFrom } from '../../cluster/member.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
-import { NO_STATUS } from '../../cluster/status.ts'
+import { NO_STATUS, withSlotRecords } from '../../cluster/status.ts'
 import { version } from '../../cluster/stored.ts'
+import { timeline } from '../../cluster/timeline.ts'
 import { EMPTY_VIEW } from '../../cluster/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import { holdsSynchronization } from './failover-slots.ts'
 import { planSlots } from './plan.ts'
 import { needsFeedback, type SlotSituation, topOfChain, wantedSlots } from './wanted.ts'
 
@@ -19,6 +22,9 @@ interface Given {
   /** Name to tags, and what else the member publishes. */
   readonly members?: Readonly<Record<string, JsonObject>>
   readonly published?: Readonly<Record<string, number>>
+  readonly records?: SlotRecords
+  /** Slots that the agent has seen among the records. */
+  readonly recorded?: readonly string[]
   readonly retained?: readonly string[]
   readonly dynamic?: JsonObject
   readonly version?: number
@@ -36,7 +42,12 @@ function situation(given: Given = {}): SlotSituation {
       ...EMPTY_VIEW,
       leader: leader === null ? null : { name: leader, version: version('1'), session: null },
       members: all,
-      status: { ...NO_STATUS, slots: (given.published ?? null) as never, retainSlots: given.retained ?? [] },
+      status: {
+        ...NO_STATUS,
+        slots: (given.published ?? null) as never,
+        retainSlots: given.retained ?? [],
+        ...withSlotRecords(given.records),
+      },
     },
     settings: clusterSettings(given.dynamic ?? {}, DEFAULT_TIMING),
     name: me,
@@ -260,7 +271,14 @@ function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Obser
     replayedLsn: inRecovery ? 1000 : 0,
     ...seen,
   } as Observation
-  return planSlots({ situation: where, wanted: wantedSlots(where).slots, observation }).map((step) => {
+  const records = given.records ?? {}
+  return planSlots({
+    situation: where,
+    wanted: wantedSlots(where).slots,
+    observation,
+    records,
+    recorded: new Set(given.recorded),
+  }).map((step) => {
     const name = step.kind === 'create-logical' ? step.slot.name : step.name
     return 'lsn' in step ? `${step.kind} ${name} ${step.lsn}` : `${step.kind} ${name}`
   })
@@ -295,10 +313,75 @@ test('7.4 in pause, when ignored, and by the server itself: slots that are not o
   )
 })
 
-test('7.4 17+: a former primary drops its failover slots so that the server can copy those of the new one', () => {
-  const given = { me: 'node-2', members: TWO, version: 170000 }
-  assert.deepEqual(plan([fact('node_1'), logical('l', { failover: true })], given), ['drop l'])
-  assert.deepEqual(plan([fact('node_1'), logical('l', { failover: true, synced: true })], given), [])
+const record = (more: Partial<SlotRecord> = {}): SlotRecord => ({
+  lsn: 80 as Lsn,
+  timeline: timeline(2),
+  database: 'd',
+  plugin: 'p',
+  failover: true,
+  ...more,
+})
+const MISSING = { cause: 'missing', at: 90 as Lsn } as const
+const PROMOTED = { 'node-1': { role: 'primary', timeline: 2, logical_slots: {} }, 'node-2': {} }
+const FORMER = { me: 'node-2', members: PROMOTED, version: 170000 }
+
+test('7.4 17+: a former primary keeps its failover slot and advances it, unless another slot needs the synchronization', () => {
+  const own = [fact('node_1'), logical('l', { failover: true })]
+  assert.deepEqual(plan(own, { ...FORMER, records: { l: record() } }), ['advance-logical l 80'])
+  assert.deepEqual(plan(own, { ...FORMER, records: { l: record(), m: record() } }), ['drop l'])
+  assert.deepEqual(plan(own, { ...FORMER, records: { l: record({ database: 'other' }) } }), ['drop l'])
+  const synced = [fact('node_1'), logical('l', { failover: true, synced: true })]
+  assert.deepEqual(plan(synced, { ...FORMER, records: { l: record(), m: record() } }), [])
+})
+
+test('7.4 17+: a failover slot is not dropped while it may be the last copy', () => {
+  const own = [fact('node_1'), logical('l', { failover: true })]
+  assert.deepEqual(plan(own, FORMER), [], 'the primary has never heard of it')
+  assert.deepEqual(plan(own, { ...FORMER, records: { l: record({ gap: MISSING }), m: record() } }), [])
+  const before = record({ timeline: timeline(1) })
+  assert.deepEqual(plan(own, { ...FORMER, records: { l: before, m: record() } }), [], 'not judged since the promotion')
+  assert.deepEqual(plan(own, { ...FORMER, recorded: ['l'] }), ['drop l'], 'dropped on the primary')
+  const patroni = { ...FORMER, recorded: ['l'], members: { ...TWO, 'node-1': { role: 'primary' } } }
+  assert.deepEqual(plan(own, patroni), [])
+  assert.deepEqual(plan(own, { ...patroni, published: { l: 80 } }), ['drop l'])
+})
+
+test('7.4 17+: PostgreSQL synchronizes failover slots only where it can neither fail nor drop the last copy', () => {
+  const holds = (synced: boolean, records: SlotRecords, inRecovery = true): boolean =>
+    holdsSynchronization({
+      situation: situation({ ...FORMER, records }),
+      observation: { inRecovery, slots: [logical('l', { failover: true, synced })] } as unknown as Observation,
+    })
+  assert.equal(holds(true, { l: record() }), false)
+  assert.equal(holds(true, {}), false)
+  assert.equal(holds(true, { l: record() }, false), true)
+  assert.equal(holds(false, { l: record() }), true)
+  assert.equal(holds(true, { l: record({ gap: MISSING }) }), true)
+  assert.equal(holds(true, { l: record({ timeline: timeline(1) }) }), true)
+})
+
+test('a logical slot with a gap is replaced only after the acknowledgement, and its copies stand still', () => {
+  const dynamic = { slots: { l: LOGICAL } }
+  const alone = { members: { 'node-1': {} }, dynamic }
+  const records = { l: record({ failover: false, gap: MISSING }) }
+  const lost = [logical('l', { walStatus: 'lost' })]
+  assert.deepEqual(plan(lost, alone), [])
+  assert.deepEqual(plan([], { ...alone, records }), [])
+  const acknowledged = (l: string) => ({ ...alone, dynamic: { ...dynamic, acknowledged_slot_gaps: { l } } })
+  assert.deepEqual(plan(lost, acknowledged('0/31')), [], 'an earlier gap')
+  assert.deepEqual(plan(lost, acknowledged('0/32')), ['drop l', 'create-logical l'])
+  const standby = { ...FORMER, dynamic, records, published: { l: 500 } }
+  assert.deepEqual(plan([fact('node_1'), logical('l')], standby), [])
+  assert.deepEqual(plan([fact('node_1')], standby), [])
+})
+
+test('a mistake in the configuration, or a tag, does not cost a primary its logical slot', () => {
+  const members = { 'node-1': {} }
+  for (const slots of [{ l: 'text' }, { l: { type: 'logical', database: 'd' } }, { l: { database: 'd' } }, 'l'])
+    assert.deepEqual(plan([logical('l')], { members, dynamic: { slots } }), ['leave-last l'], JSON.stringify(slots))
+  const untagged = { members: { 'node-1': tagged({ nofailover: true }) }, dynamic: { slots: { l: LOGICAL } } }
+  assert.deepEqual(plan([logical('l')], untagged), ['leave-last l'])
+  assert.deepEqual(plan([logical('l')], { members }), ['drop l'])
 })
 
 test('7.4 a slot whose WAL is lost is made anew', () => {

@@ -1,22 +1,34 @@
-import { printLsn } from '../../cluster/lsn.ts'
+import {
+  isInterrupted,
+  isUpgradeSlot,
+  ofSlot,
+  requiredSlots,
+  type SlotRecords,
+  type SlotStates,
+  shortfallWords,
+  slotShortfall,
+} from '../../cluster/logical-slots.ts'
+import { printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import type { Member } from '../../cluster/member.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
-import { slotName } from '../../cluster/slot-name.ts'
-import { printNames } from '../../cluster/values.ts'
-import { type ClusterView, leaderMember } from '../../cluster/view.ts'
+import { isNofailover } from '../../cluster/tags.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { textForm } from '../../cluster/values.ts'
+import type { ClusterView } from '../../cluster/view.ts'
 import type { ReplicationSlots } from '../../ports/postgres-settings.ts'
-import type { Observation } from '../../ports/postgres-sql.ts'
+import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { Configuration } from '../configuration/configuration.ts'
 import type { Context } from '../context.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
-import { askOnce, failureText, type SqlFailure } from '../sql.ts'
+import { askOnce, failureText, type SqlFailure, type SqlOutcome } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
-import { LogicalAdvance, SLOT_IN_USE } from './advance.ts'
-import { readHorizons, readSlots, writeSlots } from './logical-copy.ts'
-import { isIgnored, planSlots, type SlotStep } from './plan.ts'
-import { CopyReadiness } from './readiness.ts'
-import { needsFeedback, type SlotSituation, topOfChain, type WantedSlot, wantedSlots } from './wanted.ts'
+import { SLOT_IN_USE } from './advance.ts'
+import { holdsSynchronization, isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
+import { gapText, slotRecords } from './gaps.ts'
+import { type PlanInput, planSlots, type SlotStep } from './plan.ts'
+import { StandbyCopies } from './standby-copies.ts'
+import { type LogicalSlot, needsFeedback, type SlotSituation, type WantedSlot, wantedSlots } from './wanted.ts'
 
 export interface SlotParts extends Context {
   readonly server: WatchedServer
@@ -28,6 +40,8 @@ export interface SlotParts extends Context {
 type PhysicalMove = Extract<SlotStep, { readonly kind: 'advance-physical' }>
 
 const STATEMENT_LIMIT_MS = 2500
+/** A new copy of a failover slot takes up to a minute on a healthy cluster. */
+const UNREADY_TOLERATED_MS = 300_000
 
 const DROP = `SELECT active, CASE WHEN NOT active THEN pg_catalog.pg_drop_replication_slot(slot_name)::text IS NOT NULL END AS dropped
 FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
@@ -38,7 +52,11 @@ WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type 
 const CREATE_LOGICAL = `SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)
 WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND slot_name = $1)`
 
-const UPGRADE_SLOT = /^matriarch_upgrade_\d+$/
+/** Dropped by the same statement, or with its session. */
+const TRY_LOGICAL = `SELECT pg_catalog.pg_drop_replication_slot(slot_name)
+FROM pg_catalog.pg_create_logical_replication_slot($1, $2, true)`
+const TRIAL_SLOT = 'matriarch_trial'
+
 /** Of the two sides of an upgrade, the one whose subscriptions rest is followed: its slots have been in use. */
 const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
 AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
@@ -50,18 +68,31 @@ JOIN pg_catalog.pg_replication_slots AS s ON s.slot_name OPERATOR(pg_catalog.=) 
 /** Keeps the replication slots of this server as the cluster needs them. */
 export class ServerSlots implements ReplicationSlots {
   readonly #parts: SlotParts
-  readonly #advance: LogicalAdvance
-  readonly #readiness: CopyReadiness
-  #recheck = true
+  readonly #copies: StandbyCopies
   #incarnation: string | null = null
   #wantedBefore: ReadonlyMap<string, WantedSlot> = new Map()
+  #states: SlotStates | null = null
+  #beforePromotion: SlotStates | null = null
+  #unreadySince: Instant | null = null
+  readonly #recorded = new Set<string>()
   readonly #said = new Set<string>()
+  /** Why wanted slots could not be created in this cycle. */
+  #failures: string[] = []
 
   constructor(parts: SlotParts) {
     this.#parts = parts
-    this.#advance = new LogicalAdvance(parts)
-    this.#readiness = new CopyReadiness(parts.log)
-    parts.lifecycle.onPromotion = () => this.#endStandbyWork()
+    this.#copies = new StandbyCopies(parts)
+    parts.lifecycle.onPromotion = () => this.#copies.beforePromotion()
+  }
+
+  get states(): SlotStates | null {
+    if (this.#states === null || this.#isSameServer()) return this.#states
+    return Object.fromEntries(Object.keys(this.#states).map((name) => [name, 'unverified']))
+  }
+
+  records(known: SlotRecords, settings: ClusterSettings, seen: Observation): SlotRecords {
+    const beforePromotion = this.#isSameServer() ? this.#beforePromotion : null
+    return slotRecords({ known, settings, seen, beforePromotion })
   }
 
   /** Costs no query where the last observation shows what is wanted. */
@@ -75,61 +106,117 @@ export class ServerSlots implements ReplicationSlots {
     const { name, tags, citus } = config()
     const citusDatabase = citus?.database ?? null
     const situation: SlotSituation = { view, settings, name, tags, role: server.role, version, citusDatabase }
-    await configuration.forceFeedback(needsFeedback(situation), signal)
-    this.#startRecheck(observation, settings)
+    this.#noticeRestart()
     const { slots: wanted, errors } = wantedSlots(situation)
     this.#wantedBefore = wanted
-    const steps = planSlots({ situation, wanted, observation })
-    const active = steps.filter((step) => step.kind === 'leave-active')
-    this.#complain([
-      ...errors,
-      ...active.map((step) => `Unable to drop replication slot '${step.name}', slot is active`),
-    ])
-    let changed = false
-    for (const step of steps) if (!signal.aborted) changed = (await this.#perform(step, signal)) || changed
-    if (changed) sql.forgetObservation()
-    await this.#advancePhysical(
-      steps.filter((step) => step.kind === 'advance-physical'),
-      signal,
-    )
-    if (!observation.inRecovery) {
-      this.#readiness.clear()
-      return []
+    const records = this.records(view.status.logicalSlots ?? {}, settings, observation)
+    for (const slot of Object.keys(records)) this.#recorded.add(slot)
+    const broken = this.#copies.advance.takeBroken()
+    const input: PlanInput = { situation, wanted, observation, records, recorded: this.#recorded, broken }
+    const forced = {
+      ...(needsFeedback(situation) ? { hot_standby_feedback: 'on' } : {}),
+      ...(holdsSynchronization(input) ? { sync_replication_slots: 'off' } : {}),
     }
-    this.#readiness.keepOnly((one) => wanted.get(one)?.kind === 'logical')
-    await this.#judgeCopies(situation, observation, signal)
+    await configuration.forceForSlots(forced, signal)
+    const steps = planSlots(input)
+    await this.#performAll(steps, signal)
+    this.#report(input, steps, errors)
+    const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))
+    await this.#assess(input, dropped, signal)
     const missing = steps.flatMap((step) => (step.kind === 'copy-logical' ? [step.name] : []))
-    const broken = this.#advance.takeBroken().filter((one) => wanted.get(one)?.kind === 'logical')
-    return [...new Set([...missing, ...broken])].sort()
+    return this.#copies.copyable(missing, situation, observation, signal)
   }
 
-  async copyLogical(names: readonly string[], leader: Member, signal: AbortSignal): Promise<boolean> {
-    const { config, lifecycle, sql } = this.#parts
+  copyLogical(names: readonly string[], leader: Member, signal: AbortSignal): Promise<boolean> {
     const wanted = names.flatMap((name) => {
       const slot = this.#wantedBefore.get(name)
       return slot?.kind === 'logical' ? [slot] : []
     })
-    const copies = await readSlots(this.#parts, leader, wanted, sql.serverVersion, signal)
-    if (copies.length === 0 || signal.aborted) return false
-    this.#advance.clear()
-    const stopped = await lifecycle.stop({ mode: 'fast', checkpoint: true, limitMs: null }, signal)
-    if (stopped !== 'stopped') return false
-    await writeSlots(config().postgresql.dataDir, copies)
-    this.#readiness.add(copies.map((copy) => copy.name))
-    return (await lifecycle.start({ timeoutMs: null, callback: true }, signal)) !== 'failed'
+    return this.#copies.copy(wanted, leader, signal)
   }
 
   scheduleReload(): void {
-    this.#recheck = true
+    this.#copies.forget()
   }
 
-  #endStandbyWork(): void {
-    const { unsafe } = this.#readiness
-    this.#advance.clear()
-    if (unsafe.length > 0)
-      this.#parts.log.warning(
-        `Logical replication slots that might be unsafe to use after promote: ${printNames(unsafe)}`,
-      )
+  #isSameServer(): boolean {
+    return this.#parts.server.identity === this.#incarnation
+  }
+
+  #noticeRestart(): void {
+    if (this.#isSameServer()) return
+    this.#incarnation = this.#parts.server.identity
+    this.#beforePromotion = null
+    this.#copies.forget()
+  }
+
+  /** Finds out which logical slots this server could serve as a primary. */
+  async #assess(input: PlanInput, dropped: readonly string[], signal: AbortSignal): Promise<void> {
+    const { situation, wanted, observation, records } = input
+    const isUsable = ({ name, type, walStatus, failover, confirmedFlushLsn }: SlotFact): boolean => {
+      const record = ofSlot(records, name)
+      const isAfterGap = record?.gap && isInterrupted(record) && (confirmedFlushLsn ?? ZERO_LSN) > record.gap.at
+      const isKept = failover || wanted.has(name) || record !== undefined
+      return type === 'logical' && isKept && walStatus !== 'lost' && !isAfterGap && !dropped.includes(name)
+    }
+    const usable = observation.slots.filter(isUsable)
+    const copies = observation.inRecovery ? usable.filter(({ synced }) => !synced) : []
+    const verified = await this.#copies.verify(situation, copies, signal)
+    const states: SlotStates = { ...Object.fromEntries(usable.map(({ name }) => [name, 'ready'])), ...verified }
+    const isDecoding = textForm(this.#parts.config().postgresql.parameters['wal_level']).toLowerCase() === 'logical'
+    this.#states = isDecoding || usable.length > 0 || Object.keys(records).length > 0 ? states : null
+    if (observation.inRecovery) this.#beforePromotion = states
+    const isCandidate = observation.inRecovery && !isNofailover(situation.tags) && !situation.settings.standbyCluster
+    this.#reportUnready(isCandidate ? shortfallWords(slotShortfall(requiredSlots(records), states)) : null)
+  }
+
+  #reportUnready(words: string | null): void {
+    const { clock, problems } = this.#parts
+    const now = clock.now()
+    this.#unreadySince = words === null ? null : (this.#unreadySince ?? now)
+    const isLasting = this.#unreadySince !== null && elapsedMs(this.#unreadySince, now) >= UNREADY_TOLERATED_MS
+    const advice = 'Check that the consumer runs, hot_standby_feedback and, for a failover slot, sync_replication_slots'
+    problems.report(
+      'slot_not_ready',
+      isLasting ? `This member ${words}: a failover to it may leave a gap. ${advice}` : null,
+    )
+  }
+
+  #report(input: PlanInput, steps: readonly SlotStep[], errors: readonly string[]): void {
+    const { log, problems } = this.#parts
+    const { observation, records } = input
+    const named = (kind: 'leave-active' | 'leave-last'): readonly string[] =>
+      steps.flatMap((step) => (step.kind === kind ? [step.name] : []))
+    const onlyCopies = observation.slots.filter(
+      (slot) => observation.inRecovery && isOwnFailoverSlot(slot) && ownSlotFate(slot, input) === 'only-copy',
+    )
+    const unusable = [
+      ...this.#failures,
+      ...named('leave-last').map(
+        (name) =>
+          `Logical slot ${name} is kept, but its entry in slots, use_slots or this member's tags do not ask for it: correct that, or remove the entry`,
+      ),
+      ...onlyCopies.map(
+        ({ name }) =>
+          `The primary lacks failover slot ${name}, and this member has it: switch over to it, or run here SELECT pg_drop_replication_slot('${name}')`,
+      ),
+    ]
+    const active = named('leave-active').map((name) => `Unable to drop replication slot '${name}', slot is active`)
+    this.#complain([...errors, ...active, ...unusable])
+    problems.report('slot_unusable', unusable.join('; ') || null)
+    const gap = observation.inRecovery ? null : gapText(records)
+    if (problems.report('slot_gap', gap) && gap) log.error(gap)
+  }
+
+  async #performAll(steps: readonly SlotStep[], signal: AbortSignal): Promise<void> {
+    this.#failures = []
+    let changed = false
+    for (const step of steps) if (!signal.aborted) changed = (await this.#perform(step, signal)) || changed
+    if (changed) this.#parts.sql.forgetObservation()
+    await this.#advancePhysical(
+      steps.filter((step) => step.kind === 'advance-physical'),
+      signal,
+    )
   }
 
   /** Mistakes last for many cycles; they are told when they appear. */
@@ -147,22 +234,25 @@ export class ServerSlots implements ReplicationSlots {
   async #perform(step: SlotStep, signal: AbortSignal): Promise<boolean> {
     switch (step.kind) {
       case 'drop':
+        if (step.successor && !(await this.#canCreate(step.successor, signal))) return false
         await this.#drop(step.name, step.message, signal)
         return true
       case 'leave-active':
+      case 'leave-last':
       case 'copy-logical':
       case 'advance-physical':
         return false
       case 'create-physical': {
         const outcome = await this.#parts.sql.query(CREATE_PHYSICAL, [step.name], signal)
-        if (outcome.kind !== 'rows') this.#failed(`Failed to create physical replication slot '${step.name}'`, outcome)
+        if (outcome.kind !== 'rows')
+          this.#failures.push(`Failed to create physical replication slot '${step.name}': ${failureText(outcome)}`)
         return true
       }
       case 'create-logical':
         await this.#createLogical(step.slot, signal)
         return true
       case 'advance-logical':
-        this.#advance.schedule(step.name, step.database, step.lsn)
+        this.#copies.advance.schedule(step.name, step.database, step.lsn)
         return false
     }
   }
@@ -177,22 +267,35 @@ export class ServerSlots implements ReplicationSlots {
     else if (row) log.info(`Dropped replication slot '${name}'`)
   }
 
-  async #createLogical(
-    { database, name, plugin }: Extract<WantedSlot, { kind: 'logical' }>,
-    signal: AbortSignal,
-  ): Promise<void> {
+  #inDatabase(database: string, sql: string, parameters: readonly string[], signal: AbortSignal): Promise<SqlOutcome> {
     const keywords = {
       ...this.#parts.sql.superuserKeywords,
       dbname: database,
       options: '-c statement_timeout=2000 -c search_path=pg_catalog',
       connect_timeout: '3',
     }
-    const isOfUpgrade = UPGRADE_SLOT.test(name)
-    const sql = isOfUpgrade ? CREATE_UNLESS_FOLLOWED : CREATE_LOGICAL
-    const question = { sql, parameters: [name, plugin], limitMs: STATEMENT_LIMIT_MS }
-    const outcome = await askOnce(this.#parts, keywords, question, signal)
+    return askOnce(this.#parts, keywords, { sql, parameters, limitMs: STATEMENT_LIMIT_MS }, signal)
+  }
+
+  async #canCreate({ database, name, plugin }: LogicalSlot, signal: AbortSignal): Promise<boolean> {
+    const outcome = await this.#inDatabase(database, TRY_LOGICAL, [TRIAL_SLOT, plugin], signal)
     if (outcome.kind !== 'rows')
-      this.#failed(`Failed to create logical replication slot '${name}' plugin='${plugin}'`, outcome)
+      this.#failures.push(`Logical slot ${name} is kept as it is, its new definition fails: ${failureText(outcome)}`)
+    return outcome.kind === 'rows'
+  }
+
+  async #createLogical({ database, name, plugin }: LogicalSlot, signal: AbortSignal): Promise<void> {
+    const isOfUpgrade = isUpgradeSlot(name)
+    const outcome = await this.#inDatabase(
+      database,
+      isOfUpgrade ? CREATE_UNLESS_FOLLOWED : CREATE_LOGICAL,
+      [name, plugin],
+      signal,
+    )
+    if (outcome.kind !== 'rows')
+      this.#failures.push(
+        `Failed to create logical replication slot '${name}' plugin='${plugin}': ${failureText(outcome)}`,
+      )
     else if (isOfUpgrade && outcome.rows.length === 0)
       this.#parts.log.error(
         `The slot '${name}' is lost. A new one would hide that the other cluster of the upgrade lacks rows`,
@@ -214,32 +317,5 @@ export class ServerSlots implements ReplicationSlots {
     } else if (outcome.sqlState !== SLOT_IN_USE)
       this.#failed(`Failed to advance physical replication slot '${move?.name}'`, outcome)
     // else its member has come back since we looked: then it advances the slot itself
-  }
-
-  /** Everything that exists may be a copy that is not safe: of an earlier agent, or from before a crash. */
-  #startRecheck(observation: Observation, settings: ClusterSettings): void {
-    const { identity } = this.#parts.server
-    if (identity !== this.#incarnation) this.#recheck = true
-    this.#incarnation = identity
-    if (!this.#recheck) return
-    this.#recheck = false
-    if (!observation.inRecovery) return
-    const copies = observation.slots.filter(
-      (slot) => slot.type === 'logical' && !slot.failover && !isIgnored(slot, settings.ignoreSlots),
-    )
-    this.#readiness.add(copies.map((slot) => slot.name))
-  }
-
-  async #judgeCopies(situation: SlotSituation, observation: Observation, signal: AbortSignal): Promise<void> {
-    const readiness = this.#readiness
-    const leader = leaderMember(situation.view)
-    if (readiness.unsafe.length === 0 || !leader || leader.name === situation.name) return
-    const physicalName = slotName(topOfChain(situation))
-    const names = [physicalName, ...readiness.unasked]
-    const horizons = await readHorizons(this.#parts, leader, names, situation.version, signal)
-    if (!horizons) return
-    const feedback = `SELECT pg_catalog.current_setting('hot_standby_feedback') AS value`
-    const [row] = (await this.#parts.sql.rows(feedback, [], signal)) ?? []
-    readiness.judge(physicalName, horizons, observation.slots, row?.['value'] === 'on')
   }
 }

@@ -27,6 +27,8 @@ export type WantedSlot =
       readonly lsn: Lsn | null
     }
 
+export type LogicalSlot = Extract<WantedSlot, { kind: 'logical' }>
+
 export interface SlotSituation {
   readonly view: ClusterView
   readonly settings: ClusterSettings

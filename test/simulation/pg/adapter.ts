@@ -32,7 +32,13 @@ export function simPostgres(local: Local): SimPostgres {
     bootstrap: simBootstrap(local, postgres, lifecycle),
     copies: simCopies(local, postgres, dataDirectory),
     recovery: simRecovery(local, dataDirectory),
-    slots: { sync: async () => [], copyLogical: async () => true, scheduleReload: () => {} },
+    slots: {
+      sync: async () => [],
+      copyLogical: async () => true,
+      scheduleReload: () => {},
+      states: null,
+      records: (known) => known,
+    },
     configuration: simConfiguration(local),
     close: () => postgres.close(),
   }

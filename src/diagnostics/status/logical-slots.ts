@@ -1,0 +1,46 @@
+import { isInterrupted, ofSlot, requiredSlots } from '../../cluster/logical-slots.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import { commandLine } from './command-line.ts'
+import { divergedCommits } from './diverged-commits.ts'
+import { type ClusterFacts, type HeardMember, slotWords } from './facts.ts'
+import type { Found } from './problems.ts'
+
+/** A standby that would lose a slot, or that can still close a gap. */
+export function logicalSlotProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
+  if (report.inRecovery !== true) return []
+  const { view, scope } = facts
+  const words = report.problems.some(({ code }) => code === 'slot_not_ready') ? null : slotWords(facts, name)
+  const lacking: Found = {
+    severity: 'warning',
+    text: `it ${words}`,
+    todo: 'Until then a switchover to it is refused, and a failover may leave a gap. Keep the consumer running.',
+  }
+  const lastCopies = Object.keys(memberNamed(view, name)?.data.logicalSlots ?? {})
+    .filter((slot) => isInterrupted(ofSlot(view.status.logicalSlots, slot)))
+    .map(
+      (slot): Found => ({
+        severity: 'note',
+        text: `it has a copy of logical slot ${slot} from before the gap`,
+        todo: 'A switchover to it closes the gap, unless the consumer has gone on with a new slot.',
+        command: commandLine`matriarchctl switchover ${scope} --candidate ${name}`,
+      }),
+    )
+  return [...(words === null ? [] : [lacking]), ...lastCopies]
+}
+
+/** The old primary may have sent these commits to a consumer in its last moments, which no record shows. */
+export function consumersMayBeAhead(member: HeardMember, facts: ClusterFacts): Found | null {
+  const slots = requiredSlots(facts.view.status.logicalSlots)
+  const [diverged] = divergedCommits(member, facts)
+  if (!diverged || slots.length === 0) return null
+  return {
+    severity: diverged.severity,
+    text: `consumers of logical slots (${slots.join(', ')}) may have received its diverged commits, and skipped later ones`,
+    todo: 'Compare them with the primary (docs/cdc.md).',
+  }
+}
+
+/** The leader's problem names it, with the way out. */
+export function hasGap({ view }: ClusterFacts, slot: string): boolean {
+  return ofSlot(view.status.logicalSlots, slot)?.gap !== undefined
+}

@@ -1,0 +1,23 @@
+import { roleClass } from '../../cluster/instance.ts'
+import { syncMode } from '../../cluster/settings.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { parseStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { type Parameters, valueOf } from './parameters.ts'
+import type { ParametersInput } from './server-parameters.ts'
+
+export const STANDBY_SLOTS = 'synchronized_standby_slots'
+
+/** The standbys that must have WAL before the consumer of a failover slot gets it (17 and later). */
+export function standbySlots(configured: Parameters, input: ParametersInput): Record<string, string | null> {
+  const { config, settings, role, syncNames, version } = input
+  if (version < 170000) return {}
+  if (settings.managesStandbySlots && settings.useSlots && syncMode(settings) !== 'off') {
+    const standbys = roleClass(role) === 'primary' && syncNames ? (parseStandbyNames(syncNames)?.members ?? []) : []
+    const slots = standbys.filter((name) => name !== STRICT_PLACEHOLDER).map(slotName)
+    return { [STANDBY_SLOTS]: slots.join(',') || null }
+  }
+  // A value for the whole cluster names the primary too, which has no slot for itself: consumers would wait for ever.
+  const named = valueOf(configured, STANDBY_SLOTS)?.split(',') ?? []
+  const others = named.filter((one) => one.trim().replaceAll('"', '').toLowerCase() !== slotName(config.name))
+  return others.length < named.length ? { [STANDBY_SLOTS]: others.join(',').trim() || null } : {}
+}

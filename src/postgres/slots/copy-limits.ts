@@ -1,0 +1,74 @@
+import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+
+/** A slot on the primary, as far as a copy depends on it. */
+export interface Original {
+  readonly restartLsn: Lsn | null
+  readonly confirmedFlushLsn: Lsn | null
+  readonly isLost: boolean
+}
+
+const WAL_FILE = /^[0-9A-F]{24}$/
+
+/** Fetching more would keep the member from a failover for too long. */
+export const FETCHED_MOST_BYTES = 2 ** 30
+
+/** `to` is the start of a segment. */
+export interface WalRange {
+  readonly from: number
+  readonly to: number
+}
+
+function startOf(file: string, segmentBytes: number): number {
+  return Number.parseInt(file.slice(8, 16), 16) * 2 ** 32 + Number.parseInt(file.slice(16), 16) * segmentBytes
+}
+
+/** Where the WAL in these files of pg_wal begins; `null`: there is none. */
+export function oldestWal(files: readonly string[], segmentBytes: number): number | null {
+  const starts = files.filter((name) => WAL_FILE.test(name)).map((name) => startOf(name, segmentBytes))
+  return starts.length === 0 ? null : starts.reduce((a, b) => Math.min(a, b))
+}
+
+/** The segments, of any timeline, that hold some of this range. */
+export function walFilesIn(files: readonly string[], { from, to }: WalRange, segmentBytes: number): readonly string[] {
+  return files.filter(
+    (name) =>
+      WAL_FILE.test(name) && startOf(name, segmentBytes) + segmentBytes > from && startOf(name, segmentBytes) < to,
+  )
+}
+
+/**
+ * Why a copy of this slot could not be read here; `null`: it could. A copy costs a restart of PostgreSQL.
+ * @param fetchable how much WAL before `oldest` can still be fetched
+ */
+export function copyObstacle(original: Original | undefined, oldest: number | null, fetchable: number): string | null {
+  if (!original) return 'the primary does not have it'
+  if (original.isLost || original.restartLsn === null) return 'it is invalidated on the primary'
+  if (oldest !== null && oldest - fetchable <= original.restartLsn) return null
+  return `this member lacks the WAL from its restart_lsn ${printLsn(original.restartLsn)}; its consumer has to catch up`
+}
+
+const FIRST_PAUSE_MS = 10_000
+const LONGEST_PAUSE_MS = 1_800_000
+
+/** Keeps copies that do not last from restarting PostgreSQL again and again. */
+export class CopyPauses {
+  readonly #last = new Map<string, { readonly at: Instant; readonly pauseMs: number }>()
+
+  isPaused(name: string, now: Instant): boolean {
+    const last = this.#last.get(name)
+    return last !== undefined && elapsedMs(last.at, now) < last.pauseMs
+  }
+
+  /** @param wasCostly it fetched WAL or restarted the server; any other attempt does not lengthen the pause */
+  tried(name: string, at: Instant, wasCostly: boolean): void {
+    const before = this.#last.get(name)?.pauseMs
+    const pauseMs = before ? Math.min((wasCostly ? 2 : 1) * before, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS
+    this.#last.set(name, { at, pauseMs })
+  }
+
+  /** A copy that is ready when its pause is over has lasted. */
+  ready(name: string, now: Instant): void {
+    if (!this.isPaused(name, now)) this.#last.delete(name)
+  }
+}

@@ -1,0 +1,72 @@
+import { isInterrupted, ofSlot, type SlotRecord } from '../../cluster/logical-slots.ts'
+import { type ClusterView, leaderMember } from '../../cluster/view.ts'
+import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import { isAcknowledged } from './gaps.ts'
+import type { SlotSituation } from './wanted.ts'
+
+/*
+ * From 17 on PostgreSQL copies failover slots to the standbys. Two of its habits lose slots. It refuses to work beside a former
+ * primary's own slot, and a new copy only becomes usable once the consumer moves: so that slot is kept, and advanced by the agent.
+ * And it drops every copy that the primary lacks: so it is switched off until the new primary is known to have them.
+ */
+
+export interface FailoverSlotFacts {
+  readonly situation: SlotSituation
+  readonly observation: Observation
+  /** Slots that this agent has seen among the records. One that has left them was dropped on purpose. */
+  readonly recorded?: ReadonlySet<string>
+}
+
+/** `only-copy`: kept, and the leader has never heard of it. */
+export type OwnSlotFate = 'keep' | 'only-copy' | 'drop'
+
+/** Created on this server, when it was the primary. */
+export function isOwnFailoverSlot({ type, failover, synced }: SlotFact): boolean {
+  return type === 'logical' && failover && !synced
+}
+
+/** The leader's member key, once that shows a primary. */
+function primaryOf(view: ClusterView) {
+  const data = leaderMember(view)?.data
+  return data?.role === 'primary' && data.replayLsn === null ? data : null
+}
+
+/** The record of a slot that the present primary has, usable. */
+export function onPrimary(view: ClusterView, name: string): SlotRecord | null {
+  const record = ofSlot(view.status.logicalSlots, name)
+  return record && !isInterrupted(record) && record.timeline === primaryOf(view)?.timeline ? record : null
+}
+
+/** What a standby does with a failover slot of its own. */
+export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFate {
+  const { view, settings } = facts.situation
+  const primary = primaryOf(view)
+  if (slot.walStatus === 'lost') return 'drop'
+  if (!primary) return 'keep'
+  if (!ofSlot(view.status.logicalSlots, slot.name)) {
+    // Patroni keeps no records, and publishes positions.
+    if (ofSlot(view.status.slots, slot.name) !== undefined) return 'drop'
+    const wasGivenUp = facts.recorded?.has(slot.name) || isAcknowledged(settings, slot.name, null)
+    return wasGivenUp && primary.logicalSlots !== null ? 'drop' : 'only-copy'
+  }
+  const record = onPrimary(view, slot.name)
+  if (!record) return 'keep'
+  const isAnother = record.database !== slot.database || record.plugin !== slot.plugin
+  return isAnother || isInTheWay(facts) ? 'drop' : 'keep'
+}
+
+/** Another slot needs PostgreSQL's synchronization, and the primary has every one that must go for it. */
+function isInTheWay({ situation: { view }, observation }: FailoverSlotFacts): boolean {
+  const own = observation.slots.filter(isOwnFailoverSlot).map(({ name }) => name)
+  const others = Object.keys(view.status.logicalSlots ?? {}).filter((name) => !own.includes(name))
+  return others.some((name) => onPrimary(view, name)?.failover) && own.every((name) => onPrimary(view, name))
+}
+
+/** Whether `sync_replication_slots` must be off. On a primary it has no effect, and is then off already when that becomes a standby. */
+export function holdsSynchronization({ situation: { view }, observation }: FailoverSlotFacts): boolean {
+  const isUnconfirmed = (name: string): boolean =>
+    ofSlot(view.status.logicalSlots, name) !== undefined && onPrimary(view, name) === null
+  return observation.slots.some(
+    (slot) => slot.failover && (!observation.inRecovery || !slot.synced || isUnconfirmed(slot.name)),
+  )
+}

@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import { parseSlotRecords, printSlotRecords, type SlotRecord, type SlotStates } from '../../cluster/logical-slots.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import type { SlotFact } from '../../ports/postgres-sql.ts'
+import { gapText, slotRecords } from './gaps.ts'
+
+const BEFORE: SlotRecord = { lsn: lsn(80), timeline: timeline(1), database: 'd', plugin: 'p', failover: false }
+const at = (position: number, more: Partial<SlotFact> = {}): SlotFact =>
+  ({
+    name: 'l',
+    type: 'logical',
+    database: 'd',
+    plugin: 'p',
+    failover: false,
+    confirmedFlushLsn: position,
+    ...more,
+  }) as SlotFact
+
+interface Given {
+  readonly timeline?: number
+  readonly had?: SlotStates
+  readonly dynamic?: JsonObject
+  readonly inRecovery?: boolean
+}
+
+/** On a primary whose timeline, 2 unless given, began at 100. Each record goes through its stored form. */
+function next(before: SlotRecord | undefined, slot: SlotFact | null, given: Given = {}): SlotRecord | undefined {
+  const records = slotRecords({
+    known: before ? { l: before } : {},
+    settings: clusterSettings({ slots: { l: { database: 'd', plugin: 'p' } }, ...given.dynamic }, DEFAULT_TIMING),
+    seen: {
+      inRecovery: given.inRecovery ?? false,
+      timeline: timeline(given.timeline ?? 2),
+      primaryLsn: lsn(500),
+      replayedLsn: lsn(100),
+      slots: slot ? [slot] : [],
+    },
+    beforePromotion: given.had ?? null,
+  })
+  assert.deepEqual(parseSlotRecords(printSlotRecords(records)), records)
+  return records['l']
+}
+
+const acknowledging = (l: string): Given => ({ dynamic: { acknowledged_slot_gaps: { l } } })
+
+test('permanent logical slots and failover slots are recorded, others are not', () => {
+  const unnamed = { dynamic: { slots: {} } }
+  assert.equal(next(undefined, at(90))?.lsn, 90)
+  assert.equal(next(undefined, at(90, { failover: true }), unnamed)?.failover, true)
+  assert.equal(next(BEFORE, at(90), unnamed), undefined)
+  assert.deepEqual(next(BEFORE, null, { inRecovery: true }), BEFORE)
+})
+
+test('a promotion without the slot opens a gap; dropping a slot on the primary does not', () => {
+  assert.deepEqual(next(BEFORE, null)?.gap, { cause: 'missing', at: 100 })
+  assert.equal(next({ ...BEFORE, failover: true }, null, { dynamic: { slots: {} } })?.gap?.cause, 'missing')
+  assert.equal(next(BEFORE, null, { timeline: 1 }), undefined)
+})
+
+test('a slot that its consumer created after the promotion does not hide the gap', () => {
+  assert.equal(next(BEFORE, at(300), { had: {} })?.gap?.cause, 'missing')
+  assert.equal(next(BEFORE, at(300), { had: { l: 'ready' } })?.gap, undefined, 'a copy that was read at once')
+  assert.equal(next(next(BEFORE, null), at(300))?.gap?.cause, 'missing')
+})
+
+test('a consumer that was ahead of the promoted standby has a gap, which no promotion closes', () => {
+  const ahead = next({ ...BEFORE, lsn: lsn(101) }, at(90))
+  assert.equal(ahead?.gap?.cause, 'ahead')
+  assert.equal(next(ahead, at(90), { timeline: 3, had: { l: 'ready' } })?.gap?.cause, 'ahead')
+  assert.equal(next({ ...BEFORE, lsn: lsn(100) }, at(90))?.gap, undefined)
+})
+
+test('a gap lasts through promotions until it is acknowledged, or a copy from before it is promoted', () => {
+  for (const gap of [next(BEFORE, null), next(BEFORE, at(80, { walStatus: 'lost' }), { timeline: 1 })]) {
+    assert.match(gapText({ l: gap as SlotRecord }) ?? '', /edit-config -s acknowledged_slot_gaps\.l=0\/50$/)
+    assert.deepEqual(next(gap, null, { timeline: 3 })?.gap, gap?.gap)
+    assert.deepEqual(next(gap, at(900), { timeline: 3 })?.gap, gap?.gap)
+    assert.deepEqual(next(gap, null, acknowledging('0/4F'))?.gap, gap?.gap)
+    assert.equal(next(gap, null, acknowledging('0/50')), undefined)
+    assert.equal(next(gap, at(80, { walStatus: 'lost' }), acknowledging('0/50')), undefined)
+    assert.equal(next(gap, at(85), { timeline: 3 })?.gap, undefined)
+  }
+  assert.equal(next(undefined, at(81, { walStatus: 'lost' }), acknowledging('0/50'))?.gap?.cause, 'lost', 'a later one')
+})
+
+test('records that cannot be read hide no other, and an unknown cause is still a gap', () => {
+  const good = { lsn: 80, timeline: 1, database: 'd', plugin: 'p' }
+  const read = parseSlotRecords({ a: 5, "b'": good, c: { ...good, lsn: 'far' }, d: { ...good, gap: 'new' } })
+  assert.deepEqual(read, { d: { ...BEFORE, gap: { cause: 'missing', at: 80 } } })
+})

@@ -1,0 +1,107 @@
+import {
+  type GapCause,
+  isInterrupted,
+  isUpgradeSlot,
+  ofSlot,
+  type SlotRecord,
+  type SlotRecords,
+  type SlotStates,
+} from '../../cluster/logical-slots.ts'
+import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+
+export interface GapFacts {
+  /** As the DCS has them. */
+  readonly known: SlotRecords
+  readonly settings: Pick<ClusterSettings, 'permanentSlots' | 'hasUnreadableSlots' | 'acknowledgedSlotGaps'>
+  readonly seen: Pick<Observation, 'inRecovery' | 'timeline' | 'primaryLsn' | 'replayedLsn' | 'slots'>
+  /** What this server had when it last was a standby; `null`: not known. */
+  readonly beforePromotion: SlotStates | null
+}
+
+/** The records as the leader publishes them now. Only a primary changes them. */
+export function slotRecords(facts: GapFacts): SlotRecords {
+  const { known, seen, settings } = facts
+  if (seen.inRecovery) return known
+  const logical = new Map(seen.slots.filter(({ type }) => type === 'logical').map((slot) => [slot.name, slot]))
+  const names = [...new Set([...Object.keys(known), ...logical.keys()])].sort()
+  return Object.fromEntries(
+    names.flatMap((name) => {
+      const slot = logical.get(name)
+      const before = ofSlot(known, name)
+      const wasFailover = before?.failover === true && (!slot || before.gap !== undefined)
+      const isKept = slot?.failover || wasFailover || isConfigured(settings, name)
+      if (!isKept || isUpgradeSlot(name)) return []
+      const isClosed = before?.gap !== undefined && isAcknowledged(settings, name, before.lsn)
+      const record = nextRecord(isClosed ? undefined : before, slot, facts)
+      return record && !(record.gap && isAcknowledged(settings, name, record.lsn)) ? [[name, record] as const] : []
+    }),
+  )
+}
+
+export function isConfigured(settings: GapFacts['settings'], name: string): boolean {
+  return settings.hasUnreadableSlots || ofSlot(settings.permanentSlots, name) !== undefined
+}
+
+export function isAcknowledged(
+  { acknowledgedSlotGaps }: Pick<ClusterSettings, 'acknowledgedSlotGaps'>,
+  name: string,
+  position: Lsn | null,
+): boolean {
+  const accepted = ofSlot(acknowledgedSlotGaps, name)
+  return accepted !== undefined && accepted >= (position ?? ZERO_LSN)
+}
+
+function nextRecord(before: SlotRecord | undefined, slot: SlotFact | undefined, facts: GapFacts): SlotRecord | null {
+  const { timeline, primaryLsn, replayedLsn } = facts.seen
+  const isPromoted = before !== undefined && before.timeline !== timeline
+  // A promoted server goes on telling where its replay ended: that is where its timeline began.
+  const fork = isPromoted && replayedLsn > 0 ? replayedLsn : primaryLsn
+  const open = (record: SlotRecord, cause: GapCause): SlotRecord =>
+    isInterrupted(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
+  // A slot that vanishes from a running primary was dropped on purpose.
+  if (!slot) return before && (isPromoted || before.gap) ? open(before, 'missing') : null
+  const now: SlotRecord = {
+    lsn: slot.confirmedFlushLsn ?? before?.lsn ?? ZERO_LSN,
+    timeline,
+    database: slot.database ?? '',
+    plugin: slot.plugin ?? '',
+    failover: slot.failover,
+  }
+  if (slot.walStatus === 'lost') return open(before?.gap ? before : now, 'lost')
+  // Still being created.
+  if (!before) return slot.confirmedFlushLsn === null ? null : now
+  if (!isPromoted) return before.gap ? before : now
+  if (!continuesStream(slot, before, fork, facts.beforePromotion)) return open(before, 'missing')
+  if (before.gap?.cause === 'ahead') return { ...before, timeline }
+  return before.lsn > fork ? open(before, 'ahead') : now
+}
+
+/** Some consumers create a missing slot themselves, at once: that one begins after the gap. */
+function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, had: SlotStates | null): boolean {
+  if (had !== null && ofSlot(had, slot.name) !== undefined) return true
+  const position = slot.confirmedFlushLsn
+  if (position === null) return false
+  if (before.gap && isInterrupted(before)) return position <= before.gap.at
+  return had === null || slot.synced || position <= fork
+}
+
+const CAUSES: Readonly<Record<GapCause, string>> = {
+  missing: 'a primary was promoted without it',
+  lost: 'PostgreSQL invalidated it',
+  ahead: 'its consumer was ahead of the promoted standby',
+}
+
+/** For the member's problem; `null`: there is no gap. */
+export function gapText(records: SlotRecords): string | null {
+  const gaps = Object.entries(records).flatMap(([name, { gap, lsn }]) => (gap ? [{ name, lsn, ...gap }] : []))
+  const [first] = gaps
+  if (!first) return null
+  const position = printLsn(first.lsn)
+  const more = gaps.length > 1 ? ` (${gaps.length} slots have gaps)` : ''
+  return (
+    `Logical slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}. ` +
+    `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`
+  )
+}

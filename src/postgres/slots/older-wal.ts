@@ -1,0 +1,81 @@
+import { mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { budgetOf, type Clock } from '../../ports/clock.ts'
+import { dataDirectoryModes, syncDirectory } from '../files.ts'
+import { failureText, type SqlConnection, type SqlRow, textColumn } from '../sql.ts'
+import { oldestWal, type WalRange, walFilesIn } from './copy-limits.ts'
+
+/** In these forms the rewind user may call them. */
+const LIST = "SELECT pg_catalog.pg_ls_dir('pg_wal', false, false) AS name"
+const READ = "SELECT pg_catalog.pg_read_binary_file('pg_wal/' || $1, $2, $3, false) AS bytes"
+/** No WAL segment is smaller. */
+const CHUNK_BYTES = 1024 * 1024
+const ANSWER_LIMIT_MS = 3000
+
+/** WAL that a slot needs and that is older than this standby: a new or rewound one begins at its own checkpoint. */
+export class OlderWal {
+  readonly #dataDir: string
+  readonly #segmentBytes: number
+  readonly #wal: string
+  /** A running server would remove the files before the slot is there to hold them. */
+  readonly #aside: string
+  #fetched: WalRange | null = null
+
+  constructor(dataDir: string, segmentBytes: number) {
+    this.#dataDir = dataDir
+    this.#segmentBytes = segmentBytes
+    this.#wal = join(dataDir, 'pg_wal')
+    this.#aside = join(this.#wal, 'matriarch_slot_wal')
+  }
+
+  /** Where pg_wal begins. */
+  async oldest(): Promise<number | null> {
+    return oldestWal(await readdir(this.#wal).catch(() => []), this.#segmentBytes)
+  }
+
+  /** @throws {Error} with the words of the primary, or of the disk */
+  async fetch(primary: SqlConnection, range: WalRange, clock: Clock, signal: AbortSignal): Promise<void> {
+    const ask = async (sql: string, parameters: readonly unknown[]): Promise<readonly SqlRow[]> => {
+      const outcome = await primary.query(sql, parameters, budgetOf(clock, ANSWER_LIMIT_MS, signal))
+      if (outcome.kind !== 'rows') throw new Error(failureText(outcome))
+      return outcome.rows
+    }
+    const modes = await dataDirectoryModes(this.#dataDir)
+    await this.discard()
+    await mkdir(this.#aside, { mode: modes.directory })
+    const listed = (await ask(LIST, [])).map((row) => textColumn(row, 'name'))
+    for (const name of walFilesIn(listed, range, this.#segmentBytes)) {
+      const file = await open(join(this.#aside, name), 'wx', modes.file)
+      try {
+        for (let offset = 0; offset < this.#segmentBytes; offset += CHUNK_BYTES) {
+          const bytes = (await ask(READ, [name, offset, CHUNK_BYTES]))[0]?.['bytes']
+          if (!(bytes instanceof Uint8Array) || bytes.length !== CHUNK_BYTES) throw new Error(`${name} is incomplete`)
+          await file.appendFile(bytes)
+        }
+        await file.sync()
+      } finally {
+        await file.close()
+      }
+    }
+    this.#fetched = range
+  }
+
+  /** While the server is down. Newest first, so that a crash leaves no hole. */
+  async putInPlace(): Promise<void> {
+    // After a restartpoint that has removed more it would not join up with the rest.
+    if (this.#fetched === null || this.#fetched.to !== (await this.oldest())) return
+    const { file: mode } = await dataDirectoryModes(this.#dataDir)
+    const position = (name: string): string => name.slice(8)
+    const names = await readdir(this.#aside)
+    for (const name of names.sort((a, b) => position(b).localeCompare(position(a)))) {
+      // Archiving it is the primary's job, and many an archive_command fails on a file that is there.
+      await writeFile(join(this.#wal, 'archive_status', `${name}.done`), '', { mode })
+      await rename(join(this.#aside, name), join(this.#wal, name))
+    }
+    await syncDirectory(this.#wal)
+  }
+
+  discard(): Promise<void> {
+    return rm(this.#aside, { recursive: true, force: true })
+  }
+}

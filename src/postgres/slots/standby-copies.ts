@@ -1,0 +1,188 @@
+import { isInterrupted, ofSlot, type SlotState, type SlotStates } from '../../cluster/logical-slots.ts'
+import { maxLsn } from '../../cluster/lsn.ts'
+import type { Member } from '../../cluster/member.ts'
+import { bytesText } from '../../cluster/quantities.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { printNames } from '../../cluster/values.ts'
+import { leaderMember } from '../../cluster/view.ts'
+import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import { errorText } from '../files.ts'
+import { LogicalAdvance } from './advance.ts'
+import { CopyPauses, copyObstacle, FETCHED_MOST_BYTES, type WalRange } from './copy-limits.ts'
+import { leaderSession, readOriginals, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
+import { OlderWal } from './older-wal.ts'
+import { CopyReadiness } from './readiness.ts'
+import type { SlotParts } from './slots.ts'
+import { type LogicalSlot, type SlotSituation, topOfChain } from './wanted.ts'
+
+const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
+const REPLAY_LIMIT_MS = 3000
+const REPLAY_POLL_MS = 100
+
+/** The logical slots that the agent keeps on a standby: copies them, advances them, and knows which can be trusted. */
+export class StandbyCopies {
+  readonly advance: LogicalAdvance
+  readonly #parts: SlotParts
+  readonly #readiness: CopyReadiness
+  readonly #pauses = new CopyPauses()
+  /** Those that were there in the last cycle. Any other may be unsafe: of an earlier agent, or from before a crash. */
+  #present = new Set<string>()
+  #waiting = new Set<string>()
+  #segmentBytes = DEFAULT_SEGMENT_BYTES
+
+  constructor(parts: SlotParts) {
+    this.#parts = parts
+    this.advance = new LogicalAdvance(parts)
+    this.#readiness = new CopyReadiness(parts.log)
+  }
+
+  /** Every copy has to be verified again. */
+  forget(): void {
+    this.#present.clear()
+    this.#readiness.clear()
+  }
+
+  beforePromotion(): void {
+    const { unsafe } = this.#readiness
+    this.advance.clear()
+    if (unsafe.length > 0)
+      this.#parts.log.warning(
+        `Logical replication slots that might be unsafe to use after promote: ${printNames(unsafe)}`,
+      )
+  }
+
+  /** @param copies the usable slots that the agent, not PostgreSQL, looks after */
+  async verify(situation: SlotSituation, copies: readonly SlotFact[], signal: AbortSignal): Promise<SlotStates> {
+    const readiness = this.#readiness
+    const names = new Set(copies.map(({ name }) => name))
+    readiness.add([...names].filter((name) => !this.#present.has(name)))
+    readiness.keepOnly((name) => names.has(name))
+    this.#present = names
+    await this.#judge(situation, copies, signal)
+    const { unsafe } = readiness
+    const now = this.#parts.clock.now()
+    for (const name of names) if (!unsafe.includes(name)) this.#pauses.ready(name, now)
+    const state = (name: string): SlotState => (unsafe.includes(name) ? 'unverified' : 'ready')
+    return Object.fromEntries([...names].map((name) => [name, state(name)]))
+  }
+
+  async #judge(situation: SlotSituation, copies: readonly SlotFact[], signal: AbortSignal): Promise<void> {
+    const readiness = this.#readiness
+    const { view, name: self, version } = situation
+    const leader = leaderMember(view)
+    const isOpen = ({ name }: SlotFact): boolean =>
+      readiness.unsafe.includes(name) && !isInterrupted(ofSlot(view.status.logicalSlots, name))
+    if (!copies.some(isOpen) || !leader || leader.name === self) return
+    const physicalName = slotName(topOfChain(situation))
+    const originals = await readOriginals(this.#parts, leader, [physicalName, ...readiness.unasked], version, signal)
+    if (!originals) return
+    const feedback = `SELECT pg_catalog.current_setting('hot_standby_feedback') AS value`
+    const [row] = (await this.#parts.sql.rows(feedback, [], signal)) ?? []
+    readiness.judge(physicalName, originals, copies, row?.['value'] === 'on')
+    // catalog_xmin follows one advance late, and an idle consumer causes no further one.
+    for (const { name, database, confirmedFlushLsn } of copies.filter(isOpen))
+      if (database !== null && confirmedFlushLsn !== null) this.advance.schedule(name, database, confirmedFlushLsn)
+  }
+
+  /** Those of the missing slots whose copy would work now. The log says once why another one waits. */
+  async copyable(
+    missing: readonly string[],
+    { view, name: self, version }: SlotSituation,
+    seen: Observation,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    const { clock, log } = this.#parts
+    this.#segmentBytes = seen.archiver?.segmentBytes ?? DEFAULT_SEGMENT_BYTES
+    this.#waiting = new Set(missing.filter((name) => this.#waiting.has(name)))
+    const due = missing.filter((name) => !this.#pauses.isPaused(name, clock.now())).sort()
+    const leader = leaderMember(view)
+    if (due.length === 0 || !leader || leader.name === self) return []
+    const originals = await readOriginals(this.#parts, leader, due, version, signal)
+    if (!originals) return []
+    const oldest = await this.#olderWal().oldest()
+    return due.filter((name) => {
+      const obstacle = copyObstacle(originals.get(name), oldest, FETCHED_MOST_BYTES)
+      if (obstacle === null) return true
+      if (!this.#waiting.has(name)) log.info(`Logical slot ${name} is not copied yet: ${obstacle}`)
+      this.#waiting.add(name)
+      return false
+    })
+  }
+
+  /** Fetches the WAL that the slots need, stops the server, writes them, and starts it. */
+  async copy(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<boolean> {
+    const { clock, log, sql } = this.#parts
+    const wal = this.#olderWal()
+    let wasCostly = false
+    try {
+      let copies = await this.#read(wanted, leader, signal)
+      const from = Math.min(...copies.map(({ original }) => original.restartLsn ?? Number.POSITIVE_INFINITY))
+      wasCostly = copies.length > 0
+      // Lets the restartpoint remove WAL now, rather than during the stop.
+      if (wasCostly) await sql.checkpoint(signal)
+      const to = (await wal.oldest()) ?? from
+      if (from < to) {
+        await this.#fetch(wal, { from, to }, leader, signal)
+        // The primary keeps catalogue rows only for where the slot is now.
+        copies = await this.#read(wanted, leader, signal)
+      }
+      return copies.length > 0 && (await this.#install(copies, wal, signal))
+    } catch (error) {
+      if (!signal.aborted) log.error(`Failed to copy logical slots from the ${leader.name}: ${errorText(error)}`)
+      return false
+    } finally {
+      for (const { name } of wanted) this.#pauses.tried(name, clock.now(), wasCostly)
+      await wal.discard()
+    }
+  }
+
+  async #read(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<readonly SlotCopy[]> {
+    const copies = await readSlots(this.#parts, leader, wanted, this.#parts.sql.serverVersion, signal)
+    return copies.length > 0 && (await this.#hasReplayed(copies, signal)) ? copies : []
+  }
+
+  async #fetch(wal: OlderWal, range: WalRange, leader: Member, signal: AbortSignal): Promise<void> {
+    const { clock, connector, log, sql } = this.#parts
+    const session = leaderSession(this.#parts, leader, sql.serverVersion)
+    if (!session) return
+    log.info(`Fetching ${bytesText(range.to - range.from)} of older WAL for logical slots from ${leader.name}`)
+    const connection = connector.connection(session)
+    await wal.fetch(connection, range, clock, signal).finally(() => connection.close())
+  }
+
+  async #install(copies: readonly SlotCopy[], wal: OlderWal, signal: AbortSignal): Promise<boolean> {
+    const { config, lifecycle, log } = this.#parts
+    this.advance.clear()
+    const stopped = await lifecycle.stop({ mode: 'fast', checkpoint: true, limitMs: null }, signal)
+    if (stopped !== 'stopped') return false
+    await wal.putInPlace()
+    const oldest = await wal.oldest()
+    const usable = copies.filter(({ name, original }) => {
+      const obstacle = copyObstacle(original, oldest, 0)
+      if (obstacle !== null) log.warning(`Logical slot ${name} is not copied: ${obstacle}`)
+      return obstacle === null
+    })
+    await writeSlots(config().postgresql.dataDir, usable)
+    this.forget()
+    return (await lifecycle.start({ timeoutMs: null, callback: true }, signal)) !== 'failed'
+  }
+
+  /** A copy that is ahead of this server would, after a promotion, skip the first commits. */
+  async #hasReplayed(copies: readonly SlotCopy[], signal: AbortSignal): Promise<boolean> {
+    const position = maxLsn(...copies.map(({ original }) => original.confirmedFlushLsn))
+    const { clock, log, sql } = this.#parts
+    const since = clock.now()
+    while (!signal.aborted && elapsedMs(since, clock.now()) < REPLAY_LIMIT_MS) {
+      const seen = await sql.look(signal)
+      if (seen.kind === 'observed' && seen.observation.replayedLsn >= position) return !signal.aborted
+      await clock.sleep(REPLAY_POLL_MS, signal)
+    }
+    if (!signal.aborted) log.info('Logical slots are not copied yet: their consumers are ahead of replay here')
+    return false
+  }
+
+  #olderWal(): OlderWal {
+    return new OlderWal(this.#parts.config().postgresql.dataDir, this.#segmentBytes)
+  }
+}

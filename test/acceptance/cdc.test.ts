@@ -1,0 +1,35 @@
+import { after, before } from 'node:test'
+import { assertNothingMissed, Capture, CDC_LIMIT_MS, decodingCluster } from '../harness/cdc.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import { testStore } from '../support/store.ts'
+import { story } from '../support/story.ts'
+
+let cluster: Cluster
+let capture: Capture
+
+before(async () => {
+  cluster = await decodingCluster(testStore(), ['n1', 'n2'], { synchronous_mode: true })
+  capture = new Capture(cluster)
+})
+
+after(async () => {
+  await capture?.destroy()
+  await cluster?.destroy()
+})
+
+story(
+  'pg_recvlogical and a subscription miss nothing through switchovers, also while they are off, and a failover',
+  () => cluster,
+  async () => {
+    await cluster.bootstrap(CDC_LIMIT_MS)
+    await capture.start()
+    await capture.consumersOff()
+    await capture.switchover()
+    await capture.switchover()
+    await capture.consumersOn()
+    await capture.switchover()
+    await capture.failover()
+    assertNothingMissed(await capture.finish())
+  },
+  300_000,
+)
