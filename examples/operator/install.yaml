@@ -90,6 +90,7 @@ spec:
                         - "16"
                         - "17"
                         - "18"
+                        - "19"
                     parameters:
                       type: object
                       additionalProperties:

@@ -34,9 +34,10 @@ const SPEC = map(
     teamId: text,
     numberOfInstances: count(0, 100),
     dockerImage: text,
-    postgresql: map({ version: { ...short, enum: ['12', '13', '14', '15', '16', '17', '18'] }, parameters: textMap }, [
-      'version',
-    ]),
+    postgresql: map(
+      { version: { ...short, enum: ['12', '13', '14', '15', '16', '17', '18', '19'] }, parameters: textMap },
+      ['version'],
+    ),
     volume: map({ size: matching(MEMORY), storageClass: text }, ['size']),
     resources: RESOURCES,
     patroni: map({

@@ -31,7 +31,7 @@ const USER_NAME = /^[a-z0-9]([-_a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-_a-z0-9]*[a-z0-9
 const DATABASE_NAME = /^[a-zA-Z_][-a-zA-Z0-9_]*$/
 /** As in the names of Secrets and of PostgreSQL. */
 const IDENTIFIER_MAX = 63
-const VERSIONS = /^1[2-8]$/
+const VERSIONS = /^1[2-9]$/
 const POSTGRES_PORT = 5432
 
 /** Reads an object of the kind `postgresql`. An unsuitable value is named with its key and what was expected; nothing is guessed. */
@@ -69,7 +69,7 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
   const postgresql = spec.part('postgresql')
   const volume = spec.part('volume')
   const instances = required(spec, 'numberOfInstances', spec.number('numberOfInstances', 0, 100))
-  const version = required(postgresql, 'version', postgresql.text('version', VERSIONS, 'a major version from 12 to 18'))
+  const version = required(postgresql, 'version', postgresql.text('version', VERSIONS, 'a major version from 12 to 19'))
   const size = required(volume, 'size', volume.text('size', MEMORY, 'a size such as 10Gi'))
   const users = spec.map('users') ?? {}
   const prepared = readPreparedDatabases(spec, name)
