@@ -1853,7 +1853,7 @@ paths:
     post:
       tags: [peer]
       operationId: post_citus
-      summary: The leader of a Citus worker group tells the leader of the coordinator what happens to it
+      summary: The leader of a Citus worker group notifies the coordinator's leader of a role change
       security:
       - {}
       - basicAuth: []
@@ -2169,7 +2169,7 @@ paths:
     post:
       tags: [action]
       operationId: post_dashboard
-      summary: Hands an order to one member, through any member
+      summary: Forwards a request to one member, through any member
       parameters:
       - name: member
         in: query
@@ -2205,7 +2205,7 @@ paths:
     get:
       tags: [read]
       operationId: get_dashboard_state
-      summary: The whole cluster as this member sees it, also while the store is away; at most one look a second, however many ask
+      summary: The whole cluster as this member sees it, also while the DCS is down; refreshed at most once a second
       parameters:
       - name: live
         in: query
@@ -2226,7 +2226,7 @@ paths:
             application/x-ndjson:
               schema: {type: string}
         '503':
-          description: This member has not read the store yet; or 16 follow the state already, who asks without live gets it
+          description: This member has not read the DCS yet; or 16 clients follow the state already (ask without live)
           headers:
             Server: {$ref: '#/components/headers/Server'}
             Date: {$ref: '#/components/headers/Date'}
@@ -2774,7 +2774,7 @@ paths:
     post:
       tags: [action]
       operationId: post_upgrade
-      summary: Let clients in, or keep them out, as the record of the upgrade in the store says now; answers when it is so
+      summary: Let clients in, or keep them out, as the record of the upgrade in the DCS says now; answers when it is so
       parameters:
       - name: routers
         in: query
@@ -2787,7 +2787,7 @@ paths:
       - mutualTLS: []
       responses:
         '200':
-          description: This side is as the record says
+          description: This cluster matches the record
           headers:
             Server: {$ref: '#/components/headers/Server'}
             Date: {$ref: '#/components/headers/Date'}
@@ -3085,7 +3085,7 @@ components:
         text/html;charset=utf-8:
           schema: {$ref: '#/components/schemas/ErrorPage'}
     ErrorPage503:
-      description: Dynamic configuration missing in the store, or the store did not answer
+      description: Dynamic configuration missing in the DCS, or the DCS did not answer
       headers:
         Server: {$ref: '#/components/headers/Server'}
         Date: {$ref: '#/components/headers/Date'}
@@ -3117,7 +3117,7 @@ components:
         text/html;charset=utf-8:
           schema: {$ref: '#/components/schemas/ErrorPage'}
     StoreUnavailable:
-      description: The store did not answer within retry_timeout
+      description: The DCS did not answer within retry_timeout
       headers:
         Server: {$ref: '#/components/headers/Server'}
         Date: {$ref: '#/components/headers/Date'}
@@ -3296,7 +3296,7 @@ components:
         logger_records_lost: {type: integer, minimum: 1}
     Problems:
       type: array
-      description: What a person has to mend at this member; absent where all is well
+      description: Problems of this member that need manual action; absent if there are none
       items:
         type: object
         required: [code, text]
@@ -3461,7 +3461,7 @@ components:
             sentence: {type: string}
         problems:
           type: array
-          description: What a person has to mend or to know, worst first
+          description: Problems and notices, worst first
           items:
             type: object
             required: [severity, text, todo]
@@ -3501,7 +3501,7 @@ components:
             holds_lock: {type: boolean}
             lease_left_ms: {type: number}
             store_heard_ms_ago: {type: number}
-            store_silent: {type: boolean, description: The store has stopped answering while this member was watched}
+            store_silent: {type: boolean, description: The DCS has stopped answering while this member was watched}
             action: {type: [string, 'null']}
             upstream: {type: [string, 'null']}
             stuck_ms: {type: number, description: For so long no commit has come to an end}
@@ -3558,7 +3558,7 @@ components:
         earlier: {type: boolean, description: There are earlier records that did not fit into this answer}
         members:
           type: object
-          description: The REST addresses of all members by name, as the store had them last; also while it is away
+          description: The REST addresses of all members by name, as the DCS had them last; also while it is away
           additionalProperties: {type: string}
         records:
           type: array
@@ -3634,7 +3634,7 @@ components:
       properties:
         type: {type: string, enum: [before_demote, before_promote, after_promote]}
         group: {type: integer, minimum: 0}
-        leader: {type: string, description: The member that tells it}
+        leader: {type: string, description: The member that reports it}
         timeout: {type: number, description: How many seconds queries to the group may wait for the next event}
         cooldown: {type: number, description: Transactions that stand in the way are ended after so many seconds}
     BackupOrder:

@@ -136,7 +136,7 @@ export interface MemberStatus {
   readonly logger_records_lost?: number
 }
 
-/** What a person has to mend at this member; absent where all is well */
+/** Problems of this member that need manual action; absent if there are none */
 export type Problems = ReadonlyArray<{
   /** Further codes may come */
   readonly code: string
@@ -255,7 +255,7 @@ export interface ClusterState {
       | 'not-known'
     readonly sentence: string
   }
-  /** What a person has to mend or to know, worst first */
+  /** Problems and notices, worst first */
   readonly problems: ReadonlyArray<{
     readonly severity: 'error' | 'warning' | 'note'
     readonly member?: string | null
@@ -286,7 +286,7 @@ export interface MemberReport {
     readonly holds_lock: boolean
     readonly lease_left_ms: number
     readonly store_heard_ms_ago: number
-    /** The store has stopped answering while this member was watched */
+    /** The DCS has stopped answering while this member was watched */
     readonly store_silent?: boolean
     readonly action?: string | null
     readonly upstream?: string | null
@@ -346,7 +346,7 @@ export interface Journal {
   readonly now: number
   /** There are earlier records that did not fit into this answer */
   readonly earlier: boolean
-  /** The REST addresses of all members by name, as the store had them last; also while it is away */
+  /** The REST addresses of all members by name, as the DCS had them last; also while it is away */
   readonly members?: Readonly<Record<string, string>>
   readonly records: readonly CycleRecord[]
 }
@@ -418,7 +418,7 @@ export interface Arrival {
 export interface WorkerEvent {
   readonly type: 'before_demote' | 'before_promote' | 'after_promote'
   readonly group: number
-  /** The member that tells it */
+  /** The member that reports it */
   readonly leader: string
   /** How many seconds queries to the group may wait for the next event */
   readonly timeout: number
