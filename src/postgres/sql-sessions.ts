@@ -1,5 +1,5 @@
 import { isArchiverFailing } from '../cluster/archiving.ts'
-import { parseTimeline, type Timeline } from '../cluster/timeline.ts'
+import type { Timeline } from '../cluster/timeline.ts'
 import { parseInteger } from '../cluster/values.ts'
 import { isGivenUp } from '../http/failure.ts'
 import type { SessionList } from '../ports/activity.ts'
@@ -17,6 +17,7 @@ import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
 import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from './replay-blockers.ts'
 import { readSessions, SESSIONS } from './session-list.ts'
 import { askOnce, failureText, type SqlConnection, type SqlOutcome, type SqlRow } from './sql.ts'
+import { TimelineSession } from './timeline-session.ts'
 import { dataDirectoryVersion } from './version.ts'
 import type { WatchedServer } from './watched-server.ts'
 
@@ -28,7 +29,6 @@ const OPEN_LIMIT_MS = 3000
 /** The server cancels the statement after 2 s; a server that does not even do that hangs. */
 const LOOK_LIMIT_MS = 2600
 const READINESS_LIMIT_MS = 1000
-const IDENTIFY_LIMIT_MS = 3000
 const STATEMENT_LIMIT_MS = 2500
 const ARCHIVE_POLL_MS = 200
 const SESSIONS_LIMIT_MS = 1000
@@ -53,6 +53,7 @@ export class SqlSessions implements ServerSql {
   readonly heartbeat: SqlConnection
   /** Of the REST server. */
   readonly #restapi: SqlConnection
+  readonly timelines: TimelineSession
   /** As the server was started to listen; `null`: it was found running. */
   #listening: Listening | null = null
   #seen: Promise<ObservationOutcome> | null = null
@@ -68,6 +69,13 @@ export class SqlSessions implements ServerSql {
     this.#server = server
     this.heartbeat = this.#monitor('heartbeat')
     this.#restapi = this.#monitor('restapi')
+    this.timelines = new TimelineSession(context, () => ({
+      ...userKeywords(context.config().postgresql.replication),
+      ...this.address.replication,
+      replication: 'true',
+      options: '-c statement_timeout=2000',
+      connect_timeout: '3',
+    }))
     this.heartbeat.onLost(() => {
       server.suspect()
       this.#keepHeartbeat()
@@ -128,6 +136,7 @@ export class SqlSessions implements ServerSql {
     if (this.heartbeat.isOpen || this.#restapi.isOpen) this.#context.log.info('closed patroni connections to postgres')
     this.heartbeat.close()
     this.#restapi.close()
+    this.timelines.close()
   }
 
   /** A statement on the connection of the loop. @returns `null`: there is no answer */
@@ -230,17 +239,8 @@ export class SqlSessions implements ServerSql {
   // -- statements
 
   /** The timeline a running server is on, by its own word to its standbys; the only way for a standby that receives nothing. */
-  async identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
-    const keywords = {
-      ...userKeywords(this.#context.config().postgresql.replication),
-      ...this.address.replication,
-      replication: 'true',
-      options: '-c statement_timeout=2000',
-      connect_timeout: '3',
-    }
-    const question = { sql: 'IDENTIFY_SYSTEM', limitMs: IDENTIFY_LIMIT_MS }
-    const outcome = await askOnce(this.#context, keywords, question, signal)
-    return parseTimeline(outcome.kind === 'rows' ? outcome.rows[0]?.['timeline'] : undefined)
+  identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
+    return this.timelines.identify(() => this.#server.role === 'replica', signal)
   }
 
   /**

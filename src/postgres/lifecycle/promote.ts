@@ -38,6 +38,7 @@ export async function promoteServer(
     return 'failed'
   }
   server.becomes('promoted')
+  parts.sql.timelines.close()
   callbacks.fire('on_role_change', 'primary')
   const { dataDir } = config().postgresql
   const since = clock.now()
