@@ -67,6 +67,7 @@ test('init names the argument that is bad or repeated', () => {
     [[...GOOD, 'db4=192.0.2.256'], /"db4=192.0.2.256": expected NAME=ADDRESS/],
     [[...GOOD, 'db4=127.0.0.1'], /other hosts can reach/],
     [[...GOOD, '../db4=192.0.2.14'], /expected a name of/],
+    [[...GOOD, 'ca.key=192.0.2.14'], /"ca.key=192.0.2.14".*a file of the CA/],
     [[...GOOD, '--clients', '192.0.2.0/33'], /--clients "192.0.2.0\/33"/],
     [[...GOOD, '--data-dir', 'data'], /--data-dir "data": expected an absolute path/],
     [GOOD.slice(0, -1), /at least 3 hosts, got 2/],

@@ -115,6 +115,7 @@ function parseHosts(words: readonly string[]): readonly InitHost[] {
   const hosts: InitHost[] = []
   for (const word of words) {
     const host = parseHost(word)
+    if (/^ca\.(?:crt|key)$/.test(host.name)) refuse('host', word, 'another name; a file of the CA has this one')
     for (const { name, address } of hosts) {
       if (address === host.address) refuse('host', word, `an address of its own; ${name} has this one`)
       if (slotName(name) === slotName(host.name))
