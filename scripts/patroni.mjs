@@ -5,7 +5,7 @@ import { existsSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { run } from './older-package.mjs'
 
-const VERSION = '4.1.4'
+const VERSION = '4.1.5'
 /** Those of test/patroni/older.test.ts. */
 export const OLDER_PATRONIS = ['4.0.7', '3.3.8']
 /** The distribution's own Python first: one from a version manager lies in the home of its user, where no server can run it. */

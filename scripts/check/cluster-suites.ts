@@ -81,22 +81,14 @@ async function withDcs(
   return 'found' in server ? work(server.found) : run.missing(`${dcs} server`, server.missing, files)
 }
 
-/** These stay on the machine's versions. The CPU limit in `configuration-tools` is relative to the start of Node.js 20. */
+/**
+ * These stay on the machine's versions. The CPU limit in `configuration-tools` is relative to the start of Node.js 20; the
+ * others are untried on the current ones.
+ */
 const ON_OWN = named(
-  ...[
-    'configuration-tools',
-    'rejoin',
-    'replica-methods',
-    'sites',
-    'slots',
-    'stalled-standbys',
-    'stalls',
-    'standby-cluster',
-    'synchronous',
-    'watchdog',
-    'watched-store',
-    'why',
-  ].map((name) => `test/acceptance/${name}`),
+  ...['configuration-tools', 'sites', 'standby-cluster', 'synchronous', 'watchdog', 'watched-store', 'why'].map(
+    (name) => `test/acceptance/${name}`,
+  ),
 )
 
 /** All files, on etcd or on the DCS of `--dcs`. */
@@ -145,9 +137,11 @@ export async function runPatroni(run: Run): Promise<Counts> {
     if (!older.folder) say(`no Patroni ${version} here: ${older.missing}`)
   }
   const dcs = run.options.dcs ?? 'etcd3'
-  return withDcs(run, dcs, files, (env) =>
-    run.tests(files, { minutes: 60, atOnce: 2, env: { ...env, MATRIARCH_TEST_DCS: dcs, PATRONI: folder } }),
-  )
+  return withDcs(run, dcs, files, (env) => {
+    const how = { minutes: 60, atOnce: 2, env: { ...env, MATRIARCH_TEST_DCS: dcs, PATRONI: folder } }
+    // The older Patronis predate PostgreSQL 18.
+    return run.isWhole('patroni') ? run.tests(files, how) : onCurrent(run, files, how)
+  })
 }
 
 /** From the machine's major version to a later one; asked for by name, with all faults and traps. */

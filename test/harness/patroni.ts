@@ -5,7 +5,7 @@ import { type CtlResult, type RunOptions, run } from './ctl.ts'
 import type { Member } from './member.ts'
 import { isOpenToAll } from './programs.ts'
 
-const CURRENT = '4.1.4'
+const CURRENT = '4.1.5'
 
 /** What `scripts/patroni.mjs` has made; `null`: it is not there, and tests that need it say so. */
 export function patroniFolder(version = CURRENT): string | null {
