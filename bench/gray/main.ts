@@ -2,6 +2,7 @@ import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
 import { tryMachine } from '../../test/chaos/machine.ts'
 import type { Kind } from '../../test/harness/patroni.ts'
+import { fastSoak } from './fast-soak.ts'
 import { gapsText } from './gaps.ts'
 import { type Measurement, measure } from './measure.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
@@ -14,6 +15,7 @@ namespaces and on loop-mounted ext4 with fsync on. Needs root. Several runs can 
   npm run gray-failures -- [OPTION]... [SCENARIO]...      default: all scenarios
       --agent NAME     matriarch (default) or patroni
       --soak MINUTES   instead of scenarios: trouble that must not cause a failover
+      --fast-failover  with --soak: DCS stalls, packet loss, replica restarts and package upgrades, with fast_failover on
       --verbose        print what status, why and the other commands said
       --keep           keep the logs; --verbose says where
 
@@ -31,6 +33,7 @@ async function main(): Promise<number> {
     options: {
       agent: { type: 'string', default: 'matriarch' },
       soak: { type: 'string' },
+      'fast-failover': { type: 'boolean', default: false },
       verbose: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
@@ -42,6 +45,8 @@ async function main(): Promise<number> {
   const unknown = positionals.find((name) => !Object.hasOwn(SCENARIOS, name))
   if (unknown !== undefined) return exitWith(2, `${unknown}: no such scenario, see --help`)
   if (!(Number(values.soak ?? 1) > 0)) return exitWith(2, `--soak ${values.soak}: expected minutes above 0`)
+  if (values['fast-failover'] && (values.soak === undefined || agent !== 'matriarch'))
+    return exitWith(2, '--fast-failover: expected with --soak, and without --agent patroni')
   const machine = await tryMachine()
   const obstacle = [machine.namespaces, machine.filter, machine.disk].find((one) => one !== true)
   if (obstacle !== undefined) return exitWith(3, `this machine does not permit it: ${obstacle}`)
@@ -53,7 +58,8 @@ async function main(): Promise<number> {
     if (values.verbose) say(`${new Date().toISOString().slice(11, 21)} ${text}`)
   }
   const options = { agent, machine, keep: values.keep, signal: stop.signal, trace }
-  if (values.soak !== undefined) return (await soak(Number(values.soak), options, say)) ? 0 : 1
+  const runSoak = values['fast-failover'] ? fastSoak : soak
+  if (values.soak !== undefined) return (await runSoak(Number(values.soak), options, say)) ? 0 : 1
   return (await measureAll(positionals.length > 0 ? positionals : Object.keys(SCENARIOS), options)) ? 0 : 1
 }
 

@@ -1,0 +1,101 @@
+import { loadavg } from 'node:os'
+import { type End, endAll, repeat } from '../../test/chaos/gray-faults.ts'
+import { armedPrimary, isArmed, replaceAgent } from '../../test/harness/fast-failover.ts'
+import type { Member } from '../../test/harness/member.ts'
+import { sleep } from '../../test/harness/wait.ts'
+import { gapsOf, gapsText } from './gaps.ts'
+import { type RunOptions, type Scene, slowly, withScene } from './scene.ts'
+
+const SETTINGS = { ttl: 30, loop_wait: 10, retry_timeout: 10, fast_failover: true }
+const ROUNDS = 4
+const STOP_LIMIT_MS = 60_000
+
+type Trouble = (scene: Scene) => Promise<End> | End
+type MemberStep = (member: Member, primary: Member) => Promise<void> | undefined
+
+const dcsStalls: Trouble = ({ world: { cluster } }) =>
+  repeat(23_000, async () => {
+    cluster.store.freeze()
+    await sleep(10_000)
+    cluster.store.thaw()
+  })
+
+const packetLoss: Trouble = ({ world: { network, cluster } }) => {
+  const hosts = [...cluster.members, ...cluster.stores].map(({ name }) => name)
+  return network.drop(hosts.flatMap((from) => hosts.filter((to) => to !== from).map((to) => ({ from, to, share: 0.05 }))))
+}
+
+const restartReplica: MemberStep = async (member, primary) => {
+  if (member === primary) return
+  await member.stop(STOP_LIMIT_MS)
+  await member.start()
+}
+
+const upgradePackage: MemberStep = (member) => replaceAgent(member)
+
+/** Each step on each member, one after the other. */
+function inTurn(...steps: readonly MemberStep[]): Trouble {
+  return ({ world: { cluster }, primary }) => {
+    const turns = steps.flatMap((step) => cluster.members.map((member) => () => step(member, primary)))
+    let turn = 0
+    return repeat(15_000, () => turns[turn++ % turns.length]?.())
+  }
+}
+
+/** None of these is a reason to fail over. */
+const PHASES: Readonly<Record<string, readonly Trouble[]>> = {
+  'all four together': [packetLoss, dcsStalls, inTurn(upgradePackage, restartReplica)],
+  'DCS stalls of 10 s': [dcsStalls],
+  '5 % packet loss': [packetLoss],
+  'replica restarts': [inTurn(restartReplica)],
+  'package upgrades': [inTurn(upgradePackage)],
+}
+
+/** It adds no CPU load, and reports what the machine has. @returns whether the same postmaster was primary throughout, with every row */
+export function fastSoak(minutes: number, options: RunOptions, say: (text: string) => void): Promise<boolean> {
+  return withScene({ settings: SETTINGS }, options, async (scene) => {
+    const { writers, world } = scene
+    const phases = Object.entries(PHASES)
+    const forMs = (minutes * 60_000) / (ROUNDS * phases.length)
+    let primary = await armedPrimary(world.cluster, 120_000)
+    let failovers = 0
+    say('| Phase | Minutes | Armed, % | Suspensions | Longest gap, s | Failover or restart | Load: mean | highest |')
+    say('|---|---|---|---|---|---|---|---|')
+    for (const [name, troubles] of Array.from({ length: ROUNDS }, () => phases).flat()) {
+      const postmaster = primary.postmasterPid()
+      const cells = await runPhase({ ...scene, primary }, troubles, forMs)
+      const leader = await slowly('a primary', () => world.cluster.writable(0))
+      const isSame = leader === primary && primary.postmasterPid() === postmaster
+      say(`| ${[name, ...cells.slice(0, -2), isSame ? 'no' : 'YES', ...cells.slice(-2)].join(' | ')} |`)
+      if (isSame) continue
+      failovers += 1
+      primary = leader
+      say((await scene.ctl('why')).stdout)
+    }
+    await writers.stop()
+    const lost = await writers.missingOn(primary)
+    say(`${failovers} failovers or restarts; ${writers.writes.length} rows acknowledged, ${lost} lost`)
+    return failovers === 0 && lost === 0
+  })
+}
+
+async function runPhase(scene: Scene, troubles: readonly Trouble[], forMs: number): Promise<readonly string[]> {
+  const { primary, writers } = scene
+  const from = performance.now()
+  const logFrom = primary.logSize()
+  const samples: { readonly load: number; readonly armed: number }[] = []
+  const ends = [repeat(2000, async () => samples.push({ load: loadavg()[0] ?? 0, armed: isArmed(primary) ? 100 : 0 }))]
+  for (const trouble of troubles) ends.push(await trouble(scene))
+  await sleep(forMs)
+  await endAll(...ends)()
+  const to = performance.now()
+  const mean = (key: 'load' | 'armed'): number => samples.reduce((sum, one) => sum + one[key], 0) / samples.length
+  return [
+    ((to - from) / 60_000).toFixed(1),
+    String(Math.floor(mean('armed'))),
+    String(primary.logSince(logFrom).split('the peer lease expired but').length - 1),
+    gapsText({ ...gapsOf(writers.times('open session'), from, to), totalMs: 0 }),
+    mean('load').toFixed(1),
+    Math.max(...samples.map(({ load }) => load)).toFixed(1),
+  ]
+}
