@@ -4,7 +4,7 @@ import type { StoreKind } from '../store.ts'
 import { until } from '../wait.ts'
 import { chapter, good, say, seconds } from './screen.ts'
 
-/** Short, so that the loss of a host is noticed soon: `ttl` below 20 needs the lease guard, which comes with the agent. */
+/** Short, for a host that is lost before fast failover is armed again: `ttl` below 20 needs the lease guard, which comes with the agent. */
 export const TIMING = { ttl: 10, loopWait: 2, retryTimeout: 3 }
 const START_LIMIT_MS = 60_000
 const STORES: Readonly<Record<StoreKind, string>> = {
@@ -23,6 +23,7 @@ export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOpti
     scope: 'demo',
     members: ['pg1', 'pg2', 'pg3'],
     timing: TIMING,
+    dcs: { fast_failover: true },
     store,
     purpose: 'demo',
     ...changes,

@@ -1,5 +1,6 @@
 import type { Cluster } from '../cluster.ts'
 import { ctl } from '../ctl.ts'
+import { armedPrimary } from '../fast-failover.ts'
 import { type Account, isLostTail, longestGap } from '../ledger.ts'
 import type { Member } from '../member.ts'
 import { sleep, until } from '../wait.ts'
@@ -44,14 +45,17 @@ async function beginToWrite(cluster: Cluster): Promise<Writer> {
 }
 
 async function loseTheHost(cluster: Cluster, writer: Writer, old: Member): Promise<Death> {
+  await armedPrimary(cluster, LIMIT_MS)
   chapter(`The host of the primary, ${old.name}, loses power`)
   say(
     `  SIGKILL to its agent (pid ${old.agentPid}) and to its PostgreSQL (pid ${old.postmasterPid()}) with all its processes.`,
   )
   say(
-    `  ${old.name} held the lock by a lease of ${TIMING.ttl} s. No member may take over before it ends: that is what keeps two`,
+    `  With fast_failover the replicas do not wait for its DCS lease (ttl ${TIMING.ttl} s): after 1.5 s without a heartbeat`,
   )
-  say('  servers from being primary at the same time.')
+  say(
+    `  they revoke its leader key. If ${old.name} were only cut off, its guard would have suspended PostgreSQL by then.`,
+  )
   const at = performance.now()
   await old.killHost()
   const next = await until('another server takes writes', LIMIT_MS, () => {
@@ -67,7 +71,7 @@ async function loseTheHost(cluster: Cluster, writer: Writer, old: Member): Promi
     `${next.node} took over, on timeline ${(await leader.report())?.timeline}: writes stopped for ${seconds(gap.ms)}`,
   )
   quote(
-    logLines(leader, /promoted self|acquired session lock|Lock owner|promote/)
+    logLines(leader, /revoked the leader key|promoted self|acquired session lock|Lock owner|promote/)
       .slice(-4)
       .join('\n'),
   )
