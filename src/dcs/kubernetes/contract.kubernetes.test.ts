@@ -6,7 +6,7 @@ import { after, before, describe, test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { storeContract } from '../../../test/support/dcs-contract.ts'
 import { apiServerBinary, Kubernetes, NAMESPACE } from '../../../test/support/kubernetes.ts'
-import { budget, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
+import { budget, LogBook, systemClock, systemRandom, until } from '../../../test/support/real.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import type { Store } from '../tree/store.ts'
 import { createKubernetes, parseKubernetesOptions } from './index.ts'
@@ -35,8 +35,9 @@ describe('kubernetes', { skip }, () => {
     scope: string,
     user?: string | JsonObject,
     clock = systemClock,
+    section: JsonObject = {},
   ): Promise<Store> => {
-    const parsed = parseKubernetesOptions({ labels: { application: 'patroni' } })
+    const parsed = parseKubernetesOptions({ labels: { application: 'patroni' }, ...section })
     assert.ok(parsed.kind === 'options')
     const identity = { name, scope, group: null, prefix: '', mode: 'member', timing: TIMING } as const
     const deps = { clock, random: systemRandom, log, userAgent: 'test' }
@@ -74,6 +75,39 @@ describe('kubernetes', { skip }, () => {
       await store.close()
     }
   })
+
+  for (const useEndpoints of [false, true])
+    test(`after a revocation only the new leader gets clients: ${useEndpoints ? 'Endpoints' : 'labels'}`, async () => {
+      const scope = useEndpoints ? 'led-endpoints' : 'led-labels'
+      const [lost, next] = [`${scope}-0`, `${scope}-1`]
+      for (const name of [lost, next]) await server.createPod(name, podOf(scope))
+      const section = (ip: string): JsonObject => (useEndpoints ? { use_endpoints: true, pod_ip: ip } : {})
+      const a = await member(lost, scope, undefined, systemClock, section('192.0.2.1'))
+      const b = await member(next, scope, undefined, systemClock, section('192.0.2.2'))
+      const read = async (path: string): Promise<string> =>
+        JSON.stringify(await server.call('GET', `/api/v1/namespaces/default/${path}`))
+      const primaries = (): Promise<string> => read(`pods?labelSelector=cluster-name%3D${scope},role%3Dprimary`)
+      const primary = { state: 'running', role: 'primary' }
+      try {
+        await a.acquire(budget(3000))
+        await a.touchMember(primary, budget(3000))
+        const armed = await a.rewriteLock(null, budget(3000))
+        assert.ok(armed.kind === 'done' && (await primaries()).includes(lost))
+        await a.close()
+        await until('the other member has read that', 20_000, async () => {
+          const view = await b.load(budget(3000))
+          return view.kind === 'done' && view.value.members.length > 0
+        })
+        await b.revokeLock(lost, armed.value, budget(3000))
+        assert.equal((await b.acquire(budget(3000))).kind, 'done')
+        if (useEndpoints) assert.deepEqual((await read(`endpoints/${scope}`)).match(/192[\d.]+/g), ['192.0.2.2'])
+        await b.touchMember(primary, budget(3000))
+        await until('the lost pod has no role', 20_000, async () => !(await primaries()).includes(lost))
+        assert.ok((await primaries()).includes(next))
+      } finally {
+        await Promise.all([a.close(), b.close()])
+      }
+    })
 
   test('a pod that was deleted by force keeps its lock from the next pod of its name until it runs out', async () => {
     await server.createPod('same-0', podOf('same'))

@@ -44,6 +44,10 @@ export class KnownObjects {
     return this.#parts.get(part)?.object
   }
 
+  get pods(): readonly KubeObject[] {
+    return [...this.#pods.values()]
+  }
+
   pod(name: string): KubeObject | null {
     return this.#pods.get(name) ?? null
   }

@@ -17,6 +17,7 @@ import {
   readObject,
 } from './objects.ts'
 import type { Parts } from './parts.ts'
+import { labelledAsLeader, removeLeaderLabel } from './stale-labels.ts'
 
 /** How often one write is put together anew because others write the same object. */
 const ROUNDS = 5
@@ -67,10 +68,14 @@ export class ObjectWriter {
       const also = beside ? annotationsFor(beside.key, beside.text) : {}
       const changes = { ...this.#changes(part, write, object), ...also }
       const lease = key === KEYS.leader && to ? { sentAt: clock.now(), lastsMs: this.#parts.timing.now.ttlMs } : null
+      const formerLeaders = lease ? labelledAsLeader(this.#parts) : []
       const answer = await this.#send(part, write, object, changes, budget)
       if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
       const written = answer.status === 200 || answer.status === 201 ? readObject(answer.document) : null
-      if (written) return this.#applied(part, write, written, lease)
+      if (written) {
+        for (const pod of formerLeaders) void removeLeaderLabel(this.#parts, pod)
+        return this.#applied(part, write, written, lease)
+      }
       const reason = `${places.nameOf(part)} cannot be written: ${answer.status} ${messageOf(answer.document)}`
       // 409: changed or created by others, 404: deleted.
       if (answer.status !== 409 && answer.status !== 404) {
