@@ -22,7 +22,9 @@ const dcsStalls: Trouble = ({ world: { cluster } }) =>
 
 const packetLoss: Trouble = ({ world: { network, cluster } }) => {
   const hosts = [...cluster.members, ...cluster.stores].map(({ name }) => name)
-  return network.drop(hosts.flatMap((from) => hosts.filter((to) => to !== from).map((to) => ({ from, to, share: 0.05 }))))
+  return network.drop(
+    hosts.flatMap((from) => hosts.filter((to) => to !== from).map((to) => ({ from, to, share: 0.05 }))),
+  )
 }
 
 const restartReplica: MemberStep = async (member, primary) => {
