@@ -86,9 +86,7 @@ async function withDcs(
  * others are untried on the current ones.
  */
 const ON_OWN = named(
-  ...['configuration-tools', 'sites', 'standby-cluster', 'synchronous', 'watchdog', 'watched-store', 'why'].map(
-    (name) => `test/acceptance/${name}`,
-  ),
+  ...['configuration-tools', 'sites', 'watchdog', 'watched-store', 'why'].map((name) => `test/acceptance/${name}`),
 )
 
 /** All files, on etcd or on the DCS of `--dcs`. */
