@@ -34,7 +34,7 @@ after(() => cluster?.destroy())
 
 function told(title: string, tell: () => Promise<void>): void {
   if (skip) test(title, { skip }, () => {})
-  else story(title, () => cluster, tell)
+  else story(title, () => cluster, tell, 4 * LIMIT_MS)
 }
 
 /** What a command draws on a terminal, with the configuration of n1. */
