@@ -8,7 +8,9 @@ import type { AgentParts } from './parts.ts'
 const TICKET = /^[\da-f-]{36}$/
 
 /** The real adapters of fast failover. Its messages go over the REST API, with the credentials of every request between members. */
-export function peerLeasePorts(parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard'>): PeerLeasePorts {
+export function peerLeasePorts(
+  parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard' | 'server'>,
+): PeerLeasePorts {
   const { settings, peers } = parts
   const isGuarded = hasGuard(settings.config)
   return {
@@ -16,6 +18,7 @@ export function peerLeasePorts(parts: Pick<AgentParts, 'settings' | 'store' | 'p
     guard: parts.peerGuard,
     newTicket: randomUUID,
     localObstacle: () => localObstacle(settings.config, isGuarded),
+    onSessionLost: (listener) => parts.server.ports.sql.heartbeat.onLost(listener),
     async send(apiUrl, request, budget) {
       const body = JSON.stringify(request)
       const reply = await peers.ask(apiUrl, { method: 'POST', endpoint: 'peer-lease', body }, budget)

@@ -46,6 +46,8 @@ export interface ClusterSettings {
   readonly failsafeMode: boolean
   /** The length of the peer lease; `null`: fast failover is off. */
   readonly peerLeaseMs: number | null
+  /** Fast failover is on, and no explicit `primary_start_timeout` says how long crash recovery may take. */
+  readonly failsOverOnCrash: boolean
   readonly maxTimelinesHistory: number
   readonly memberSlotsTtlMs: number
   readonly standbyCluster: StandbyCluster | null
@@ -174,6 +176,7 @@ export function clusterSettings(
     synchronousCrossSite: parseCrossSiteMode(document['synchronous_cross_site']) ?? 'any',
     failsafeMode: flag('failsafe_mode'),
     peerLeaseMs: peerLeaseMs(document),
+    failsOverOnCrash: peerLeaseMs(document) !== null && explicitStartTimeout(document) === undefined,
     maxTimelinesHistory: integer('max_timelines_history', 0),
     memberSlotsTtlMs: (parseInteger(document['member_slots_ttl'], 's') ?? 1800) * 1000,
     standbyCluster:
@@ -203,14 +206,16 @@ export function parseStallTimeout(value: Json | undefined): number | undefined {
   return seconds === 0 || (seconds >= MINIMUM_STALL_TIMEOUT && seconds <= SECONDS_MAX) ? seconds : undefined
 }
 
+function explicitStartTimeout(document: JsonObject): number | undefined {
+  return parseInteger(document['primary_start_timeout' in document ? 'primary_start_timeout' : 'master_start_timeout'])
+}
+
 function stallSettings(
   document: JsonObject,
   { ttl }: Timing,
 ): Pick<ClusterSettings, 'primaryStallTimeoutMs' | 'limitsStallFailovers'> {
   const stall = parseStallTimeout(document['primary_stall_timeout'])
-  const start = parseInteger(
-    document['primary_start_timeout' in document ? 'primary_start_timeout' : 'master_start_timeout'],
-  )
+  const start = explicitStartTimeout(document)
   return {
     primaryStallTimeoutMs: (stall ?? Math.max(start ?? MINIMUM_STALL_TIMEOUT, ttl)) * 1000,
     limitsStallFailovers: stall !== undefined || start === undefined,

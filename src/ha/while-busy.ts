@@ -4,6 +4,7 @@ import { elapsedMs } from '../cluster/time.ts'
 import { isLocked } from '../cluster/view.ts'
 import { demote, endLongAction } from './demotion.ts'
 import { interruptForFailover } from './failover-request.ts'
+import { failOverIfFaster } from './fast-failover/crash-failover.ts'
 import { isFailoverPossible, type SuccessorSearch } from './leadership/successors.ts'
 import { renewLock } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
@@ -25,6 +26,8 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
     // An upgrade in place has steps of its own for a primary that fails.
     const stalled = action.kind === 'upgrade' ? null : await endStalledPrimary(c)
     if (stalled) return stalled
+    const failedOver = action.kind === 'start-primary' ? await failOverIfFaster(c, c.actions.since) : null
+    if (failedOver) return failedOver
     if (await crashRecoveryIsTooSlow(c, action)) {
       log.info('Demoting self because crash recovery is taking too long')
       await c.actions.cancel()

@@ -33,6 +33,8 @@ export interface ControlData {
   /** `Database cluster state` as printed: `in production`, `shut down`, … */
   readonly clusterState: string
   readonly checkpointLsn: Lsn | null
+  /** Where crash recovery begins. */
+  readonly redoLsn: Lsn | null
   readonly checkpointTimeline: Timeline | null
   readonly minRecoveryLsn: Lsn | null
   readonly minRecoveryTimeline: Timeline | null

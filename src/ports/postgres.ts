@@ -58,6 +58,8 @@ export interface LocalServer {
   isAlive(): boolean
   /** It was killed, and some of its processes still hang in I/O. They serve no client; the data directory must be left alone. */
   readonly hasKilledProcesses?: boolean
+  /** The postmaster says that it was told to stop. Like one in crash recovery, it refuses connections. */
+  readonly isShuttingDown?: boolean
   /** Calls back when a server ended that nobody here was stopping. @returns what ends that */
   onEnded(listener: () => void): () => void
 }

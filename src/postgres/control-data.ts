@@ -32,6 +32,7 @@ export function parseControlData(text: string): ControlData | null {
     systemIdentifier: items['Database system identifier'] ?? '',
     clusterState,
     checkpointLsn: position('Latest checkpoint location'),
+    redoLsn: position("Latest checkpoint's REDO location"),
     checkpointTimeline: parseTimeline(items["Latest checkpoint's TimeLineID"]),
     minRecoveryLsn: position('Minimum recovery ending location'),
     minRecoveryTimeline: parseTimeline(items["Min recovery ending loc's timeline"]),

@@ -83,6 +83,10 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return this.current() !== null
   }
 
+  get isShuttingDown(): boolean {
+    return this.file()?.status === 'stopping'
+  }
+
   get hasKilledProcesses(): boolean {
     return this.killed.remain
   }

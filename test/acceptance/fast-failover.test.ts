@@ -100,6 +100,18 @@ told(
   },
 )
 
+told('after the crash of a backend, with much WAL to replay, the synchronous standby takes over', async () => {
+  const primary = await armed()
+  await primary.sql('CHECKPOINT')
+  await primary.sql("SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 32 * 1024 * 1024))")
+  const [checkpointer] = await primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+  await assertReplaced(
+    () => process.kill(Number(checkpointer?.['pid']), 'SIGKILL'),
+    async () => void (await armed()),
+  )
+  assert.match(primary.logSince(), /crash recovery has \d+ MB of WAL to replay, failing over/)
+})
+
 told('a DCS stall does not stop writes', async () => {
   const primary = await armed()
   cluster.store.freeze()

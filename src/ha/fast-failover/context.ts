@@ -10,6 +10,8 @@ export interface PeerLeasePorts {
   readonly newTicket: () => string
   /** Why this member cannot arm with its local configuration; `null`: it can. */
   readonly localObstacle: () => string | null
+  /** Reports that the agent's session to its PostgreSQL has broken. */
+  readonly onSessionLost?: (listener: () => void) => void
 }
 
 /** What both sides of the protocol work with. They run beside the cycle, which may wait for the DCS or a suspended server. */

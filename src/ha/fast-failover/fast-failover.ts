@@ -1,5 +1,5 @@
 import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
-import { type Instant, later } from '../../cluster/time.ts'
+import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
 import { type Dcs, DONE, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { FastFailoverHooks } from '../../ports/peer-lease.ts'
@@ -26,6 +26,8 @@ export class FastFailover implements FastFailoverHooks {
   #lost: 'in this cycle' | 'earlier' | null = null
   /** The state as the last cycle published it, and whether that was news. */
   #published = { text: 'null', isNew: false }
+  /** Of PostgreSQL's state after the last cycle. */
+  #stateSince: Instant = LONG_AGO
 
   constructor(ha: Ha, ports: PeerLeasePorts) {
     this.#c = { ...ha, ...ports, signal: this.#closing.signal }
@@ -39,6 +41,7 @@ export class FastFailover implements FastFailoverHooks {
       dcs: this.#gated(ha.dcs),
       fastFailover: this,
     }
+    ports.onSessionLost?.(() => this.#suspectCrash())
   }
 
   /** Before the agent first connects to PostgreSQL, which may be suspended. */
@@ -54,6 +57,9 @@ export class FastFailover implements FastFailoverHooks {
   afterCycle(): void {
     if (this.#c.memory.settings.peerLeaseMs === null) return
     this.#primary.notice()
+    const { state, stateSince } = this.#c.postgres
+    if (state === 'starting' && stateSince !== this.#stateSince) this.#suspectCrash()
+    this.#stateSince = stateSince
     // `status` shows the view that a cycle read at its start, and a member's own writes do not wake it.
     if (this.#published.isNew && isLeader(this.#c)) this.#c.wake()
     this.#published.isNew = false
@@ -92,6 +98,12 @@ export class FastFailover implements FastFailoverHooks {
       await this.#c.guard.kill()
     }
     this.#closing.abort()
+  }
+
+  /** The postmaster outlives the crash of a backend, so nothing else would wake the loop. */
+  #suspectCrash(): void {
+    const c = this.#c
+    if (c.memory.settings.failsOverOnCrash && isLeader(c) && !c.actions.running) c.wake()
   }
 
   #deadline(): Instant {

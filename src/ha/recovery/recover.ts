@@ -5,6 +5,7 @@ import { later } from '../../cluster/time.ts'
 import { isLocked } from '../../cluster/view.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
 import { demote } from '../demotion.ts'
+import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { isFailoverPossible, type SuccessorSearch } from '../leadership/successors.ts'
 import type { Look } from '../local-server.ts'
@@ -62,6 +63,8 @@ async function recover(c: Cycle): Promise<CycleResult> {
   logLockOwner(c)
   const lock = holdsLock(c) ? await renewLock(c) : 'refused'
   if (lock === 'unknown') return storeOutage(c)
+  const failedOver = lock === 'done' ? await failOverIfFaster(c, null) : null
+  if (failedOver) return failedOver
   const facts = await recoveryFacts(c, lock === 'done')
   const step = planRecovery(facts)
   if (step !== 'start in place') await c.fence.disable()

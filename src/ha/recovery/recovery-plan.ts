@@ -23,7 +23,10 @@ export interface RecoveryFacts {
 
 export type RecoveryStep = 'fail over' | 'pass the lock on' | 'start in place' | 'crash recovery' | 'start as standby'
 
-const CRASHED = ['in production', 'in crash recovery', 'shutting down']
+/** For a server that is not running. */
+export function hasCrashed(control: Pick<ControlData, 'clusterState'> | null): boolean {
+  return control !== null && ['in production', 'in crash recovery', 'shutting down'].includes(control.clusterState)
+}
 
 /** What is done about a server that is down (spec ha.md 5.1): the first that applies. */
 export function planRecovery(facts: RecoveryFacts): RecoveryStep {
@@ -31,12 +34,11 @@ export function planRecovery(facts: RecoveryFacts): RecoveryStep {
   if (holdsLock && hasSuccessor && primaryStartTimeoutMs === 0) return 'fail over'
   // A server that ended while it was promoted, for want of space for example, would do so again and again.
   if (holdsLock && hasSuccessor && promotionFailed) return 'pass the lock on'
-  const hasCrashed = control !== null && CRASHED.includes(control.clusterState)
-  const canGoOn = hasCrashed || control?.clusterState === 'shut down'
+  const canGoOn = hasCrashed(control) || control?.clusterState === 'shut down'
   // Its timeline stays. Any other one might lack what a primary after it has acknowledged.
   if (holdsLock && primaryStartTimeoutMs > 0 && canGoOn && facts.wasRunningPrimary) return 'start in place'
   // pg_rewind wants a clean shutdown. Where this member may have to be rewound, PostgreSQL has to make one first.
   const isOfUse = !facts.crashRecoveryDone && (!facts.isLocked || facts.canRewind)
-  if (hasCrashed && !facts.recoversBackupItself && isOfUse) return 'crash recovery'
+  if (hasCrashed(control) && !facts.recoversBackupItself && isOfUse) return 'crash recovery'
   return 'start as standby'
 }

@@ -2,6 +2,7 @@ import { isStarting } from '../../cluster/instance.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { demote } from '../demotion.ts'
 import { handleRequestAsLeader } from '../failover-request.ts'
+import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { endOfShutdown } from '../handover.ts'
 import { isFailoverPossible } from '../leadership/successors.ts'
 import { deleteLock, renewLock } from '../lock.ts'
@@ -33,6 +34,8 @@ export async function stillStarting(c: Cycle): Promise<CycleResult | null> {
     await demote(c, 'immediate-nolock', c.signal)
     return result('lock-lost-while-starting')
   }
+  const failedOver = memory.start.limitMs === null ? await failOverIfFaster(c, postgres.stateSince) : null
+  if (failedOver) return failedOver
   const limitMs = memory.start.limitMs ?? settings.primaryStartTimeoutMs
   const leftMs = limitMs - elapsedMs(postgres.stateSince, clock.now())
   if (leftMs > 0) return (await handleRequestAsLeader(c)) ?? result('still-starting', Math.round(leftMs / 1000))

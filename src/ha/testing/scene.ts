@@ -438,6 +438,7 @@ export class Scene {
       checkpointTimeline: on,
       minRecoveryLsn: here,
       minRecoveryTimeline: on,
+      redoLsn: null,
       walLogHints: true,
       dataChecksums: true,
       items: {},

@@ -61,6 +61,7 @@ export function controlData(files: DataFiles): ControlData {
     systemIdentifier: files.systemIdentifier,
     clusterState: files.state,
     checkpointLsn: files.checkpoint.start,
+    redoLsn: files.checkpoint.start,
     checkpointTimeline: files.checkpoint.timeline,
     minRecoveryLsn: recovering ? files.position.lsn : ZERO_LSN,
     minRecoveryTimeline: recovering ? files.position.branch.timeline : (0 as Timeline),

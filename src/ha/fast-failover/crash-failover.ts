@@ -1,0 +1,50 @@
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import { demote, endLongAction } from '../demotion.ts'
+import { askMembers } from '../leadership/ask-members.ts'
+import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
+import { type CycleResult, result } from '../messages.ts'
+import type { Cycle } from '../world.ts'
+import { CRASH_RECOVERY_MS, type CrashFacts, prefersFailover, whyPromotionIsFaster } from './crash-plan.ts'
+
+/** A silent standby delays crash recovery by so much. */
+const ANSWER_MS = 250
+const LOOK_AGAIN_MS = 1000
+
+/**
+ * For a leader that has just renewed its lock, and whose PostgreSQL is down or starting.
+ * @param since when crash recovery began; `null`: it has not
+ * @returns `null`: this member recovers
+ */
+export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise<CycleResult | null> {
+  const { postgres, clock } = c
+  if (postgres.role !== 'primary' || !prefersFailover(c) || postgres.isShuttingDown) return null
+  const [control, successors, rewindObstacle] = await Promise.all([
+    c.dataDirectory.controlData(c.signal),
+    fitSuccessors(c),
+    // Without pg_rewind this member would not rejoin.
+    c.recovery.rewindObstacle(c.signal),
+  ])
+  if (control === null || rewindObstacle !== null || postgres.state === 'running') return null
+  const recoveringMs = since === null ? 0 : elapsedMs(since, clock.now())
+  const because = whyPromotionIsFaster({ control, recoveringMs, successors })
+  if (because === null) {
+    const leftMs = CRASH_RECOVERY_MS - recoveringMs
+    c.alarm.set(later(clock.now(), leftMs > 0 ? Math.ceil(leftMs) : LOOK_AGAIN_MS))
+    return null
+  }
+  c.log.warning(`Fast failover: ${because}, failing over to a synchronous standby`)
+  if (c.actions.running) await endLongAction(c)
+  await demote(c, 'immediate', c.signal)
+  return result('crashed-fail-over')
+}
+
+async function fitSuccessors(c: Cycle): Promise<CrashFacts['successors']> {
+  const answers = await askMembers(c, successorsToAsk(c), ANSWER_MS)
+  const { possible, considered } = judgeSuccession(c, answers)
+  return answers.flatMap((answer) => {
+    const member = memberNamed(c.view, answer.name)
+    const isFit = possible && considered.some((one) => one.member === answer.name && one.verdict === 'fit')
+    return isFit && member && answer.kind === 'reachable' ? [{ member, lsn: answer.lsn }] : []
+  })
+}

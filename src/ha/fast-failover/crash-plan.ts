@@ -1,0 +1,50 @@
+import { pending } from '../../cluster/failover-request.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { Member } from '../../cluster/member.ts'
+import { isSyncLeader } from '../../cluster/sync-state.ts'
+import { isNosync } from '../../cluster/tags.ts'
+import type { ControlData } from '../../ports/postgres-data.ts'
+import type { ClusterFacts } from '../leadership/facts.ts'
+import { hasCrashed } from '../recovery/recovery-plan.ts'
+import { isSyncActive } from '../sync/active.ts'
+
+/** With the promotion that follows it, the outage stays below a second. */
+export const CRASH_RECOVERY_MS = 400
+/** More is not replayed and checkpointed within that time. */
+const CRASH_RECOVERY_BYTES = 16 * 1024 * 1024
+
+/** Whether this cluster replaces its crashed primary `name` by a synchronous standby, rather than wait for crash recovery. */
+export function prefersFailover(facts: ClusterFacts & { readonly name: string }): boolean {
+  const { view, settings, name } = facts
+  if (!settings.failsOverOnCrash || settings.paused || settings.primaryRaceBackoffMs > 0) return false
+  if (!isSyncActive(facts) || !isSyncLeader(view.sync, name)) return false
+  // A manual failover may promote an asynchronous member.
+  if (pending(view.failover)?.leader === null) return false
+  // In strict mode the successor takes no commit until it has a standby of its own, and this member would be that too late.
+  const standbys = view.members.filter(
+    (member) => member.name !== name && member.data.state === 'running' && !isNosync(member.data.tags),
+  )
+  return !settings.synchronousModeStrict || standbys.length > 1
+}
+
+export interface CrashFacts {
+  readonly control: Pick<ControlData, 'clusterState' | 'redoLsn'>
+  /** How long crash recovery has been running. */
+  readonly recoveringMs: number
+  /** The synchronous standbys that could take over now, and what they have received. */
+  readonly successors: readonly { readonly member: Member; readonly lsn: Lsn }[]
+}
+
+/** @returns why a promotion ends the outage sooner than crash recovery; `null`: it does not */
+export function whyPromotionIsFaster({ control, recoveringMs, successors }: CrashFacts): string | null {
+  if (!hasCrashed(control) || control.redoLsn === null) return null
+  const walBytes = Math.max(...successors.map(({ lsn }) => lsn)) - control.redoLsn
+  // A standby replays all that it has received before it is promoted.
+  if (!successors.some(({ member }) => replayLag(member) <= Math.max(walBytes, CRASH_RECOVERY_BYTES))) return null
+  if (walBytes > CRASH_RECOVERY_BYTES) return `crash recovery has ${Math.floor(walBytes / 2 ** 20)} MB of WAL to replay`
+  return recoveringMs >= CRASH_RECOVERY_MS ? `crash recovery has not ended after ${Math.round(recoveringMs)} ms` : null
+}
+
+function replayLag({ data: { receiveLsn, replayLsn } }: Member): number {
+  return receiveLsn === null || replayLsn === null ? 0 : receiveLsn - replayLsn
+}
