@@ -94,6 +94,10 @@ export class PeerLeaseGuard implements PeerGuard {
     return this.#binding !== null && this.#binding.record.deadlineMs <= bootTimeMs() + TICK_MS
   }
 
+  expiredForMs(): number {
+    return this.#binding ? bootTimeMs() - this.#binding.record.deadlineMs : 0
+  }
+
   unbind(): Promise<void> {
     return this.#end({ deadlineMs: 0 }, this.hasExpired())
   }

@@ -33,6 +33,8 @@ export interface PeerGuard {
   isWatching(): boolean
   /** By the guard's own clock, which also counts while the host sleeps. */
   hasExpired(): boolean
+  /** How long ago the lease ended, by the same clock; 0 or less: it has not. */
+  expiredForMs(): number
   /** Resumes the server if it is suspended. */
   unbind(): Promise<void>
   /** Kills the bound server without resuming it. */

@@ -85,6 +85,7 @@ const RULES: readonly (readonly [string, Rule])[] = [
   ['1.3 release deletes only a lock of our own', releaseOwn],
   ['revocation frees the lock at once, and neither a rewrite nor a second revocation undoes that', revocationWins],
   ['revocation succeeds before the watch has reported the rewritten leader key', revocationOutrunsWatch],
+  ['revocation succeeds after renewals that the voters were not told of', revocationAfterRenewals],
   ['revocation is refused after a rewrite, and after a renewal by a restarted agent', rewriteWins],
   ['revocation and rewrite at the same time: exactly one is done', revocationOrRewrite],
   ['1.7 the leader key expires a ttl after the last renewal, not before', lockExpiry],
@@ -534,6 +535,25 @@ async function revocationOutrunsWatch(world: World): Promise<void> {
     value(await b.revokeLock('a', value(await a.rewriteLock(null, budget())), budget()))
   }
   assert.equal((await viewOf(b, budget())).leader, null)
+}
+
+async function revocationAfterRenewals(world: World): Promise<void> {
+  const { budget } = world
+  const [a, b] = await initialized(world)
+  const renew = async (): Promise<unknown> => value(await a.renew(await viewOf(a, budget()), budget(), false))
+  value(await a.acquire(budget()))
+  const ofEarlierTerm = value(await a.rewriteLock(null, budget()))
+  value(await a.release(budget()))
+  value(await a.acquire(budget()))
+  await renew()
+  assert.equal((await b.revokeLock('a', ofEarlierTerm, budget())).kind, 'refused')
+  const disarmed = value(await a.rewriteLock(null, budget()))
+  const armed = value(await a.rewriteLock(disarmed, budget()))
+  await renew()
+  await renew()
+  assert.equal((await b.revokeLock('a', disarmed, budget())).kind, 'refused')
+  value(await b.revokeLock('a', armed, budget()))
+  value(await b.acquire(budget()))
 }
 
 async function rewriteWins(world: World): Promise<void> {

@@ -10,6 +10,7 @@ import type { Condition, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } fr
 import { waitForStore } from '../tree/waiting.ts'
 import { type Lifetime, pathOf, readNode, readVerdict, writeRequest } from './keys.ts'
 import { headersFor, type Parts } from './parts.ts'
+import { Rewrites } from './rewrites.ts'
 
 /**
  * The server that takes a request adds the lifetime to its own clock, and the one that leads ends keys by its own. So a
@@ -28,11 +29,13 @@ export class Etcd2Tree implements Tree {
   readonly atomic = []
   readonly session = null
   readonly #parts: Parts
+  readonly #rewrites: Rewrites
   /** "Somebody is initializing" was written by this member, and holds as long as it keeps its own key. */
   #isInitializing = false
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#rewrites = new Rewrites(parts)
   }
 
   get copy(): Keys | null {
@@ -184,6 +187,28 @@ export class Etcd2Tree implements Tree {
 
   /** One alternative of conditions. */
   async #attempt(
+    write: Write,
+    conditions: readonly Condition[],
+    lifetime: Lifetime | null,
+    budget: Budget,
+  ): Promise<Attempt> {
+    if (write.key !== KEYS.leader) return this.#send(write, conditions, lifetime, budget)
+    if (write.to === null) {
+      const passOver = async (one: Condition): Promise<Condition> =>
+        write.strictVersion && one.kind === 'version'
+          ? { ...one, version: await this.#rewrites.afterRenewals(one.version, budget) }
+          : one
+      return this.#send(write, await Promise.all(conditions.map(passOver)), lifetime, budget)
+    }
+    const creates = conditions.some(({ kind }) => kind === 'absent')
+    const failure = creates ? null : await this.#rewrites.announce(write, budget)
+    if (failure !== null) return { kind: 'unknown', reason: failure }
+    const attempt = await this.#send(write, conditions, lifetime, budget)
+    if (creates && attempt.kind === 'applied') this.#rewrites.noteCreated()
+    return attempt
+  }
+
+  async #send(
     { key, to, effort }: Write,
     conditions: readonly Condition[],
     lifetime: Lifetime | null,

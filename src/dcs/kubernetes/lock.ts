@@ -1,4 +1,5 @@
 import { parseInteger } from '../../cluster/values.ts'
+import { isNewer } from '../tree/revision.ts'
 import type { AnnotationChanges, Annotations, KubeObject } from './objects.ts'
 
 /** The lock as it lies on the leader object. Pure. Nothing ends it there: each observer judges by its own clock. */
@@ -53,4 +54,13 @@ export function lockChanges(before: Annotations, holder: Holder, ttlMs: number, 
     transitions: String(before['leader'] === holder.name ? Math.max(0, transitions) : transitions + 1),
     [HOLDER]: `${holder.uid} ${acquired}`,
   }
+}
+
+/** Ours alone, and only once fast failover was armed: the `resourceVersion` before the last write of the lock that was no renewal. */
+export const REWRITTEN_AFTER = 'rewritten_after'
+
+/** Whether the lock has only been renewed since the object had that version. */
+export function isOnlyRenewedSince({ annotations, resourceVersion }: KubeObject, version: string): boolean {
+  const rewrittenAfter = annotations[REWRITTEN_AFTER] ?? ''
+  return /^\d+$/.test(rewrittenAfter) && isNewer(version, rewrittenAfter) && !isNewer(version, resourceVersion)
 }

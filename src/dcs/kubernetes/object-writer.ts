@@ -4,8 +4,8 @@ import { type Answer, messageOf, type Request } from '../../kubernetes/gateway.t
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import { holds } from '../tree/one-step.ts'
-import type { Beside, Write, WriteOutcome } from '../tree/tree.ts'
-import { lockChanges } from './lock.ts'
+import type { Beside, Condition, Write, WriteOutcome } from '../tree/tree.ts'
+import { isOnlyRenewedSince, lockChanges, REWRITTEN_AFTER } from './lock.ts'
 import {
   type AnnotationChanges,
   annotationsFor,
@@ -33,6 +33,8 @@ const INITIALIZER = 'initializer'
  */
 export class ObjectWriter {
   readonly #parts: Parts
+  /** The first renewal by a restarted agent counts as a rewrite. */
+  #hasWrittenLock = false
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -56,7 +58,8 @@ export class ObjectWriter {
         return this.#applied(part, write, object, tried.lease)
       const keys = known.keys(part)
       const present = keys.get(key) ?? null
-      if (!write.when.some((conditions) => conditions.every((condition) => holds(condition, keys)))) {
+      const isMet = (condition: Condition): boolean => holds(condition, keys) || isRenewed(write, condition, object)
+      if (!write.when.some((conditions) => conditions.every(isMet))) {
         if (isFresh) return { kind: 'not-applied', present, lease: null }
         // What we know may be outdated. The store has the last word.
         const read = await this.readAgain(part, budget)
@@ -150,7 +153,7 @@ export class ObjectWriter {
     })
   }
 
-  #changes(part: Part, { key, to }: Write, object: KubeObject | null): AnnotationChanges {
+  #changes(part: Part, { key, to, when, strictVersion }: Write, object: KubeObject | null): AnnotationChanges {
     const { clock, timing, member, places, name } = this.#parts
     if (key !== KEYS.leader) {
       const stays = part === 'leader' || places.kind !== 'Endpoints' ? {} : STAYS
@@ -159,11 +162,15 @@ export class ObjectWriter {
     }
     if (to === null) return { leader: null }
     const holder = member?.pod.holder ?? { name, uid: '' }
-    return lockChanges(object?.annotations ?? {}, holder, timing.now.ttlMs, clock.wallMs())
+    const changes = lockChanges(object?.annotations ?? {}, holder, timing.now.ttlMs, clock.wallMs())
+    const isRenewal = this.#hasWrittenLock && when.flat().every(({ kind }) => kind === 'text')
+    const isMarked = object && (strictVersion || (!isRenewal && REWRITTEN_AFTER in object.annotations))
+    return isMarked ? { ...changes, [REWRITTEN_AFTER]: object.resourceVersion } : changes
   }
 
   #applied(part: Part, { key, to }: Write, object: KubeObject, lease: Lease | null): WriteOutcome {
     const { known, member } = this.#parts
+    if (key === KEYS.leader && to) this.#hasWrittenLock = true
     known.heard(part, object, object.resourceVersion)
     const keys = known.keysOf(part, object)
     for (const one of keysOf(part)) {
@@ -176,4 +183,10 @@ export class ObjectWriter {
     const { places } = this.#parts
     return `${places.collection}/${encodeURIComponent(places.nameOf(part))}`
   }
+}
+
+/** See `Write.strictVersion`. */
+function isRenewed({ to, strictVersion }: Write, condition: Condition, object: KubeObject | null): boolean {
+  if (!strictVersion || to !== null || condition.kind !== 'version' || condition.key !== KEYS.leader) return false
+  return object !== null && isOnlyRenewedSince(object, condition.version)
 }

@@ -79,7 +79,7 @@ export interface Write {
   readonly effort: Effort
   /**
    * A value gets a new version although its text is the same. A deletion of such a version never hits a later one, however late
-   * it arrives. Only Consul and ZooKeeper need to do anything for that.
+   * it arrives. Where `keep` changes the version, the deletion passes over the renewals of the process that wrote the value.
    */
   readonly strictVersion?: true
 }

@@ -24,6 +24,7 @@ export class Epoch {
   #sequence = 0
   #end: EpochEnd | null = null
   #toldFailure = false
+  #isReleased = false
 
   /** @param lock `null` for the epoch of an earlier agent, which can only be disarmed */
   constructor(scope: Scope, voters: readonly Voter[], timeoutMs: number, lock: Version | null) {
@@ -74,7 +75,7 @@ export class Epoch {
   async disarm(): Promise<EpochEnd | null> {
     const { signal, guard } = this.#c
     for (let round = 0; this.#end === null && !signal.aborted; round++) {
-      for (const voter of this.voters) void this.#askForRelease(voter)
+      this.askForRelease()
       if (round > 0 || this.isUnheard) void this.#rewriteLock()
       const pauseMs = guard.hasExpired() ? DCS_REPEAT_MS * Math.min(round + 1, 2) : this.timing.heartbeatMs
       await this.#ended.sleep(pauseMs)
@@ -82,12 +83,23 @@ export class Epoch {
     return this.#end
   }
 
+  /** A voter has promised never to consent. Unlike a rewrite, no restore of the DCS undoes that. */
+  get isReleased(): boolean {
+    return this.#isReleased
+  }
+
+  askForRelease(): void {
+    for (const voter of this.voters) void this.#askForRelease(voter)
+  }
+
   async #askForRelease({ url, ticket }: Voter): Promise<void> {
     const { clock, signal, send } = this.#c
     const answer = await withBudget(clock, this.timeoutMs, signal, (budget) =>
       send(url, { kind: 'release', ticket }, budget),
     )
-    if (answer.kind === 'granted') this.#finish('disarmed')
+    if (answer.kind !== 'granted') return
+    this.#isReleased = true
+    this.#finish('disarmed')
   }
 
   async #rewriteLock(): Promise<void> {

@@ -7,7 +7,7 @@ import { armingObstacle, canTakeOver } from './arming.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { enroll } from './enrollment.ts'
 import { Epoch } from './epoch.ts'
-import { hasSuccessor } from './successor.ts'
+import { mayHaveSuccessor } from './successor.ts'
 
 /** Between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
@@ -173,7 +173,7 @@ export class PrimarySide {
     const end = await epoch.disarm()
     if (end === null) return
     const hasExpired = c.guard.hasExpired()
-    const lost = end === 'lost' || (hasExpired && (await hasSuccessor(c, epoch.timing.silenceMs)))
+    const lost = end === 'lost' || (hasExpired && (await mayHaveSuccessor(c, epoch)))
     if (lost) {
       this.#onLost()
       forgetLease(c.memory)

@@ -5,11 +5,11 @@ import { withBudget } from '../../ports/clock.ts'
 import { did } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
-import { DCS_REPEAT_MS, peerTiming } from './timing.ts'
+import { DCS_REPEAT_MS, peerTiming, RESTORE_MS } from './timing.ts'
 import { judgeRequest, newVote, type Vote } from './vote.ts'
 
 /** Consents are used for so long. A DCS that is restored later may show the old version of the leader key again. */
-const REVOKE_WITHIN_MS = 5000
+const REVOKE_WITHIN_MS = RESTORE_MS
 /** How long the old primary's PostgreSQL gets to show that it was not suspended. */
 const PROBE_MS = 100
 /** The watch may report the deleted key before the voter that deleted it does. */

@@ -14,3 +14,9 @@ export function peerTiming(timeoutMs: number): PeerTiming {
 
 /** A DCS request that was lost in a leader election is answered only after seconds: another one is sent beside it after so long. */
 export const DCS_REPEAT_MS = 500
+
+/**
+ * The one assumption about a restore of the DCS from a snapshot: from stopping it to its first answer takes longer than this
+ * and the timeout together.
+ */
+export const RESTORE_MS = 5000

@@ -135,6 +135,55 @@ test('a DCS snapshot from before the revocation does not resume the old primary'
     },
   }))
 
+test('nor does it if the old primary is still cut off from the replicas', () =>
+  assertClean({
+    config: { synchronous_mode: true },
+    async play(stage) {
+      await stage.run(20_000)
+      const { leader: old, world } = stage
+      const snapshot = new Map(world.store.tree.keys)
+      const healReplicas = cutFrom(stage, old, replicaNames(stage))
+      const healDcs = cutFrom(stage, old, [STORE])
+      await replaced(stage, old)
+      await stage.run(6000)
+      world.store.tree.restore(snapshot)
+      healDcs()
+      await during(stage, 10_000, healReplicas)
+      await stage.run(60_000)
+      await stage.settled()
+    },
+  }))
+
+test('a primary that was suspended for long resumes as soon as it hears the replicas', () =>
+  assertClean({
+    async play(stage) {
+      await stage.run(20_000)
+      const { leader, standbys, world } = stage
+      const { postmaster } = leader.server
+      const ends = standbys.map(({ name }) => isolate(world, name))
+      await during(stage, 8000, cutFrom(stage, leader, [STORE]))
+      await stage.run(2000)
+      stage.expect(world.singleWriter.writers().length === 0, 'the DCS alone does not resume it')
+      for (const end of ends) end()
+      await stage.until('it resumes', () => world.singleWriter.writers()[0]?.postmaster === postmaster, 2500)
+    },
+  }))
+
+test('kubernetes: a host that is lost right after a renewal is replaced within 3 s', () =>
+  assertClean({
+    options: { store: { ...REAL_STORES.kubernetes, tellsAll: true, watchDelayMs: 5 } },
+    async play(stage) {
+      await stage.run(20_000)
+      const { leader: old, world } = stage
+      const stopListening = world.store.tree.onChange((key) => {
+        if (key === KEYS.leader) world.scheduler.after(0, () => crashHost(world, old))
+      })
+      await stage.until('it has renewed', () => !old.isUp)
+      stopListening()
+      await replaced(stage, old)
+    },
+  }))
+
 test('a lost synchronous standby is replaced within 2.5 s', () =>
   assertClean({
     config: { synchronous_mode: true },

@@ -46,7 +46,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
 
 /** The protocol has to be safe without its two extra checks, in which members look at each other's servers. */
 const NO_PROBES: readonly Edit[] = [
-  [`${HERE}/primary-side.js`, 'await hasSuccessor(', 'false && hasSuccessor('],
+  [`${HERE}/primary-side.js`, 'await mayHaveSuccessor(', 'false && mayHaveSuccessor('],
   [`${HERE}/replica-side.js`, 'await this.#takesWrites(vote.leader)', 'false'],
 ]
 

@@ -1,3 +1,4 @@
+import type { StoredValue, Version } from '../../../src/cluster/stored.ts'
 import { later } from '../../../src/cluster/time.ts'
 import { KEYS } from '../../../src/cluster/view.ts'
 import { holds } from '../../../src/dcs/tree/one-step.ts'
@@ -43,6 +44,9 @@ const HELD_BACK_PAUSE_MS = { own: 50, foreign: 400 }
 
 type Failure = { readonly kind: 'forbidden' | 'unknown'; readonly reason: string }
 
+/** For a leader key that came of a renewal: the first version since which it was only renewed. */
+const RENEWED = new WeakMap<StoredValue, Version>()
+
 /** One attempt per operation. */
 class SimTree implements Tree {
   readonly #client: Client
@@ -50,6 +54,7 @@ class SimTree implements Tree {
   #ttlMs = 30_000
   #ownRevision = 0
   #copy: Keys | null = null
+  #hasWrittenLock = false
   /** Of a store that ends no lock. */
   readonly #observer: LockObserver | null
   readonly #unsubscribe: () => void
@@ -131,7 +136,7 @@ class SimTree implements Tree {
     }
   }
 
-  #attempt({ key, to, when }: Write, budget: Budget): Promise<WriteOutcome | 'held back'> {
+  #attempt({ key, to, when, strictVersion }: Write, budget: Budget): Promise<WriteOutcome | 'held back'> {
     const { clock, incarnation } = this.#client
     const isLock = key === KEYS.leader && to !== null
     // Lease times count from before the request leaves.
@@ -139,7 +144,9 @@ class SimTree implements Tree {
     const over = this.#observer?.overVersion ?? null
     return this.#ask<WriteOutcome | 'held back'>(budget, isLock ? 'renewal' : 'other', (tree) => {
       const keys = withoutLock(tree.keys, over)
-      if (!when.some((conditions) => conditions.every((one) => this.#looksPast(one, key) || holds(one, keys)))) {
+      const isMet = (one: Condition): boolean =>
+        this.#looksPast(one, key) || holds(one, keys) || (strictVersion === true && isOnlyRenewed(one, keys))
+      if (!when.some((conditions) => conditions.every(isMet))) {
         return { kind: 'not-applied', present: keys.get(key) ?? null, lease }
       }
       if (to) {
@@ -147,6 +154,7 @@ class SimTree implements Tree {
         if (session !== null && tree.isHeldBack(key)) return 'held back'
         if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
         tree.put(key, to.text, session, incarnation)
+        this.#hasWrittenLock ||= isLock
       } else tree.delete(key, incarnation)
       this.#ownRevision = tree.revision
       const stored = tree.keys.get(key) ?? null
@@ -167,7 +175,10 @@ class SimTree implements Tree {
       // A sign of life for those who count the time themselves.
       if (this.#observer && key === KEYS.leader) {
         tree.put(key, text, session, incarnation)
-        this.#note(key, tree.keys.get(key) ?? null)
+        const renewed = tree.keys.get(key) ?? null
+        if (renewed && this.#hasWrittenLock) RENEWED.set(renewed, RENEWED.get(there) ?? there.version)
+        this.#hasWrittenLock = true
+        this.#note(key, renewed)
       }
       if (beside) {
         tree.put(beside.key, beside.text, null, incarnation)
@@ -253,6 +264,14 @@ class SimTree implements Tree {
       if (event !== null) this.#listener(event)
     })
   }
+}
+
+/** See `Write.strictVersion`. */
+function isOnlyRenewed(condition: Condition, keys: Keys): boolean {
+  const stored = keys.get(condition.key)
+  const since = stored && RENEWED.get(stored)
+  if (condition.kind !== 'version' || !stored || !since) return false
+  return Number(since) <= Number(condition.version) && Number(condition.version) <= Number(stored.version)
 }
 
 function eventOf(key: string, kind: ChangeKind, tellsAll: boolean): StoreEvent | null {

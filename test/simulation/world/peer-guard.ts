@@ -55,6 +55,10 @@ export class SimPeerGuard implements PeerGuard {
     return this.#bound !== null && this.#until <= this.#host.clock.now()
   }
 
+  expiredForMs(): number {
+    return this.#bound ? this.#host.clock.now() - this.#until : 0
+  }
+
   async unbind(): Promise<void> {
     this.#resume()
     this.#timer = null
