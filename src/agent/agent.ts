@@ -114,7 +114,7 @@ export class Agent {
     }
     journal.cycles.record({ kind: 'did', what: 'start agent', detail: { version: VERSION } })
     const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
-    this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts))
+    this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress))
     this.#ha = this.#fastFailover.ha
     this.#backups = backupKeeper({ ha: this.#ha, config: () => settings.config, server, log: log.log('backup') })
     this.#inPlace = new InPlaceUpgrade({

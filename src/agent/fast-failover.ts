@@ -2,20 +2,24 @@ import { randomUUID } from 'node:crypto'
 import { inOneLine } from '../cluster/values.ts'
 import type { Config } from '../config/types.ts'
 import type { PeerLeasePorts } from '../ha/fast-failover/context.ts'
+import { overriding } from '../ha/fast-failover/overriding.ts'
+import type { PeerGuard } from '../ports/peer-lease.ts'
 import { hasGuard } from './guard.ts'
 import type { AgentParts } from './parts.ts'
+import type { VirtualAddress } from './routing/virtual-address.ts'
 
 const TICKET = /^[\da-f-]{36}$/
 
 /** The real adapters of fast failover. Its messages go over the REST API, with the credentials of every request between members. */
 export function peerLeasePorts(
   parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard' | 'server'>,
+  address: VirtualAddress | null,
 ): PeerLeasePorts {
   const { settings, peers } = parts
   const isGuarded = hasGuard(settings.config)
   return {
     lock: parts.store,
-    guard: parts.peerGuard,
+    guard: address ? withAddress(parts.peerGuard, address) : parts.peerGuard,
     newTicket: randomUUID,
     localObstacle: () => localObstacle(settings.config, isGuarded),
     onSessionLost: (listener) => parts.server.ports.sql.heartbeat.onLost(listener),
@@ -29,6 +33,26 @@ export function peerLeasePorts(
       return { kind: 'refused', reason: `HTTP ${reply.status} ${inOneLine(reply.body, 100)}` }
     },
   }
+}
+
+/** The virtual IP lasts as long as the peer lease. */
+function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
+  return overriding(guard, {
+    async bind(until, killAfterMs) {
+      const failure = await guard.bind(until, killAfterMs)
+      if (failure === null) address.holdUntil(until)
+      return failure
+    },
+    extend(until) {
+      guard.extend(until)
+      address.holdUntil(until)
+    },
+    async unbind() {
+      // First: a package upgrade kills the agent as soon as it is unbound.
+      await address.holdForGood()
+      await guard.unbind()
+    },
+  })
 }
 
 function localObstacle({ watchdog, citus }: Config, isGuarded: boolean): string | null {

@@ -125,7 +125,8 @@ export class Member {
     this.writeConfig()
     const argv = this.#agentCommand.map((word) => word.replaceAll('{cfg}', this.configFile))
     const { user, env, host } = this.#place
-    const options = { logFile: this.logFile, cwd: this.folder, user, namespace: host.namespace }
+    const isNetAdmin = 'virtual_ip' in this.config
+    const options = { logFile: this.logFile, cwd: this.folder, user, namespace: host.namespace, isNetAdmin }
     this.#program = await startProgram(argv, env ? { ...options, env } : options)
   }
 

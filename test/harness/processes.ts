@@ -12,6 +12,8 @@ export interface ProgramOptions {
   readonly bareEnv?: boolean
   /** The network namespace to run in; needs root. */
   readonly namespace?: string | null
+  /** It may change the addresses of that namespace, as with `AmbientCapabilities=CAP_NET_ADMIN`. */
+  readonly isNetAdmin?: boolean
 }
 
 export interface Exit {
@@ -68,9 +70,14 @@ export async function startProgram(argv: readonly string[], options: ProgramOpti
  * Only root may enter a namespace, so the user is changed afterwards, and what is meant for the program (a library to
  * preload) set last. Each of these commands replaces itself: the pid stays.
  */
-function enter(namespace: string, { user, env = {} }: ProgramOptions): readonly string[] {
+function enter(namespace: string, { user, env = {}, isNetAdmin }: ProgramOptions): readonly string[] {
   const become = user ? ['-S', String(user.uid), '-G', String(user.gid)] : []
   const settings = Object.entries(env).map(([name, value]) => `${name}=${value}`)
+  if (user && isNetAdmin) {
+    const ids = [`--reuid=${user.uid}`, `--regid=${user.gid}`, '--clear-groups']
+    const capability = ['--inh-caps=+net_admin', '--ambient-caps=+net_admin']
+    return ['nsenter', `--net=/run/netns/${namespace}`, 'setpriv', ...ids, ...capability, 'env', ...settings]
+  }
   return ['nsenter', `--net=/run/netns/${namespace}`, ...become, '--', 'env', ...settings]
 }
 

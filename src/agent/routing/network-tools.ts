@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { promisify } from 'node:util'
 import type { VirtualIpConfig } from '../../config/types.ts'
@@ -12,9 +12,14 @@ const DISCARD_PORT = 9
 
 /** The program `ip`, which needs the capability CAP_NET_ADMIN. */
 export function networkTools(random: Random): NetworkTools {
-  const ip = (action: string, { ip: address, prefix, device }: VirtualIpConfig): Promise<unknown> =>
-    run('ip', ['address', action, `${address}/${prefix}`, 'dev', device], { timeout: LIMIT_MS })
+  const batch = new IpBatch()
+  const ip = async (action: string, address: VirtualIpConfig): Promise<unknown> => {
+    await batch.end()
+    return run('ip', words(action, address), { timeout: LIMIT_MS })
+  }
   return {
+    limit: (address, seconds) =>
+      batch.send([...words('replace', address), 'valid_lft', `${seconds}`, 'preferred_lft', `${seconds}`]),
     add: async (address) => {
       await ip('replace', address)
     },
@@ -24,6 +29,42 @@ export function networkTools(random: Random): NetworkTools {
       })
     },
     announce: (address) => sendFrom(address.ip, neighbour(address, random)),
+  }
+}
+
+function words(action: string, { ip, prefix, device }: VirtualIpConfig): readonly string[] {
+  return ['address', action, `${ip}/${prefix}`, 'dev', device]
+}
+
+/** One `ip` process for many commands: starting one each second would cost more CPU than the rest of the agent. */
+class IpBatch {
+  #running: { readonly child: ChildProcess; readonly ended: Promise<void> } | null = null
+
+  send(command: readonly string[]): void {
+    this.#running ??= this.#start()
+    this.#running.child.stdin?.write(`${command.join(' ')}\n`)
+  }
+
+  /** No command that was sent takes effect after this. */
+  async end(): Promise<void> {
+    const running = this.#running
+    running?.child.kill('SIGKILL')
+    await running?.ended
+  }
+
+  /** It exits when the agent does, and after a failed command, whose error goes to the agent's output. */
+  #start(): { readonly child: ChildProcess; readonly ended: Promise<void> } {
+    const child = spawn('ip', ['-batch', '-'], { stdio: ['pipe', 'ignore', 'inherit'] })
+    // A command that is lost with the process is followed by the next one in time.
+    child.stdin.on('error', () => {})
+    const ended = new Promise<void>((resolve) => {
+      const forget = (): void => {
+        if (this.#running?.child === child) this.#running = null
+        resolve()
+      }
+      child.once('exit', forget).on('error', forget)
+    })
+    return { child, ended }
   }
 }
 

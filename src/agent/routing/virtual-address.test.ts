@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, settle } from '../../api/testing/clocks.ts'
 import { keptLog } from '../../api/testing/fake-agent.ts'
+import { later } from '../../cluster/time.ts'
 import { neighbour } from './network-tools.ts'
 import { VirtualAddress } from './virtual-address.ts'
 
@@ -15,7 +16,8 @@ function address(fails = false) {
     done.push(what)
     if (fails) throw new Error('Operation not permitted')
   }
-  const tools = { add: act('add'), remove: act('remove'), announce: act('announce') }
+  const limit = (_: unknown, seconds: number): void => void done.push(`limit ${seconds}`)
+  const tools = { add: act('add'), remove: act('remove'), announce: act('announce'), limit }
   return { done, clock, log, virtual: new VirtualAddress(ADDRESS, tools, { clock, log }) }
 }
 
@@ -28,6 +30,29 @@ test('the address comes with the primary, is announced three times, and goes wit
   await virtual.follow(true)
   await virtual.follow(false)
   assert.deepEqual(done, ['remove', 'add', 'announce', 'announce', 'announce', 'remove'])
+})
+
+test('with a peer lease the address has a lifetime that covers the lease, and none after it', async () => {
+  const { virtual, done, clock } = address()
+  virtual.holdUntil(later(clock.now(), 1250))
+  assert.deepEqual(done, [], 'a lease alone does not bring the address')
+  await virtual.follow(true)
+  for (let i = 0; i < 3; i += 1) await clock.advance(1000)
+  done.length = 0
+  for (let beat = 0; beat < 8; beat += 1) {
+    virtual.holdUntil(later(clock.now(), 1250))
+    await clock.advance(250)
+  }
+  await virtual.holdForGood()
+  assert.deepEqual(done.splice(0), ['limit 2', 'limit 2', 'add'])
+  virtual.holdUntil(later(clock.now(), 1250))
+  await clock.advance(3000)
+  await virtual.holdForGood()
+  assert.deepEqual(done.splice(0), ['limit 2', 'add', 'announce'], 'it had expired')
+  virtual.holdUntil(later(clock.now(), 1250))
+  await virtual.follow(false)
+  await virtual.holdForGood()
+  assert.deepEqual(done, ['limit 2', 'remove'])
 })
 
 test('the last word counts, however fast the server changes', async () => {
