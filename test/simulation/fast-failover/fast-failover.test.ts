@@ -212,17 +212,37 @@ test('the primary and a voter lost together: the failover waits for ttl', () =>
     },
   }))
 
-test('a round trip that is too long for the timeout: not armed, and the member key says why', () =>
-  assertClean({
-    members: ['a', 'b'],
-    async play(stage) {
-      const { leader, world } = stage
-      for (const name of replicaNames(stage)) world.network.degrade(name, leader.name, { delayMs: 510, loss: 0 })
-      const published = (): string => world.store.tree.keys.get(KEYS.members + leader.name)?.text ?? ''
-      const reason = 'the round trip exceeds the 250 ms that fast_failover_timeout 1.5 allows'
-      await stage.until('it says why', () => published().includes(reason))
-    },
-  }))
+const OBSTACLES: Readonly<Record<string, (stage: Stage) => void>> = {
+  'the round trip exceeds the 250 ms that fast_failover_timeout 1.5 allows': (stage) => {
+    for (const name of replicaNames(stage))
+      stage.world.network.degrade(name, stage.leader.name, { delayMs: 510, loss: 0 })
+  },
+  'runs Patroni or an older Matriarch': ({ standbys }) => {
+    for (const { agent } of standbys) if (agent) agent.fastFailover.state = () => null
+  },
+  'the lease guard does not start: it is of an older release': (stage) => {
+    stage.leader.peerGuard.bind = async () => 'it is of an older release'
+    restartAgent(stage, stage.leader)
+  },
+}
+
+for (const [reason, arrange] of Object.entries(OBSTACLES)) {
+  test(`not armed, the member key says "${reason}", and a failover waits for ttl`, () =>
+    assertClean({
+      members: ['a', 'b'],
+      async play(stage) {
+        const { leader, world } = stage
+        arrange(stage)
+        const published = (): string => world.store.tree.keys.get(KEYS.members + leader.name)?.text ?? ''
+        await stage.until('it says why', () => published().includes(reason))
+        await stage.run(5000)
+        crashHost(world, leader)
+        await stage.run(15_000)
+        stage.expect(stage.holder === leader.name, 'the leader key is not revoked')
+        await replaced(stage, leader, 20_000)
+      },
+    }))
+}
 
 /** Each of 12 bits cuts one direction of a link; the low 6 are the primary's. MATRIARCH_PARTITIONS=all runs all 4,096. */
 test('partitions of three members and the DCS, one-way cuts included: one writer, no synchronous commit lost', async () => {
