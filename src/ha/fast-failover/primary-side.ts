@@ -1,5 +1,5 @@
 import type { Member } from '../../cluster/member.ts'
-import type { FastFailoverState } from '../../cluster/peer-lease.ts'
+import type { FastFailoverState, Voter } from '../../cluster/peer-lease.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { forgetLease, isLeader } from '../lease.ts'
 import { inStore, saw } from '../world.ts'
@@ -133,6 +133,7 @@ export class PrimarySide {
     if (timeoutMs === null) return 'fast_failover is off'
     const others = this.#others()
     const { voters, refusals } = await enroll(c, others, timeoutMs)
+    this.#noteHeard(voters)
     if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
     // Only a version that comes of a rewrite can be revoked in every DCS. It also shows that a disarm will be possible.
@@ -149,14 +150,21 @@ export class PrimarySide {
     return `the lease guard does not start: ${failure}`
   }
 
+  #noteHeard(voters: readonly Voter[]): void {
+    const lost = this.#lostVoters
+    if (lost)
+      this.#lostVoters = { ...lost, names: lost.names.filter((one) => !voters.some(({ name }) => name === one)) }
+  }
+
   #outdated(epoch: Epoch): string | null {
     const { guard, memory } = this.#c
     if (memory.settings.peerLeaseMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
     if (!guard.isWatching()) return 'the lease guard or PostgreSQL has exited'
-    if (epoch.isUnheard || guard.hasExpired()) return 'no replica acknowledged the heartbeats'
-    const silent = epoch.silentFor(epoch.timeoutMs)
+    const isUnheard = epoch.isUnheard || guard.hasExpired()
+    const silent = epoch.silentFor(isUnheard ? epoch.timing.silenceMs : epoch.timeoutMs)
+    if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
+    if (isUnheard) return 'no replica acknowledged the heartbeats'
     if (silent.length === 0) return null
-    this.#lostVoters = { names: silent, at: this.#c.clock.now() }
     return `${silent.join(', ')} did not acknowledge the heartbeats`
   }
 

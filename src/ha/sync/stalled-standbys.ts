@@ -15,12 +15,13 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
   if (!seen || seen.inRecovery) return
   const before = memory.sync.progress
   const standbys = standbySamples(c, seen)
+  const lostVoters = c.fastFailover?.lostVoters() ?? []
   const progress = judgeStandbys(before, {
     now: clock.now(),
     primaryLsn: seen.primaryLsn,
     standbys,
     members: c.view.members.map(({ name }) => name),
-    lostVoters: c.fastFailover?.lostVoters() ?? [],
+    lostVoters,
     replaceAfterMs: settings.retryTimeoutMs,
     removeAfterMs: settings.ttlMs,
   })
@@ -31,10 +32,13 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
     const isSuspect = isListed && waiting && waiting.samples > 1 && condition?.kind !== 'removed'
     return isSuspect ? [elapsedMs(waiting.since, clock.now())] : []
   })
-  if (suspectedMs.length === 0) return
+  const mayBeLost = standbys.some(
+    ({ name, isListed }) => isListed && lostVoters.includes(name) && !isStalled(conditionOf(progress, name)),
+  )
+  if (suspectedMs.length === 0 && !mayBeLost) return
   // Blocked clients write nothing more. New WAL shows whether the primary's disk and the other standbys still work.
   await c.sql.nudgeWal(c.signal)
-  const leftMs = settings.retryTimeoutMs - Math.max(...suspectedMs)
+  const leftMs = mayBeLost ? 0 : settings.retryTimeoutMs - Math.max(...suspectedMs)
   if (leftMs > -2 * settings.loopWaitMs) c.alarm.set(later(clock.now(), Math.max(leftMs, RESAMPLE_MS)))
 }
 

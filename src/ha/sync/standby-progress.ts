@@ -5,6 +5,8 @@ import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 const PROBATION_MS = 60_000
 /** Two samples far apart may only mean that the agent did not run between them. */
 const SAMPLES_MIN = 3
+/** Of a standby whose agent has stopped answering the heartbeats of fast failover too. */
+const LOST_STALL_MS = 500
 
 export type StandbyCondition =
   | { readonly kind: 'healthy' }
@@ -78,23 +80,26 @@ function stall(
   before: ReplicationProgress,
   facts: ProgressFacts,
 ): StandbyCondition | null {
-  if (!sample.isListed || waiting === null || waiting.samples < SAMPLES_MIN) return null
+  if (!sample.isListed || waiting === null) return null
+  const isLost = facts.lostVoters?.includes(sample.name) === true && !hasReplacement(sample, facts)
+  if (waiting.samples < (isLost ? 2 : SAMPLES_MIN)) return null
   // If the primary's disk hangs too, its configuration cannot be written, and the `sync` key would stay without a standby.
   if (facts.primaryLsn <= before.primaryLsn) return null
   const stalledMs = elapsedMs(waiting.since, facts.now)
-  if (stalledMs >= facts.removeAfterMs) return { kind: 'removed' }
+  if (stalledMs >= (isLost ? LOST_STALL_MS : facts.removeAfterMs)) return { kind: 'removed' }
   const canReplace = ({ name, lsn, isListed }: StandbySample): boolean =>
     !isListed && lsn > sample.lsn && lsn > (before.standbys.get(name)?.lsn ?? lsn)
   return stalledMs >= facts.replaceAfterMs && facts.standbys.some(canReplace) ? { kind: 'replaced' } : null
 }
 
-/** Only a swap, never a removal: just the agent of the standby may be gone. */
-function loss(sample: StandbySample, { lostVoters = [], standbys }: ProgressFacts): StandbyCondition | null {
-  if (!sample.isListed || !lostVoters.includes(sample.name)) return null
-  const hasReplacement = standbys.some(
-    ({ name, lsn, isListed }) => !isListed && lsn >= sample.lsn && !lostVoters.includes(name),
-  )
-  return hasReplacement ? { kind: 'replaced' } : null
+/** Only a swap: just the agent of the standby may be gone. A removal takes a stall as well. */
+function loss(sample: StandbySample, facts: ProgressFacts): StandbyCondition | null {
+  const isLost = sample.isListed && facts.lostVoters?.includes(sample.name)
+  return isLost && hasReplacement(sample, facts) ? { kind: 'replaced' } : null
+}
+
+function hasReplacement(sample: StandbySample, { lostVoters = [], standbys }: ProgressFacts): boolean {
+  return standbys.some(({ name, lsn, isListed }) => !isListed && lsn >= sample.lsn && !lostVoters.includes(name))
 }
 
 function recovery(

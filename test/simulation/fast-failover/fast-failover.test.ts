@@ -201,6 +201,40 @@ test('a lost synchronous standby is replaced within 2.5 s', () =>
     },
   }))
 
+test('a silent standby that no other can replace blocks commits for at most 2.5 s, except in strict mode', async () => {
+  const clusters = [
+    { members: ['a', 'b'], config: { synchronous_mode: true } },
+    { members: ['a', 'b'], config: { synchronous_mode: 'quorum' } },
+    { members: ['a', 'b', 'c'], config: { synchronous_mode: true, synchronous_node_count: 2 } },
+    { members: ['a', 'b'], config: { synchronous_mode: true, synchronous_mode_strict: true } },
+  ]
+  for (const cluster of clusters) {
+    const play: Incident['play'] = async (stage) => {
+      await stage.run(30_000)
+      const { writer, scheduler } = stage.world
+      isolate(stage.world, replicaNames(stage)[0] ?? '')
+      await stage.run(100)
+      const since = scheduler.now
+      await stage.run(2400)
+      const isStrict = 'synchronous_mode_strict' in cluster.config
+      stage.expect(writer.lastAckAt > since !== isStrict, isStrict ? 'commits wait' : 'commits go on')
+    }
+    await assertClean({ ...cluster, play }, JSON.stringify(cluster))
+  }
+})
+
+test('a synchronous standby that has only lost its agent stays synchronous', () =>
+  assertClean({
+    members: ['a', 'b'],
+    config: { synchronous_mode: true },
+    async play(stage) {
+      await stage.run(30_000)
+      for (const { agent } of stage.standbys) agent?.process.freeze()
+      await stage.run(12_000)
+      stage.expect(viewFromKeys(stage.world.store.tree.keys).sync.voters.length === 1, 'it is in the sync key')
+    },
+  }))
+
 test('the primary and a voter lost together: the failover waits for ttl', () =>
   assertClean({
     async play(stage) {
