@@ -3,6 +3,7 @@ import { memberNamed } from '../../cluster/view.ts'
 import { demote, endLongAction } from '../demotion.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
+import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { Cycle } from '../world.ts'
 import { CRASH_RECOVERY_MS, type CrashFacts, prefersFailover, whyPromotionIsFaster } from './crash-plan.ts'
@@ -39,7 +40,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
   return result('crashed-fail-over')
 }
 
-async function fitSuccessors(c: Cycle): Promise<CrashFacts['successors']> {
+async function fitSuccessors(c: SuccessorSearch): Promise<CrashFacts['successors']> {
   const answers = await askMembers(c, successorsToAsk(c), ANSWER_MS)
   const { possible, considered } = judgeSuccession(c, answers)
   return answers.flatMap((answer) => {
