@@ -162,3 +162,21 @@ test('3.2 and 14.13 a standby whose replay is paused shows it; what somebody pau
   await one.sql.resumeReplay(never)
   assert.ok((await look(one)).replayPaused)
 })
+
+test('a standby is promoted although its replication user cannot log in locally', async (t) => {
+  const cluster = await newCluster()
+  await writeFile(join(cluster.dataDir, 'pg_hba.conf'), 'local all all trust\nhost all all 127.0.0.1/32 trust\n')
+  const one = serverOf(cluster)
+  t.after(async () => {
+    await one.lifecycle.stop(STOP, never)
+    one.close()
+    await cluster.remove()
+  })
+  assert.equal(await one.lifecycle.start(START, never), 'running')
+  await one.lifecycle.stop(STOP, never)
+  await writeFile(join(cluster.dataDir, 'standby.signal'), '')
+  assert.equal(await one.lifecycle.start(START, never), 'running')
+  one.postgres.becomes('replica')
+  assert.equal(await one.lifecycle.promote(60_000, never, timeline(2)), 'promoted')
+  assert.equal((await look(one)).timeline, 2)
+})

@@ -1,5 +1,5 @@
 import { isArchiverFailing } from '../cluster/archiving.ts'
-import type { Timeline } from '../cluster/timeline.ts'
+import { parseTimeline, type Timeline } from '../cluster/timeline.ts'
 import { parseInteger } from '../cluster/values.ts'
 import { isGivenUp } from '../http/failure.ts'
 import type { SessionList } from '../ports/activity.ts'
@@ -239,8 +239,19 @@ export class SqlSessions implements ServerSql {
   // -- statements
 
   /** The timeline a running server is on, by its own word to its standbys; the only way for a standby that receives nothing. */
-  identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
-    return this.timelines.identify(() => this.#server.role === 'replica', signal)
+  async identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
+    const timeline = await this.timelines.identify(() => this.#server.role === 'replica', signal)
+    return timeline ?? this.#timelineAsSuperuser(signal)
+  }
+
+  /** No promotion without it. pg_hba.conf often has no local `replication` line, and this kind of connection needs none. */
+  async #timelineAsSuperuser(signal: AbortSignal): Promise<Timeline | null> {
+    const keywords = { ...this.superuserKeywords, replication: 'database' }
+    const outcome = await askOnce(this.#context, keywords, { sql: 'IDENTIFY_SYSTEM', limitMs: 1000 }, signal)
+    if (outcome.kind === 'rows') return parseTimeline(outcome.rows[0]?.['timeline'])
+    // No error: a server that starts or stops refuses too.
+    if (!isGivenUp(signal)) this.#context.log.info(`Could not identify the timeline: ${failureText(outcome)}`)
+    return null
   }
 
   /**
