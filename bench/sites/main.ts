@@ -54,7 +54,9 @@ async function measure(sites: TwoSites, swaps: number): Promise<boolean> {
   const sorted = gaps.toSorted((a, b) => a - b)
   const median = ((sorted[(swaps - 1) >> 1] ?? 0) + (sorted[swaps >> 1] ?? 0)) / 2
   const [version] = await (await sites.healthy(HEAL_MS)).sql('SHOW server_version')
-  say(`PostgreSQL ${version?.['server_version']}, load ${loadavg()[0]?.toFixed(1)} on ${availableParallelism()} CPUs`)
+  say(
+    `PostgreSQL ${String(version?.['server_version'])}, load ${loadavg()[0]?.toFixed(1)} on ${availableParallelism()} CPUs`,
+  )
   say(
     `${swaps} swaps, ${changes} changes of the writable site, ${acknowledged.length} rows acknowledged, ${lost.length} lost`,
   )

@@ -17,7 +17,7 @@ async function stoppedAfter(lagMb: Readonly<Record<string, (ms: number) => numbe
   s.server.lsn = END
   const since = s.nowMs
   const { sql } = s.ha
-  const { look } = sql
+  const look = sql.look.bind(sql)
   const withSenders = async (signal: AbortSignal): Promise<ObservationOutcome> => {
     const seen = await look(signal)
     const walSenders = Object.entries(lagMb).map(
