@@ -247,6 +247,7 @@ test('more than can be read at once, below the prefix but none of the cluster, t
   etcd.state.put(`${P}leader`, 'b')
   for (let i = 0; i < 8; i += 1) etcd.state.put(`${P}backup/${i}`, 'x'.repeat(1_100_000))
   etcd.endWatches()
+  await until('the new leader is reported', () => events.length > 0)
   await pause(50)
   for (const made of [a, client]) assert.equal((await view(made)).leader?.name, 'b')
   const groups = await client.store.loadGroups(budget(5000))
