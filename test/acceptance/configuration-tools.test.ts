@@ -200,11 +200,11 @@ told('config explain tells what the store says, and where bootstrap.dcs says som
   const { code, stdout, stderr } = await agentCommand(cluster, ['config', 'explain', member.configFile])
   assert.equal(code, 0)
   const lines = new Map(stdout.split('\n').map((line) => [line.split(' = ')[0], line.split(' = ')[1]]))
-  assert.equal(lines.get('loop_wait'), '3    # the store')
-  assert.equal(lines.get('ttl'), '30    # the store')
+  assert.equal(lines.get('loop_wait'), '3    # the DCS')
+  assert.equal(lines.get('ttl'), '30    # the DCS')
   assert.equal(
     lines.get('postgresql.parameters.max_connections'),
-    '61    # the store, a change needs a restart of PostgreSQL',
+    '61    # the DCS, a change needs a restart of PostgreSQL',
   )
   assert.match(lines.get('scope') ?? '', /^"adopted" {4}# \S*patroni\.yml:\d+, a change needs a restart of the agent$/)
   assert.equal(lines.get('maximum_lag_on_failover'), '1048576    # default')
