@@ -180,3 +180,23 @@ test('a standby is promoted although its replication user cannot log in locally'
   assert.equal(await one.lifecycle.promote(60_000, never, timeline(2)), 'promoted')
   assert.equal((await look(one)).timeline, 2)
 })
+
+test('a look does not log in to a server that is shutting down', async (t) => {
+  const cluster = await newCluster()
+  const [holder, late] = [serverOf(cluster), serverOf(cluster)]
+  t.after(async () => {
+    await holder.lifecycle.stop(STOP, never)
+    for (const one of [holder, late]) one.close()
+    await cluster.remove()
+  })
+  assert.equal(await holder.lifecycle.start(START, never), 'running')
+  // Its session keeps a smart shutdown waiting.
+  await look(holder)
+  process.kill(holder.postgres.current()?.pid ?? assert.fail('no postmaster'), 'SIGTERM')
+  assert.ok(late.postgres.isAlive())
+  late.postgres.enters('stopping')
+  await until(async () => late.postgres.file()?.status === 'stopping', 'the shutdown has begun')
+  const seen = await late.sql.look(never)
+  assert.ok(seen.kind === 'unreachable')
+  assert.deepEqual([seen.reason, seen.sqlState], ['the database system is shutting down', undefined])
+})

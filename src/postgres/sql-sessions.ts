@@ -215,6 +215,9 @@ export class SqlSessions implements ServerSql {
     if (this.isNotThereYet()) return hopeless('PostgreSQL is starting')
     if (!connection.isOpen && this.isPostmasterSilent())
       return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
+    // The shutdown has just ended our session. Logging in again would only leave a FATAL line in the server's log.
+    if (!connection.isOpen && this.#server.file()?.status === 'stopping')
+      return hopeless('the database system is shutting down')
     const { clock } = this.#context
     const startedAt = clock.now()
     const budget = budgetOf(clock, LOOK_LIMIT_MS, signal)
