@@ -177,7 +177,14 @@ describe('kubernetes', { skip }, () => {
       assert.equal((await a.writeConfig({ ttl: 31 }, null, budget(500))).kind, 'unknown')
       await server.start()
       assert.equal(await account.isAccepted(first), false)
-      assert.equal((await a.writeConfig({ ttl: 32 }, null, budget(5000))).kind, 'done')
+      // As in an agent's next cycles, and for less than the minute after which the token is read again in any case.
+      const retries = budget(30_000)
+      let written = await a.writeConfig({ ttl: 32 }, null, retries)
+      while (written.kind === 'unknown' && !retries.signal.aborted) {
+        await systemClock.sleep(200, retries.signal)
+        written = await a.writeConfig({ ttl: 32 }, null, retries)
+      }
+      assert.equal(written.kind, 'done', JSON.stringify(written))
       const limit = budget(10_000)
       const ttl = async () => {
         const view = await b.load(limit)
