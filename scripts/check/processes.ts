@@ -119,7 +119,7 @@ function processesIn(directory: string): readonly { readonly pid: number; readon
       const title = readFileSync(`/proc/${name}/cmdline`, 'utf8').replaceAll('\0', ' ').slice(0, 120)
       return [{ pid: Number(name), title }]
     } catch {
-      // It has ended, or belongs to somebody else.
+      // The process has ended, or belongs to another user.
       return []
     }
   })

@@ -18,7 +18,7 @@ export class ServiceState {
   #last: Promise<void> = Promise.resolve()
   #isWaiting = false
 
-  /** @param send `null`: nobody has asked to be told */
+  /** @param send `null`: systemd has not set NOTIFY_SOCKET */
   constructor(send: Promise<SendNotification> | null, clock: Clock, log: Log) {
     this.#send = send
     this.#clock = clock

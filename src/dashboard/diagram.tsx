@@ -11,7 +11,7 @@ const LINKS: Readonly<Record<LinkKind, string>> = {
   none: 'not streaming',
 }
 
-/** Who streams from whom. Nested lists, so that a screen reader gets the same tree; the style sheet draws the arrows. */
+/** Each replica below its upstream member. Nested lists, so that a screen reader gets the same tree; the style sheet draws the arrows. */
 export function Diagram(props: Pick<ClusterState, 'members' | 'lockOwner'> & { readonly maximumLag: number }) {
   return (
     <section aria-labelledby="replication" class="diagram">

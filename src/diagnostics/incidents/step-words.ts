@@ -129,7 +129,7 @@ const WORDS: StepWords = {
     'ask failsafe': ({ asked, accepted }) =>
       `asked ${list(asked)} whether it may go on without the DCS; agreed: ${list(accepted) || 'none'}`,
     'write sync key': ({ leader, voters, outcome }) =>
-      `${isDone(outcome) ? 'noted in the DCS' : 'could not note in the DCS'} who has every commit: ${[textOf(leader), list(voters)].filter(Boolean).join(', ')}`,
+      `${isDone(outcome) ? 'noted in the DCS' : 'could not note in the DCS'} which members have every commit: ${[textOf(leader), list(voters)].filter(Boolean).join(', ')}`,
     'set synchronous_standby_names': ({ text }) => `set synchronous_standby_names to ${textOf(text) ?? 'nothing'}`,
   },
 }

@@ -16,7 +16,7 @@ export interface TopologyNode {
   readonly downstream: readonly TopologyNode[]
 }
 
-/** Who streams from whom, the leader's tree first. A member that does not stream stands below the leader, with the link `none`. */
+/** Each replica below its upstream member, the leader's tree first. A member that does not stream stands below the leader, with the link `none`. */
 export function topologyOf({
   members,
   lockOwner,

@@ -19,7 +19,7 @@ function scene(record: readonly string[], more: JsonObject = {}): Scene {
 const ANSWERS: readonly (readonly [title: string, answer: Partial<PeerStatus>, rule: string])[] = [
   ['is a standby', {}, 'promote-by-acquiring'],
   ['is a primary', { inRecovery: false }, 'follow-not-healthiest'],
-  ['runs without a DCS, or consented that somebody does', { failsafeActive: true }, 'follow-not-healthiest'],
+  ['runs without a DCS, or consented that the primary does', { failsafeActive: true }, 'follow-not-healthiest'],
   ['does not answer', { kind: 'unreachable' }, 'follow-not-healthiest'],
   ['says that its server is stopped', { kind: 'unreachable', stopped: true }, 'promote-by-acquiring'],
 ]

@@ -2,7 +2,7 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { SignOfPrimary } from '../leadership/facts.ts'
 
-/** What this member has noted while nobody had the lock, and why it gave it back itself. Written only by leadership/free-lock.ts. */
+/** What this member has noted while no member had the lock, and why it gave it back itself. Written only by leadership/free-lock.ts. */
 export interface FreeLock {
   /** The first cycle that saw no leader. */
   readonly since: Instant | null
@@ -24,7 +24,7 @@ export interface Suspect {
   readonly name: string
   readonly sign: SignOfPrimary
   readonly server: Upstream
-  /** It has said or shown so since nobody has the lock. */
+  /** The suspect server has said or shown that it is a primary since the lock became free. */
   readonly isPrimary: boolean
   /** When it last answered, or was first asked. */
   readonly heardAt: Instant
