@@ -1,5 +1,7 @@
+import type { Lsn } from '../../cluster/lsn.ts'
 import type { Version } from '../../cluster/stored.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 
@@ -51,10 +53,15 @@ export function trustAfterFailedRead(trust: DcsTrust): DcsTrust {
   return { ...trust, isConfirmed: false, previous: null }
 }
 
+/** The WAL of a member that runs or is about to start, as far as it has told. */
+export function walOf(peer: PeerStatus): { readonly lsn: Lsn; readonly timeline: Timeline | null } | null {
+  return peer.kind === 'reachable' ? peer : (peer.startsFrom ?? null)
+}
+
 /** A member on a timeline that the DCS does not know stays a sign of a restore when it no longer answers. */
 export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[]): DcsTrust {
   if (trust.isConfirmed) return trust
-  const timelines = answers.map((peer) => (peer.kind === 'reachable' ? peer : peer.startsFrom)?.timeline ?? 0)
+  const timelines = answers.map((peer) => walOf(peer)?.timeline ?? 0)
   return { ...trust, timeline: Math.max(trust.timeline, ...timelines) }
 }
 

@@ -7,9 +7,8 @@ import { elapsedMs, later } from '../../cluster/time.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isSyncActive } from '../sync/active.ts'
 import { isAhead } from './comparison.ts'
-import { isOlder } from './dcs-trust.ts'
+import { isOlder, walOf } from './dcs-trust.ts'
 import type { ClusterFacts, RaceFacts } from './facts.ts'
-import type { WalPosition } from './lost-bytes.ts'
 import type { Rule, Ruling } from './rule.ts'
 
 /** What shows whether the DCS is older than the members' data, as after a restore from a snapshot. */
@@ -34,11 +33,6 @@ export function whyOutdated(facts: AgeFacts): string | null {
 function lastTimeline({ view: { status, sync, history } }: ClusterFacts): number | null {
   if (!status.leader || (sync.leader !== null && !isSyncLeader(sync, status.leader.name))) return null
   return Math.max(status.timeline ?? 1, clusterTimeline(history))
-}
-
-/** The WAL of a member that runs or is about to start, as far as it has told. */
-function walOf(peer: PeerStatus): Pick<WalPosition, 'lsn' | 'timeline'> | null {
-  return peer.kind === 'reachable' ? peer : (peer.startsFrom ?? null)
 }
 
 /** Of the members that have more WAL than this one, the one with the most. */
