@@ -7,6 +7,7 @@ import { ctl } from '../harness/ctl.ts'
 import { armedPrimary } from '../harness/fast-failover.ts'
 import { dualWriteMs } from '../harness/ledger.ts'
 import type { Member } from '../harness/member.ts'
+import { signalAll } from '../harness/processes.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { testStore } from '../support/store.ts'
@@ -28,7 +29,7 @@ const isSuspended = (pid: number | null): boolean => readFileSync(`/proc/${pid}/
 const said = async (command: string): Promise<string> => (await ctl(cluster, [command])).stdout.replace(/\s+/g, ' ')
 
 async function assertReplaced(
-  lose: (primary: Member) => void,
+  lose: (primary: Member) => void | Promise<void>,
   bringBack: (old: Member) => Promise<void>,
 ): Promise<void> {
   const old = await armed()
@@ -104,12 +105,22 @@ told('after the crash of a backend, with much WAL to replay, the synchronous sta
   const primary = await armed()
   await primary.sql('CHECKPOINT')
   await primary.sql("SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 32 * 1024 * 1024))")
-  const [checkpointer] = await primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+  const pidOf = async (type: string): Promise<number> =>
+    Number((await primary.sql(`SELECT pid FROM pg_stat_activity WHERE backend_type = '${type}'`))[0]?.['pid'])
+  const [checkpointer, walWriter] = [await pidOf('checkpointer'), await pidOf('walwriter')]
   await assertReplaced(
-    () => process.kill(Number(checkpointer?.['pid']), 'SIGKILL'),
+    async () => {
+      // A quick machine replays this WAL before the agent has decided. The postmaster waits 5 s for a suspended child first.
+      process.kill(walWriter, 'SIGSTOP')
+      await until('the WAL writer is suspended', LIMIT_MS, () => isSuspended(walWriter))
+      process.kill(checkpointer, 'SIGKILL')
+      await until('the agent decides', LIMIT_MS, () =>
+        /crash recovery has \d+ MB of WAL to replay, failing over/.test(primary.logSince()),
+      )
+      signalAll([walWriter], 'SIGCONT')
+    },
     async () => void (await armed()),
   )
-  assert.match(primary.logSince(), /crash recovery has \d+ MB of WAL to replay, failing over/)
 })
 
 told('a DCS stall does not stop writes', async () => {
