@@ -275,3 +275,24 @@ test('killed processes that hang in I/O: the lock is released, and the data dire
   await s.cycle()
   assert.ok(s.did('single user recovery'))
 })
+
+test('the old primary waits for a successor only while the lock is free', async () => {
+  const waitedMs = async (successor: string | null): Promise<number> => {
+    let releasedAt = 0
+    const s = await demoted('graceful', (scene) => {
+      scene.peer('b', { lsn: lsn(1120) })
+      Object.assign(scene.ha.lifecycle, {
+        stop: async (request: StopRequest) => {
+          await request.onShutdownCheckpoint?.({ checkpoint: lsn(1000), previous: lsn(976) })
+          scene.leader(successor).server.alive = false
+          releasedAt = scene.nowMs
+          return 'stopped'
+        },
+      })
+    })
+    assert.ok(s.did('release'))
+    return s.nowMs - releasedAt
+  }
+  assert.equal(await waitedMs(null), 2000)
+  assert.equal(await waitedMs('b'), 0)
+})

@@ -18,7 +18,7 @@ import { follow } from './recovery/follow.ts'
 import { enforceStandbyLeader } from './standby-leader.ts'
 import { storeOutage } from './store-outage.ts'
 import { reloadView } from './view-loading.ts'
-import { deadlineEvent, insideCycleMs } from './waiting.ts'
+import { awaitNextLeader, insideCycleMs } from './waiting.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
 /** A member that may not take over waits so long for somebody who may, before it decides whom to follow. */
@@ -29,8 +29,7 @@ export async function race(c: Cycle): Promise<CycleResult> {
   const backoff = await raceBackoff(c)
   if (backoff) return backoff
   // A promotion would hang on this disk: an equally good member goes first.
-  if (c.postgres.role === 'replica' && isDiskStalled(c.memory))
-    await deadlineEvent(c, ANOTHER_LEADER_MS, c.signal, ['leader'])
+  if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, ANOTHER_LEADER_MS, c.signal)
   if (!(await shouldTakeLock(c))) return standBack(c)
   const answer = await acquireLock(c)
   if (answer === 'unknown') return storeOutage(c)
@@ -62,7 +61,7 @@ async function standBack(c: Cycle): Promise<CycleResult> {
   const nofailover = isNofailover(c.identity().tags)
   if (pending(c.view.failover)?.candidate || (nofailover && !c.settings.paused)) {
     await requestDivergenceCheck(c, c.signal)
-    await deadlineEvent(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal, ['leader'])
+    await awaitNextLeader(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
   }
   const reasons = nofailover
     ? { demoting: result('demote-not-allowed'), following: result('follow-not-allowed') }

@@ -1,10 +1,23 @@
 import { later } from '../cluster/time.ts'
+import { isLocked } from '../cluster/view.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
-import type { Ha } from './world.ts'
+import { type Ha, inStore } from './world.ts'
 
 /** A wait inside of a cycle takes at most half of `loop_wait`: the next cycle is not to be late for it. */
 export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
   return Math.min(wantedMs, ha.memory.settings.loopWaitMs / 2)
+}
+
+/** Waits until the free lock is taken, at most `limitMs`. The event may have come before the wait, so the DCS is read too. */
+export function awaitNextLeader(
+  ha: Pick<Ha, 'clock' | 'dcs' | 'memory'>,
+  limitMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  return deadlineEvent(ha, limitMs, signal, ['leader'], async (limit) => {
+    const read = await inStore({ ...ha, signal: limit }, (budget) => ha.dcs.load(budget))
+    return read.kind === 'done' && isLocked(read.value)
+  })
 }
 
 /** Waits for one of these events in the store, at most `limitMs`. */
@@ -13,6 +26,7 @@ export async function deadlineEvent(
   limitMs: number,
   signal: AbortSignal,
   events: readonly StoreEvent[],
+  hasHappened?: (limit: AbortSignal) => Promise<boolean>,
 ): Promise<void> {
   const { clock, dcs } = ha
   const happened = new AbortController()
@@ -23,6 +37,7 @@ export async function deadlineEvent(
   const end = (): void => happened.abort()
   limit.addEventListener('abort', end, { once: true })
   try {
+    if (hasHappened && (await hasHappened(limit))) return
     await clock.sleep(limitMs, happened.signal)
   } finally {
     limit.removeEventListener('abort', end)
