@@ -22,6 +22,7 @@ export interface BenchOptions {
   readonly conditions: Conditions
   readonly patroniVersion: string
   readonly withRouter: boolean
+  readonly showsLogs: boolean
   /** How long the agents are watched at rest. */
   readonly restMs: number
 }

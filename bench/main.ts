@@ -11,6 +11,7 @@ import { type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
 import { DIVERGED_COMMITS } from './diverged-commits.ts'
 import { FAULTY_SWITCHOVER } from './faulty-switchover.ts'
 import { destroyAllOnInterrupt } from './interrupt.ts'
+import { watchLogs } from './logs.ts'
 import { tables } from './page.ts'
 import { type Run, record, writePage } from './results.ts'
 import { EVENTS, OF_AGENTS, type Scenario } from './scenarios.ts'
@@ -42,6 +43,7 @@ Each run is added to failover.jsonl, from which failover.md and failover.svg are
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
   --rest-seconds N    how long the agents are watched at rest (default 60)
   --results DIR       default: bench/results; 'none' keeps nothing
+  --logs              print what the members logged during each run, merged by time
   --page-only         measure nothing, and write the page again
 Servers run as MATRIARCH_SERVER_USER (default postgres) when started as root.
 `
@@ -61,6 +63,7 @@ const OPTIONS = {
   'retry-timeout': { type: 'string', default: String(DEFAULT_TIMING.retryTimeout) },
   'rest-seconds': { type: 'string', default: '60' },
   results: { type: 'string', default: 'bench/results' },
+  logs: { type: 'boolean', default: false },
   'page-only': { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const
@@ -99,7 +102,14 @@ async function main(): Promise<number> {
   }
   for (const load of loads) {
     const conditions: Conditions = { load, dcs, dcsLeader, loopback, timing }
-    const each = agents.map((agent) => ({ agent, conditions, patroniVersion, restMs, withRouter: options.router }))
+    const each = agents.map((agent) => ({
+      agent,
+      conditions,
+      patroniVersion,
+      restMs,
+      withRouter: options.router,
+      showsLogs: options.logs,
+    }))
     const scenarios = chosen.filter((scenario) => load === 'idle' || EVENTS.includes(scenario))
     if (scenarios.length > 0) await compare(each, scenarios, repeat, keep)
   }
@@ -137,7 +147,9 @@ async function compare(
     for (const scenario of scenarios)
       for (let i = 0; i < (scenario.repeats ? repeat : 1); i += 1)
         for (const bench of benches) {
+          const logged = watchLogs(bench.cluster.members)
           const run = await measure(bench, scenario)
+          if (bench.options.showsLogs) process.stdout.write(logged())
           if (!isInterrupted) keep(run)
         }
   } finally {

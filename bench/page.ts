@@ -120,7 +120,9 @@ function resultOf(scenario: string, series: Series): string {
     case 'rest': {
       const requests = usual('storeRequestsPerMinute')
       const cpu = (Math.ceil(usual('cpuMsPerMinute') / 6) / 100).toFixed(2)
-      const dcs = Number.isNaN(requests) ? '' : `; all three send ${requests} DCS requests a minute`
+      const dcs = Number.isNaN(requests)
+        ? ''
+        : `; all three send ${requests} DCS requests a minute, ${usual('storeWritesPerMinute')} of them writes`
       return `at most ${usual('pssMb')} MB PSS and ${cpu} % of a CPU${dcs}`
     }
     case 'bootstrap':

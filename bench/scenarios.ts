@@ -23,6 +23,7 @@ export interface Scenario {
   readonly run: (bench: Bench) => Promise<Figures>
 }
 
+const SETTLE_MS = 40_000
 const SYNCHRONOUS = { settings: { synchronous_mode: true }, isLossless: true }
 
 /** What interrupts writes; idle and busy. */
@@ -48,7 +49,8 @@ export const OF_AGENTS: readonly Scenario[] = [
 
 /** Agents with nothing to do: memory, processor, requests to the store. */
 async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
-  await sleep(5000)
+  // PostgreSQL logs a last snapshot of running transactions 15 s after a write, and the members publish that position.
+  await sleep(SETTLE_MS)
   const agents = cluster.members.flatMap((member) => (member.agentPid === null ? [] : [member.agentPid]))
   const own = agents.map((pid) => processTree(pid).filter((each) => !processTitle(each).includes('postgres')))
   const cpu = (): readonly number[] => own.map((pids) => sum(pids.map((pid) => resourceUse(pid).cpuMs)))
@@ -56,22 +58,17 @@ async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
   await sleep(restMs)
   const [cpuAfter, storeAfter] = [cpu(), await cluster.store.requestsServed()]
   const perMinute = (count: number): number => Math.round((count * 60_000) / restMs)
-  const methods = [
-    'Range',
-    'Txn',
-    'Put',
-    'DeleteRange',
-    'LeaseGrant',
-    'LeaseTimeToLive',
-    'LeaseKeepAlive messages',
-    'Watch messages',
-  ]
-  const requests = methods.map((method) => (storeAfter?.get(method) ?? 0) - (storeBefore?.get(method) ?? 0))
+  const served = (methods: readonly string[]): number =>
+    perMinute(sum(methods.map((method) => (storeAfter?.get(method) ?? 0) - (storeBefore?.get(method) ?? 0))))
+  const writes = ['Txn', 'Put', 'DeleteRange', 'LeaseGrant']
+  const others = ['Range', 'LeaseTimeToLive', 'LeaseKeepAlive messages', 'Watch messages']
   return {
     pssMb: tenths(Math.max(...own.map((pids) => sum(pids.map((pid) => resourceUse(pid).pssKb)))) / 1024),
     anonymousMb: tenths(Math.max(...own.map((pids) => sum(pids.map((pid) => resourceUse(pid).anonymousKb)))) / 1024),
     cpuMsPerMinute: perMinute(Math.max(...cpuAfter.map((after, i) => after - (cpuBefore[i] ?? 0)))),
-    ...(storeAfter ? { storeRequestsPerMinute: perMinute(sum(requests)) } : {}),
+    ...(storeAfter
+      ? { storeRequestsPerMinute: served([...writes, ...others]), storeWritesPerMinute: served(writes) }
+      : {}),
   }
 }
 
