@@ -272,19 +272,27 @@ type Body =
   | { readonly kind: 'text'; readonly text: string }
   | (Omit<HttpFailure, 'reason'> & { readonly error: unknown })
 
-async function readBody(message: http.IncomingMessage, maxBytes: number): Promise<Body> {
-  const pieces: Buffer[] = []
-  let bytes = 0
-  try {
-    for await (const piece of message as AsyncIterable<Buffer>) {
-      bytes += piece.length
-      if (bytes > maxBytes) throw new Error(`the answer is longer than ${maxBytes} bytes`)
-      pieces.push(piece)
+/** By events: an async iterator costs a tenth of the CPU time of a heartbeat. */
+function readBody(message: http.IncomingMessage, maxBytes: number): Promise<Body> {
+  return new Promise((resolve) => {
+    const pieces: Buffer[] = []
+    let bytes = 0
+    const fail = (error: unknown): void => resolve({ kind: 'failed', error, sent: true, stale: false })
+    const closed = (): void => {
+      if (!message.readableEnded)
+        fail(message.errored ?? new Error('the connection was closed before the answer ended'))
     }
-  } catch (error) {
-    return { kind: 'failed', error, sent: true, stale: false }
-  }
-  return { kind: 'text', text: Buffer.concat(pieces).toString('utf8') }
+    if (message.destroyed) return closed()
+    message.on('data', (piece: Buffer) => {
+      bytes += piece.length
+      if (bytes <= maxBytes) return void pieces.push(piece)
+      fail(new Error(`the answer is longer than ${maxBytes} bytes`))
+      message.destroy()
+    })
+    message.on('end', () => resolve({ kind: 'text', text: Buffer.concat(pieces).toString('utf8') }))
+    message.on('error', fail)
+    message.on('close', closed)
+  })
 }
 
 async function* textChunks(message: http.IncomingMessage): AsyncGenerator<string> {
