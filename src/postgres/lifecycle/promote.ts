@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import { C_LOCALE, peekClusterState, readControlData } from '../control-data.ts'
-import { dataDirectoryModes, errorText } from '../files.ts'
+import { dataDirectoryModes, errorText, exists } from '../files.ts'
 import { signalProcess } from '../process-table.ts'
 import { dataDirectoryVersion } from '../version.ts'
 import { passTimelines } from './passed-timelines.ts'
@@ -55,7 +55,7 @@ export async function promoteServer(
       return 'failed'
     }
     const now = clock.now()
-    if (now >= wakeAt) {
+    if (now >= wakeAt && (await isInStandbyMode(dataDir))) {
       // Where the stream broke off a moment before the request, PostgreSQL may sleep for `wal_retrieve_retry_interval` (5 s)
       // before it looks at the request. A reload wakes it.
       server.reload()
@@ -65,6 +65,11 @@ export async function promoteServer(
     await clock.sleep(POLL_MS, signal)
   }
   return 'promoted'
+}
+
+/** PostgreSQL removes the file when its replay has ended. From then on a reload only makes every session read the configuration. */
+async function isInStandbyMode(dataDir: string): Promise<boolean> {
+  return (await exists(join(dataDir, 'standby.signal'))) || exists(join(dataDir, 'recovery.conf'))
 }
 
 /** @returns why it could not be requested; `null`: it was */
