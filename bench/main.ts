@@ -173,7 +173,7 @@ async function measure(bench: Bench, { name, settings = {}, run }: Scenario): Pr
     version: bench.version,
     conditions,
     date: `${new Date().toISOString().slice(0, 19)}Z`,
-    machine: `${cpus().length} CPUs, PostgreSQL ${versionOf(join(postgresBin(), 'postgres'))}, etcd ${versionOf(bench.cluster.programs.etcd)}, Node.js ${process.versions.node}`,
+    machine: `${cpus().length} CPUs, PostgreSQL ${versionOf(join(postgresBin(), 'postgres'))}, etcd ${versionOf(bench.cluster.programs.etcd)}, Node.js ${process.versions.node}${bench.pooler ? `, PgBouncer ${versionOf('pgbouncer')}` : ''}`,
     loadAverage: Math.round((loadavg()[0] ?? 0) * 10) / 10,
     ...outcome,
   }
