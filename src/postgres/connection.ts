@@ -13,7 +13,7 @@ import {
 } from './connection-attempts.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { errorText } from './files.ts'
-import type { SqlConnection, SqlConnector, SqlOutcome, SqlRow } from './sql.ts'
+import type { LoginGuard, SqlConnection, SqlConnector, SqlOutcome, SqlRow } from './sql.ts'
 import { parseVersion, type ServerVersion, UNKNOWN_VERSION } from './version.ts'
 
 /** A type of value that JavaScript holds exactly is read; everything else stays the text that PostgreSQL sent. */
@@ -34,8 +34,8 @@ const identity = (text: string): unknown => text
 export function sqlConnector(clock: Clock): SqlConnector {
   const refusesTls = new Set<string>()
   return {
-    connection: (keywords, onOpening) =>
-      new PgConnection(typeof keywords === 'function' ? keywords : () => keywords, clock, refusesTls, onOpening),
+    connection: (keywords, guard) =>
+      new PgConnection(typeof keywords === 'function' ? keywords : () => keywords, clock, refusesTls, guard),
   }
 }
 
@@ -48,18 +48,18 @@ class PgConnection implements SqlConnection {
   readonly #keywords: () => ConnectionKeywords
   readonly #clock: Clock
   readonly #refusesTls: Set<string>
-  readonly #onOpening: () => void
+  readonly #guard: LoginGuard | undefined
   readonly #lostListeners: (() => void)[] = []
   /** Statements run one after the other: each waits for the one before it. */
   #last: Promise<unknown> = Promise.resolve()
   #session: Session | null = null
   serverVersion: ServerVersion = UNKNOWN_VERSION
 
-  constructor(keywords: () => ConnectionKeywords, clock: Clock, refusesTls: Set<string>, onOpening?: () => void) {
+  constructor(keywords: () => ConnectionKeywords, clock: Clock, refusesTls: Set<string>, guard?: LoginGuard) {
     this.#keywords = keywords
     this.#clock = clock
     this.#refusesTls = refusesTls
-    this.#onOpening = onOpening ?? ((): void => {})
+    this.#guard = guard
   }
 
   get isOpen(): boolean {
@@ -109,7 +109,8 @@ class PgConnection implements SqlConnection {
 
   async #connected(budget: Budget): Promise<Unreachable | null> {
     if (this.#session) return null
-    this.#onOpening()
+    const reason = this.#guard?.() ?? null
+    if (reason !== null) return { kind: 'unreachable', reason }
     const keywords = { ...securityKeywords(process.env), ...this.#keywords() }
     const limitMs = Number(keywords['connect_timeout']) * 1000
     const own = budgetOf(this.#clock, limitMs > 0 ? limitMs : null, budget.signal)

@@ -1,5 +1,5 @@
 import { isArchiverFailing } from '../cluster/archiving.ts'
-import { parseTimeline, type Timeline } from '../cluster/timeline.ts'
+import type { Timeline } from '../cluster/timeline.ts'
 import { parseInteger } from '../cluster/values.ts'
 import { isGivenUp } from '../http/failure.ts'
 import type { SessionList } from '../ports/activity.ts'
@@ -16,7 +16,7 @@ import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction }
 import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
 import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from './replay-blockers.ts'
 import { readSessions, SESSIONS } from './session-list.ts'
-import { askOnce, failureText, type SqlConnection, type SqlOutcome, type SqlRow } from './sql.ts'
+import { askOnce, failureText, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
 import { TimelineSession } from './timeline-session.ts'
 import { dataDirectoryVersion } from './version.ts'
 import type { WatchedServer } from './watched-server.ts'
@@ -33,6 +33,7 @@ const STATEMENT_LIMIT_MS = 2500
 const ARCHIVE_POLL_MS = 200
 const SESSIONS_LIMIT_MS = 1000
 const QUERY_CANCELLED = '57014'
+const SHUTTING_DOWN = 'the database system is shutting down'
 
 const SWITCH_WAL = 'SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_switch_wal()) AS file'
 
@@ -44,6 +45,14 @@ const STARTED_WITH_LESS = `SELECT name
 export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFORM pg_catalog.txid_current(); END;$$`
 
 type Look = ObservationOutcome & { readonly final?: boolean; readonly refused?: boolean }
+
+/** A shutdown ends our sessions. Logging in again would only leave a FATAL line in the server's log. */
+function unlessShuttingDown(connector: SqlConnector, server: Pick<WatchedServer, 'isShuttingDown'>): SqlConnector {
+  return {
+    connection: (keywords, guard) =>
+      connector.connection(keywords, () => (server.isShuttingDown ? SHUTTING_DOWN : (guard?.() ?? null))),
+  }
+}
 
 /** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
 export class SqlSessions implements ServerSql {
@@ -65,17 +74,14 @@ export class SqlSessions implements ServerSql {
   isPostmasterSilent: () => boolean = () => false
 
   constructor(context: Context, server: WatchedServer) {
-    this.#context = context
+    this.#context = { ...context, connector: unlessShuttingDown(context.connector, server) }
     this.#server = server
     this.heartbeat = this.#monitor('heartbeat')
     this.#restapi = this.#monitor('restapi')
-    this.timelines = new TimelineSession(context, () => ({
-      ...userKeywords(context.config().postgresql.replication),
-      ...this.address.replication,
-      replication: 'true',
-      options: '-c statement_timeout=2000',
-      connect_timeout: '3',
-    }))
+    this.timelines = new TimelineSession(this.#context, {
+      replication: () => ({ ...userKeywords(context.config().postgresql.replication), ...this.address.replication }),
+      superuser: () => this.superuserKeywords,
+    })
     this.heartbeat.onLost(() => {
       server.suspect()
       this.#keepHeartbeat()
@@ -215,9 +221,6 @@ export class SqlSessions implements ServerSql {
     if (this.isNotThereYet()) return hopeless('PostgreSQL is starting')
     if (!connection.isOpen && this.isPostmasterSilent())
       return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
-    // The shutdown has just ended our session. Logging in again would only leave a FATAL line in the server's log.
-    if (!connection.isOpen && this.#server.file()?.status === 'stopping')
-      return hopeless('the database system is shutting down')
     const { clock } = this.#context
     const startedAt = clock.now()
     const budget = budgetOf(clock, LOOK_LIMIT_MS, signal)
@@ -235,26 +238,15 @@ export class SqlSessions implements ServerSql {
       reason: failureText(outcome),
       refused: isLoginRefused(outcome),
       ...(outcome.sqlState === undefined ? { silent: isLate } : { sqlState: outcome.sqlState }),
-      final: isCancelled || isLate,
+      final: isCancelled || isLate || failureText(outcome) === SHUTTING_DOWN,
     }
   }
 
   // -- statements
 
   /** The timeline a running server is on, by its own word to its standbys; the only way for a standby that receives nothing. */
-  async identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
-    const timeline = await this.timelines.identify(() => this.#server.role === 'replica', signal)
-    return timeline ?? this.#timelineAsSuperuser(signal)
-  }
-
-  /** No promotion without it. pg_hba.conf often has no local `replication` line, and this kind of connection needs none. */
-  async #timelineAsSuperuser(signal: AbortSignal): Promise<Timeline | null> {
-    const keywords = { ...this.superuserKeywords, replication: 'database' }
-    const outcome = await askOnce(this.#context, keywords, { sql: 'IDENTIFY_SYSTEM', limitMs: 1000 }, signal)
-    if (outcome.kind === 'rows') return parseTimeline(outcome.rows[0]?.['timeline'])
-    // No error: a server that starts or stops refuses too.
-    if (!isGivenUp(signal)) this.#context.log.info(`Could not identify the timeline: ${failureText(outcome)}`)
-    return null
+  identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
+    return this.timelines.identify(() => this.#server.role === 'replica', signal)
   }
 
   /**
@@ -353,7 +345,10 @@ export class SqlSessions implements ServerSql {
       connect_timeout: '3',
     })
     const { connector, log } = this.#context
-    return connector.connection(keywords, () => log.info(`establishing a new patroni ${name} connection to postgres`))
+    return connector.connection(keywords, () => {
+      log.info(`establishing a new patroni ${name} connection to postgres`)
+      return null
+    })
   }
 
   /** Keeps the heartbeat connection open while the server runs, until it stands. */

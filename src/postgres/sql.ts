@@ -33,9 +33,12 @@ export interface SqlConnection {
   onLost(listener: () => void): void
 }
 
+/** Asked right before each login, also one that a query makes by itself. @returns why it must not be tried; `null`: go on */
+export type LoginGuard = () => string | null
+
 /** Makes connections to any server, own or remote. With a function, host and all are asked for anew each time it connects. */
 export interface SqlConnector {
-  connection(keywords: ConnectionKeywords | (() => ConnectionKeywords), onOpening?: () => void): SqlConnection
+  connection(keywords: ConnectionKeywords | (() => ConnectionKeywords), guard?: LoginGuard): SqlConnection
 }
 
 export function failureText(failure: SqlFailure): string {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import { LogBook } from '../../test/support/real.ts'
 import { systemClock } from '../system/clock.ts'
 import type { SqlConnection } from './sql.ts'
 import { TimelineSession } from './timeline-session.ts'
@@ -25,7 +26,10 @@ function standby() {
   }
   const sleep = (): Promise<void> => new Promise((resolve) => (server.letTimePass = resolve))
   const clock = { ...systemClock, sleep }
-  const session = new TimelineSession({ clock, connector: { connection } }, () => ({}))
+  const session = new TimelineSession(
+    { clock, connector: { connection }, log: new LogBook() },
+    { replication: () => ({}), superuser: () => ({}) },
+  )
   return { server, identify: (mayKeep = true) => session.identify(() => mayKeep, never) }
 }
 
