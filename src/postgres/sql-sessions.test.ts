@@ -41,6 +41,7 @@ test('ha.md 21 no statement logs in to a server that shuts down, also one that w
   }
   const server = {
     state: 'stopping',
+    identity: 'first',
     isShuttingDown: false,
     isAlive: () => true,
     file: () => ({ status: server.isShuttingDown ? 'stopping' : 'ready' }),
@@ -57,7 +58,15 @@ test('ha.md 21 no statement logs in to a server that shuts down, also one that w
   assert.equal(await sql.identifyTimeline(signal), null)
   assert.equal(await sql.checkpoint(signal), 'failed')
   assert.equal(await sql.sessions(signal), null)
+  assert.equal(await sql.readiness(signal), 'rejecting')
+  server.isShuttingDown = false
+  sql.signalled()
+  outcomes.push(await sql.query('SELECT 1', [], signal))
   assert.equal(logins, 0)
   for (const outcome of outcomes)
     assert.equal(outcome.kind === 'unreachable' && outcome.reason, 'the database system is shutting down')
+
+  server.identity = 'next'
+  await sql.query('SELECT 1', [], signal)
+  assert.ok(logins > 0, 'to the next postmaster it does')
 })

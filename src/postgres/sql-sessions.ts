@@ -46,18 +46,12 @@ export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFO
 
 type Look = ObservationOutcome & { readonly final?: boolean; readonly refused?: boolean }
 
-/** A shutdown ends our sessions. Logging in again would only leave a FATAL line in the server's log. */
-function unlessShuttingDown(connector: SqlConnector, server: Pick<WatchedServer, 'isShuttingDown'>): SqlConnector {
-  return {
-    connection: (keywords, guard) =>
-      connector.connection(keywords, () => (server.isShuttingDown ? SHUTTING_DOWN : (guard?.() ?? null))),
-  }
-}
-
 /** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
 export class SqlSessions implements ServerSql {
   readonly #context: Context
   readonly #server: WatchedServer
+  /** For sessions on this server. It refuses to log in during a shutdown: that would only leave a FATAL line in the server's log. */
+  readonly connector: SqlConnector
   /** Of the loop. It stays open while the server runs: its end is the first sign that the server ended. */
   readonly heartbeat: SqlConnection
   /** Of the REST server. */
@@ -65,6 +59,8 @@ export class SqlSessions implements ServerSql {
   readonly timelines: TimelineSession
   /** As the server was started to listen; `null`: it was found running. */
   #listening: Listening | null = null
+  /** Identity of the postmaster that was told to stop. */
+  #signalled: string | null = null
   #seen: Promise<ObservationOutcome> | null = null
   /** Told of what the loop sees. */
   onObserved: (seen: Observation, signal: AbortSignal) => Promise<void> = async () => {}
@@ -74,7 +70,11 @@ export class SqlSessions implements ServerSql {
   isPostmasterSilent: () => boolean = () => false
 
   constructor(context: Context, server: WatchedServer) {
-    this.#context = { ...context, connector: unlessShuttingDown(context.connector, server) }
+    this.connector = {
+      connection: (keywords, guard) =>
+        context.connector.connection(keywords, () => (this.#isShuttingDown ? SHUTTING_DOWN : (guard?.() ?? null))),
+    }
+    this.#context = { ...context, connector: this.connector }
     this.#server = server
     this.heartbeat = this.#monitor('heartbeat')
     this.#restapi = this.#monitor('restapi')
@@ -137,6 +137,15 @@ export class SqlSessions implements ServerSql {
     this.#keepHeartbeat()
   }
 
+  /** The postmaster was told to stop. On a busy host its file says so only later. */
+  signalled(): void {
+    this.#signalled = this.#server.identity
+  }
+
+  get #isShuttingDown(): boolean {
+    return this.#server.isShuttingDown || (this.#signalled !== null && this.#signalled === this.#server.identity)
+  }
+
   /** Drops them all: an old socket may still answer although its server is gone. */
   close(): void {
     if (this.heartbeat.isOpen || this.#restapi.isOpen) this.#context.log.info('closed patroni connections to postgres')
@@ -156,6 +165,7 @@ export class SqlSessions implements ServerSql {
   }
 
   readiness(signal: AbortSignal): Promise<Readiness> {
+    if (this.#isShuttingDown) return Promise.resolve('rejecting')
     const { clock, config } = this.#context
     const { superuser, database } = config().postgresql
     return withBudget(clock, READINESS_LIMIT_MS, signal, (budget) =>

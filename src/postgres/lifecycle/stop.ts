@@ -59,7 +59,7 @@ type Hooked = StopRequest & { readonly onSafePoint: () => Promise<void> }
 type ShutDown = 'was-not-running' | 'signalled' | 'failed'
 
 async function shutDown(parts: LifecycleParts, request: Hooked, signal: AbortSignal): Promise<ShutDown> {
-  const { server, config, log } = parts
+  const { server, config, log, sql } = parts
   const postmaster = server.current()
   if (!postmaster) {
     await request.onSafePoint()
@@ -83,6 +83,7 @@ async function shutDown(parts: LifecycleParts, request: Hooked, signal: AbortSig
     log.warning(`Cannot stop server; the agent may not signal its process ${postmaster.pid}`)
     return 'failed'
   }
+  if (sent === 'sent') sql.signalled()
   if (sent === 'sent' && !(await follow({ parts, postmaster, request, signal }, { senders, isSuspect })))
     return 'failed'
   await server.endOrphans()

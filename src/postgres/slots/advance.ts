@@ -3,7 +3,7 @@ import { budgetOf } from '../../ports/clock.ts'
 import { failureText, type SqlConnection } from '../sql.ts'
 import type { SlotParts } from './slots.ts'
 
-type AdvanceParts = Pick<SlotParts, 'clock' | 'connector' | 'log' | 'sql'>
+type AdvanceParts = Pick<SlotParts, 'clock' | 'log' | 'sql'>
 
 const ADVANCE_LIMIT_MS = 3_600_000
 /** `undefined_file`: the WAL that the slot needs is gone. */
@@ -60,12 +60,12 @@ export class LogicalAdvance {
   }
 
   async #work(signal: AbortSignal): Promise<void> {
-    const { connector, sql } = this.#parts
+    const { sql } = this.#parts
     for (;;) {
       const [first] = this.#queue.values()
       if (!first || signal.aborted) return
       const options = '-c statement_timeout=0 -c search_path=pg_catalog'
-      const connection = connector.connection({ ...sql.superuserKeywords, dbname: first.database, options })
+      const connection = sql.connector.connection({ ...sql.superuserKeywords, dbname: first.database, options })
       try {
         for (const [name, target] of this.#queue) {
           if (target.database !== first.database || signal.aborted) continue
