@@ -100,8 +100,16 @@ const OF_PLANNED_STOPS: readonly RegExp[] = [
   ...(testStore() === 'raft' ? [/ERROR: Error communicating with DCS$/, /WARNING: Updating member state failed/] : []),
 ]
 
+/** A line of `loudLines` with what its member logged around it. */
+function withContext(line: string): string {
+  const name = line.slice(0, line.indexOf(': '))
+  const lines = cluster.member(name).logSince().split('\n')
+  const at = lines.indexOf(line.slice(name.length + 2))
+  return [line, ...lines.slice(Math.max(0, at - 15), at + 5)].join('\n')
+}
+
 function assertQuiet(): void {
-  assert.deepEqual(cluster.members.flatMap(loudLines), [])
+  assert.deepEqual(cluster.members.flatMap(loudLines).map(withContext), [])
 }
 
 async function synchronous(leader: Member): Promise<Member> {
@@ -121,6 +129,17 @@ async function electable(leader: Member): Promise<void> {
   })
 }
 
+/** To get the logical slot, a replica asks the leader and restarts: a stop of either in between is rightly an error. */
+async function settled(): Promise<Member> {
+  await cluster.healthy(LIMIT_MS)
+  for (const { name } of cluster.members.filter((member) => member.name !== 'nofailover'))
+    await until(`${name} has a usable logical slot`, LIMIT_MS, async () => {
+      const key = (await cluster.store.get(cluster.key(`members/${name}`))) ?? '{}'
+      return (JSON.parse(key) as { logical_slots?: Record<string, string> }).logical_slots?.['changes'] === 'ready'
+    })
+  return cluster.healthy(LIMIT_MS)
+}
+
 told('21 a cluster that is made and runs says nothing louder than INFO', async () => {
   await synchronous(await cluster.healthy(LIMIT_MS))
   await sleep(A_WHILE_MS)
@@ -130,11 +149,8 @@ told('21 a cluster that is made and runs says nothing louder than INFO', async (
 told('21 nor does one that is switched over', async () => {
   const writer = await Writer.start(cluster)
   for (let turn = 0; turn < 2; turn += 1) {
-    const from = await cluster.healthy(LIMIT_MS)
+    const from = await settled()
     const to = await synchronous(from)
-    await until(`${to.name} has the logical slot`, LIMIT_MS, async () =>
-      (await cluster.store.get(cluster.key(`members/${to.name}`)))?.includes('"changes"'),
-    )
     const answer = await from.rest('POST', '/switchover', { leader: from.name, candidate: to.name }, 30_000)
     assert.deepEqual([answer?.status, answer?.text], [200, `Successfully switched over to "${to.name}"`])
     assert.equal(await cluster.healthy(LIMIT_MS), to)
@@ -146,8 +162,8 @@ told('21 nor does one that is switched over', async () => {
 })
 
 told('21 nor one that is reloaded, configured anew and restarted', async () => {
+  const leader = await settled()
   for (const member of cluster.members) member.signalAgent('SIGHUP')
-  const leader = await cluster.healthy(LIMIT_MS)
   const change = { postgresql: { parameters: { work_mem: '5MB', max_connections: 110 } }, synchronous_mode: 'quorum' }
   assert.equal((await leader.rest('PATCH', '/config', change))?.status, 200)
   for (const member of cluster.members)
@@ -158,7 +174,7 @@ told('21 nor one that is reloaded, configured anew and restarted', async () => {
   for (const member of [...cluster.members.filter((one) => one !== leader), leader]) {
     const answer = await member.rest('POST', '/restart', { restart_pending: true }, LIMIT_MS)
     assert.deepEqual([answer?.status, answer?.text], [200, 'restarted successfully'], member.name)
-    await cluster.healthy(LIMIT_MS)
+    await settled()
   }
   await sleep(A_WHILE_MS)
   assertQuiet()
@@ -181,17 +197,17 @@ told('21 nor one that is paused, resumed, and of which a replica is made anew', 
 
 told('20 and 21 one that is stopped and started, member by member, says only that servers are not there', async () => {
   for (const member of cluster.members) {
-    await electable(await cluster.healthy(LIMIT_MS))
+    await electable(await settled())
     assert.deepEqual(await member.stop(LIMIT_MS), { code: 0, signal: null }, member.name)
     await cluster.writable(LIMIT_MS)
     await member.start()
     await cluster.healthy(LIMIT_MS)
   }
   await sleep(A_WHILE_MS)
-  const leader = await cluster.healthy(LIMIT_MS)
+  const leader = await settled()
   for (const member of cluster.members.filter((one) => one !== leader)) await member.stop(LIMIT_MS)
   await leader.stop(LIMIT_MS)
   const lines = cluster.members.flatMap(loudLines)
   const unexpected = lines.filter((line) => !OF_PLANNED_STOPS.some((expected) => expected.test(line)))
-  assert.deepEqual(unexpected, [])
+  assert.deepEqual(unexpected.map(withContext), [])
 })
