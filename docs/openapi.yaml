@@ -3523,6 +3523,9 @@ components:
         done_bytes: {type: [integer, 'null'], description: Null where nothing measures the step}
         total_bytes: {type: [integer, 'null'], description: An estimate; null where it is unknown}
         bytes_per_second: {type: [integer, 'null']}
+        done_files: {type: integer, description: In place of the bytes where a step is measured in files}
+        total_files: {type: [integer, 'null']}
+        files_per_second: {type: [integer, 'null']}
         seconds_left: {type: [integer, 'null']}
     WalHistory:
       type: object

@@ -318,6 +318,10 @@ export interface WorkProgress {
   /** An estimate; null where it is unknown */
   readonly total_bytes: number | null
   readonly bytes_per_second: number | null
+  /** In place of the bytes where a step is measured in files */
+  readonly done_files?: number
+  readonly total_files?: number | null
+  readonly files_per_second?: number | null
   readonly seconds_left: number | null
 }
 

@@ -8,6 +8,8 @@ export interface Amount {
   readonly doneBytes: number
   /** Usually an estimate; `null`: unknown. */
   readonly totalBytes: number | null
+  /** The step's time depends on the number of files, not on their size: both figures, and the rate, count files. */
+  readonly unit?: 'files'
 }
 
 /** Called when a step begins, and with each measurement of it. */
@@ -57,7 +59,7 @@ export class ProgressMeter {
     // A retry starts from zero again.
     if (doneBytes < (this.#amount?.doneBytes ?? 0)) this.#samples = []
     // An estimate that has been exceeded says nothing about the rest.
-    this.#amount = { doneBytes, totalBytes: totalBytes && doneBytes <= totalBytes ? totalBytes : null }
+    this.#amount = { ...amount, totalBytes: totalBytes && doneBytes <= totalBytes ? totalBytes : null }
     const last = this.#samples.at(-1)
     if (!last || (doneBytes > last.doneBytes && elapsedMs(last.at, now) >= SAMPLE_EVERY_MS))
       this.#samples.push({ at: now, doneBytes })
@@ -102,21 +104,25 @@ export function progressText(progress: WorkProgress): string {
   const { amount, bytesPerSecond } = progress
   if (!amount) return `${spanText(progress.elapsedMs)} so far, total unknown`
   const [share, left] = [shareDone(progress), leftMs(progress)]
-  const of =
-    share === null ? ', total unknown' : ` of ${bytesText(amount.totalBytes ?? 0)} (${Math.floor(share * 100)}%)`
-  const rate = bytesPerSecond === null ? '' : `, ${bytesText(bytesPerSecond)}/s`
-  return `${bytesText(amount.doneBytes)}${of}${rate}${left === null ? '' : `, ${spanText(left)} left`}`
+  const text = amount.unit ? (count: number): string => `${count} file${count === 1 ? '' : 's'}` : bytesText
+  const of = share === null ? ', total unknown' : ` of ${text(amount.totalBytes ?? 0)} (${Math.floor(share * 100)}%)`
+  const rate = bytesPerSecond === null ? '' : `, ${text(bytesPerSecond)}/s`
+  return `${text(amount.doneBytes)}${of}${rate}${left === null ? '' : `, ${spanText(left)} left`}`
 }
 
 /** The schema `WorkProgress` of the REST API. */
 export function progressDocument(progress: WorkProgress): JsonObject {
   const left = leftMs(progress)
+  const unit = progress.amount?.unit ?? 'bytes'
   return {
     step: progress.step,
     elapsed_ms: progress.elapsedMs,
-    done_bytes: progress.amount?.doneBytes ?? null,
-    total_bytes: progress.amount?.totalBytes ?? null,
-    bytes_per_second: progress.bytesPerSecond,
+    done_bytes: null,
+    total_bytes: null,
+    bytes_per_second: null,
+    [`done_${unit}`]: progress.amount?.doneBytes ?? null,
+    [`total_${unit}`]: progress.amount?.totalBytes ?? null,
+    [`${unit}_per_second`]: progress.bytesPerSecond,
     seconds_left: left === null ? null : Math.round(left / 1000),
   }
 }
@@ -124,11 +130,15 @@ export function progressDocument(progress: WorkProgress): JsonObject {
 /** @returns `null`: it is no result of `progressDocument` */
 export function parseWorkProgress(document: Json | undefined): WorkProgress | null {
   if (!isObject(document) || typeof document['step'] !== 'string') return null
+  const files = parseAmount({
+    done_bytes: document['done_files'] ?? null,
+    total_bytes: document['total_files'] ?? null,
+  })
   return {
     step: inOneLine(document['step'], 200),
     elapsedMs: countOf(document['elapsed_ms']) ?? 0,
-    amount: parseAmount(document),
-    bytesPerSecond: countOf(document['bytes_per_second']),
+    amount: files ? { ...files, unit: 'files' } : parseAmount(document),
+    bytesPerSecond: countOf(document[files ? 'files_per_second' : 'bytes_per_second']),
   }
 }
 

@@ -4,8 +4,11 @@ import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
 import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
+import { whileMeasuring } from '../../pg-tools/measuring.ts'
 import { runTool } from '../../pg-tools/tool.ts'
+import { systemClock } from '../../system/clock.ts'
 import type { Installation } from '../check/target.ts'
+import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
 export interface Conversion {
   /** The copy under the old version: it runs, and takes connections. Its files are used up. */
@@ -23,7 +26,6 @@ export type Converted =
 
 const DAY_MS = 86_400_000
 const MESSAGE_MAX = 400
-const STEP_MAX = 60
 /** The first line of pg_upgrade that is neither a heading nor a step that went well. */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
@@ -86,18 +88,17 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
   const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
   const words = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
-  const upgraded = await runTool(words, {
-    limitMs: DAY_MS,
-    signal,
-    env: { ...run.env, LC_ALL: 'C' },
-    reasonAt: FAILED_CHECK,
-    // pg_upgrade prints no amounts, and ends the line of a step only when that is done.
-    onOutputLine: (line) => {
-      const done = /^([A-Z].*?) +ok$/.exec(line)?.[1]
-      if (done !== undefined) run.onProgress?.(`pg_upgrade after "${inOneLine(done, STEP_MAX)}"`)
-      return false
-    },
-  })
+  const progress = run.onProgress && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, run.onProgress)
+  const onOutputLine = (line: string): boolean => {
+    progress?.onLine(line)
+    return false
+  }
+  const env = { ...run.env, LC_ALL: 'C' }
+  const upgraded = await whileMeasuring(
+    systemClock,
+    async (ended) => progress?.measure(ended),
+    () => runTool(words, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine }),
+  )
   if (upgraded.kind === 'done') return null
   return `pg_upgrade: ${(await firstError([join(next.dataDir, 'pg_upgrade_output.d'), socketDir])) ?? upgraded.reason}`
 }

@@ -42,7 +42,10 @@ test('the copy writes nothing into the archive of the cluster, and lets in only 
     AbortSignal.timeout(300_000),
   )
   assert.equal(made.kind, 'made', JSON.stringify(made))
-  assert.match(reported.join('\n'), /^copy (\d{8})\/\1\nrecovery$.*^pg_upgrade after "Sync/ms)
+  assert.match(
+    reported.join('\n'),
+    /^copy (\d{8})\/\1\nrecovery$.*^pg_upgrade restores the schema$.*^pg_upgrade links the data files$.*^pg_upgrade after "Sync/ms,
+  )
   assert.doesNotMatch((await readdir(archive)).join(), /history/)
   await copyAccessFiles({ rows: async (_database, sql) => [[await cluster.sql(sql)]] }, dataDir)
   assert.match(await readFile(join(dataDir, 'pg_hba.conf'), 'utf8'), /intruder/)
