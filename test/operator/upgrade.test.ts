@@ -47,12 +47,12 @@ story('helm installs an operator that has rights in one namespace, and it makes 
   await run('kubectl matriarch backup orders --name older')
 })
 
-story('an upgrade that pg_upgrade refuses is called off, and the primary has not stopped', async () => {
+story('an upgrade that pg_upgrade refuses is aborted, and the primary has not stopped', async () => {
   const since = 'SELECT pg_postmaster_start_time()'
   const started = await ask(await running('orders'), since)
   await setVersion(newer)
   const leader = textAt(
-    await statusSays('orders', 'reason', /was called off.*reg\*.*To upgrade now/s),
+    await statusSays('orders', 'reason', /was aborted.*reg\*.*To upgrade now/s),
     'status',
     'currentPrimary',
   )

@@ -167,7 +167,7 @@ export class InPlaceUpgrade {
       case 'prepare':
       case 'wait':
         return
-      case 'call off':
+      case 'abort':
         return advance(c, record, { phase: 'called off', reason: duty.reason })
       case 'promise':
         return this.#attempt(record, c.signal, async () => {

@@ -119,7 +119,7 @@ async function ready(move: Move, to: MovingSide, begun: UpgradeRecord): Promise<
   await move.clock.sleep(CALM_MS, move.signal)
   const own = await inStore(move, (budget) => readRecord(move.tree, budget))
   if (own.kind !== 'done') throw new Obstacle(`the DCS does not answer: ${own.reason}`)
-  if (own.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has called it off')
+  if (own.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has aborted it')
   return own.value
 }
 

@@ -60,7 +60,7 @@ export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
   if (wanted === record.new.major)
     return underWay(`${record.leader} is ${record.phase} its data for PostgreSQL ${wanted}`)
   const reason = `spec.postgresql.version was ${wanted}`
-  return underWay('the upgrade is called off', nextStep(record, { phase: 'called off', reason }))
+  return underWay('the upgrade is being aborted', nextStep(record, { phase: 'called off', reason }))
 }
 
 function begin(facts: UpgradeFacts): UpgradeVerdict {
@@ -102,7 +102,7 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
 /** Each attempt may stop the primary, so none is repeated by itself. */
 function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | null {
   if (record?.new.major !== wanted) return null
-  if (record.phase !== 'returned') return `the upgrade was called off (${record.reason})`
+  if (record.phase !== 'returned') return `the upgrade was aborted (${record.reason})`
   const archive = `. First move or delete WAL-G's archive of ${wanted}: it has the WAL of that attempt, and would take no new WAL`
   return `the cluster went back from that version${hasWalG ? archive : ''}`
 }

@@ -21,7 +21,7 @@ export interface DutyFacts {
 export type Duty =
   /** The usual cycle decides. With `prepare` too; with each other duty it only keeps the lock. */
   | { readonly kind: 'serve' | 'prepare' }
-  | { readonly kind: 'call off'; readonly reason: string }
+  | { readonly kind: 'abort'; readonly reason: string }
   | { readonly kind: 'promise' | 'wait' | 'convert' | 'settle files' }
   /** Takes the lock, and has the store describe the data of this member. */
   | { readonly kind: 'lead' }
@@ -46,11 +46,11 @@ export function dutyOf(facts: DutyFacts): Duty {
 
 function beforeDecision(facts: DutyFacts, { phase, leader, ready }: InPlaceRecord): Duty {
   const { name, lockOwner, isPaused, isPrepared, hasWorkFolder } = facts
-  if (lockOwner !== leader) return { kind: 'call off', reason: `${leader} has lost the lock` }
-  if (isPaused) return { kind: 'call off', reason: 'the cluster was paused' }
+  if (lockOwner !== leader) return { kind: 'abort', reason: `${leader} has lost the lock` }
+  if (isPaused) return { kind: 'abort', reason: 'the cluster was paused' }
   if (name === leader) {
     if (phase === 'preparing') return { kind: 'prepare' }
-    return isPrepared ? { kind: 'convert' } : { kind: 'call off', reason: `the agent of ${leader} was interrupted` }
+    return isPrepared ? { kind: 'convert' } : { kind: 'abort', reason: `the agent of ${leader} was interrupted` }
   }
   if (hasWorkFolder) return { kind: 'settle files' }
   if (phase === 'preparing') return { kind: 'serve' }
