@@ -129,6 +129,8 @@ function resultOf(scenario: string, series: Series): string {
       return `writable after ${seconds(usual('firstWritableMs'))} s, streaming after ${seconds(usual('allStreamingMs'))} s`
     case 'health-checks':
       return `${usual('perSecond')} a second, 99th percentile ${usual('p99Ms')} ms`
+    case 'ctl-list':
+      return `${usual('listCpuMs')} ms of CPU; a bare Node.js takes ${usual('bareCpuMs')} ms`
     case 'faulty-switchover':
       return `${totals('moved', 'refused', 'resumed')}; rows: ${totals('acknowledged', 'lost')}`
     case 'diverged-commits':

@@ -5,6 +5,7 @@ import { processTitle, processTree, resourceUse } from '../test/harness/processe
 import type { StoreKind } from '../test/harness/store.ts'
 import { sleep } from '../test/harness/wait.ts'
 import type { Bench } from './bench.ts'
+import { ctlList } from './ctl-list.ts'
 import type { Loss } from './hosts.ts'
 import { type Figures, HEAL_MS, probe } from './probe.ts'
 
@@ -43,6 +44,7 @@ export const OF_AGENTS: readonly Scenario[] = [
   { name: 'bootstrap', repeats: false, run: async ({ bootstrap }) => bootstrap ?? {} },
   { name: 'rest', repeats: false, run: rest },
   { name: 'health-checks', repeats: false, run: healthChecks },
+  { name: 'ctl-list', repeats: false, run: ctlList },
   { name: 'agent-killed', repeats: true, run: agentKilled },
   { name: 'agent-frozen', repeats: true, run: agentFrozen },
 ]

@@ -81,13 +81,8 @@ async function withDcs(
   return 'found' in server ? work(server.found) : run.missing(`${dcs} server`, server.missing, files)
 }
 
-/**
- * These stay on the machine's versions. The CPU limit in `configuration-tools` is relative to the start of Node.js 20; the
- * others are untried on the current ones.
- */
-const ON_OWN = named(
-  ...['configuration-tools', 'sites', 'watchdog', 'watched-store', 'why'].map((name) => `test/acceptance/${name}`),
-)
+/** These stay on the machine's versions: they are untried on the current ones. */
+const ON_OWN = named(...['sites', 'watchdog', 'watched-store', 'why'].map((name) => `test/acceptance/${name}`))
 
 /** All files, on etcd or on the DCS of `--dcs`. */
 export function runAllAcceptance(run: Run): Promise<Counts> {

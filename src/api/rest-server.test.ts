@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { Agent, request } from 'node:http'
 import { connect, createServer } from 'node:net'
 import { describe, test } from 'node:test'
@@ -262,40 +263,27 @@ describe('2.2 and 2.5 what clients send', () => {
 
   test(
     '21.14 a request that does not come to an end is cut off, and others are served meanwhile',
-    { timeout: 30_000 },
+    // With Node's own limits, 60 s for the head and 300 s for the body, it cannot pass.
+    { timeout: 55_000 },
     () =>
       withServer({}, async ({ port }) => {
-        const started = Date.now()
         const slow = ['', 'GET / HT', 'POST /restart HTTP/1.1\r\nContent-Length: 9\r\n\r\n{'].map((text) =>
           send(port, text),
         )
         assert.equal((await exchange(port, 'HEAD /')).status, 200)
         const answers = await Promise.all(slow)
-        assert.ok(Date.now() - started < 20_000)
         for (const answer of answers.slice(1)) assert.match(answer, /^HTTP\/1\.1 408/)
       }),
   )
 
   test('clients that come all at once are all accepted at once', { timeout: 120_000 }, () =>
     withServer({}, async ({ port }) => {
-      const ask = async (count: number): Promise<void> => {
-        const answers = await Promise.all(Array.from({ length: count }, () => exchange(port, 'GET /liveness')))
-        assert.ok(answers.every(({ status }) => status === 200))
-      }
-      const timeOf = async (work: () => Promise<void>): Promise<number> => {
-        const began = performance.now()
-        await work()
-        return performance.now() - began
-      }
-      // A connection that the kernel drops is tried again by the client after a second: each time, however fast the machine is.
-      const late: number[] = []
-      do {
-        const inTurn = await timeOf(async () => {
-          for (let i = 0; i < 25; i += 1) await ask(4)
-        })
-        late.push((await timeOf(() => ask(100))) - inTurn)
-      } while ((late.at(-1) ?? 0) >= 900 && late.length < 10)
-      assert.ok((late.at(-1) ?? 0) < 900, `${late.map(Math.round).join(', ')} ms`)
+      // While this process is blocked it accepts nothing: a connection that the backlog does not hold is never made.
+      const script = `let left = 100
+        for (let i = 0; i < 100; i += 1) require('net').connect(${port}, '127.0.0.1', () => --left || process.exit(0))`
+      assert.equal(spawnSync(process.execPath, ['-e', script], { timeout: 60_000 }).status, 0)
+      const answers = await Promise.all(Array.from({ length: 100 }, () => exchange(port, 'GET /liveness')))
+      assert.ok(answers.every(({ status }) => status === 200))
     }),
   )
 

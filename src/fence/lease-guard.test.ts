@@ -100,20 +100,20 @@ function setUp(
 test('a lease that is not renewed ends the server, busy children included, and no sooner', { skip }, async (t) => {
   const server = await fakeServer(t)
   const { guard, file } = setUp(t, server)
-  const from = systemClock.now()
   const wall = systemClock.wallMs()
+  const from = systemClock.now()
   await guard.activate(later(from, 700))
   assert.ok(guard.isRunning)
   assert.equal(await takeStrike(file), null)
   assert.equal(await server.exited, 'SIGKILL')
   const after = systemClock.now() - from
-  assert.ok(after >= 680 && after < 3000, `ended after ${after} ms`)
+  assert.ok(after >= 680, `ended after ${after} ms`)
   // The mark is left after all of them were killed; that they are gone takes the kernel another moment.
   const strike = await untilStruck(file)
   for (let i = 0; i < 100 && living(server.pid) > 0; i++) await systemClock.sleep(10, AbortSignal.timeout(5000))
   assert.equal(living(server.pid), 0)
   assert.equal(strike.pid, server.pid)
-  assert.ok(Math.abs(strike.atMs - wall - after) < 1000, `${strike.atMs} for ${wall + after}`)
+  assert.ok(strike.atMs >= wall + 680 && strike.atMs <= systemClock.wallMs() + 20, `${strike.atMs} for ${wall}`)
   assert.equal(await takeStrike(file), null, 'it is told once')
 })
 

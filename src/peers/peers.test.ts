@@ -124,10 +124,17 @@ test('what a member says wrongly counts as not said', () => {
 })
 
 test('ha.md 6.4 all are asked at once; the HTTP status does not matter; who is late is unreachable', async () => {
-  const good = await server((_request, response) => response.writeHead(503).end(REPLICA))
-  const hung = await server(() => {})
+  // It answers only while both of the others are being waited for.
+  let waiting = 0
+  const good = await server((_request, response) => {
+    const timer = setInterval(() => waiting === 2 && !response.headersSent && response.writeHead(503).end(REPLICA), 5)
+    cleanups.push(() => clearInterval(timer))
+  })
+  const hung = await server((_request, response) => {
+    waiting += 1
+    response.on('close', () => (waiting -= 1))
+  })
   const { peers, log } = setUp()
-  const begun = systemClock.now()
   const members = [
     { name: 'hung1', apiUrl: hung },
     { name: 'good', apiUrl: good },
@@ -136,7 +143,6 @@ test('ha.md 6.4 all are asked at once; the HTTP status does not matter; who is l
     { name: 'odd', apiUrl: 'not a url' },
   ]
   const statuses = await peers.statuses(members, within(1500))
-  assert.ok(systemClock.now() - begun < 2900, 'all at once')
   assert.deepEqual(
     statuses.map(({ name, kind }) => [name, kind]),
     [

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -192,7 +193,8 @@ test('1.11 a killed primary is told at once and starts in place on its timeline'
   const pid = Number.parseInt(await readFile(join(b.root, 'data', 'postmaster.pid'), 'utf8'), 10)
   const waitedMs = expiredLimitsMs(t)
   process.kill(pid, 'SIGKILL')
-  await until(() => told === 1, 'the end is told', 500)
+  await until(() => !existsSync(`/proc/${pid}`), 'it is gone')
+  assert.equal(told, 1)
   assert.equal(postgres.isAlive(), false)
   postgres.settle('crashed')
   assert.equal(await lifecycle.startAsPrimary({ timeoutMs: 60_000 }, never), 'running')

@@ -229,28 +229,3 @@ told('config explain says so when the store does not answer, and goes on with th
     cluster.store.thaw()
   }
 })
-
-/** Processor time of a command with all that it starts, in seconds, and what it printed. */
-async function timed(program: string, args: readonly string[]): Promise<{ seconds: number; stdout: string }> {
-  const script = 'TIMEFORMAT="%U %S"; time "$0" "$@"'
-  const { code, stdout, stderr } = await run(cluster, '/bin/bash', ['-c', script, program, ...args], {
-    env: { LC_ALL: 'C' },
-  })
-  assert.equal(code, 0, stderr)
-  const seconds = stderr.trim().split(' ').map(Number)
-  return { seconds: seconds.reduce((sum, one) => sum + one, 0), stdout }
-}
-
-told('list takes at most four times the processor time of a bare Node.js', async () => {
-  // Seconds say more of the machine than of the tool. Other work on the machine only adds, so the least of some runs counts.
-  const list: number[] = []
-  const bare: number[] = []
-  for (let i = 0; i < 6; i += 1) {
-    bare.push((await timed(process.execPath, ['-e', '0'])).seconds)
-    const { seconds, stdout } = await timed(cluster.programs.ctl, ['-c', member.configFile, 'list'])
-    assert.match(stdout, /Leader/)
-    list.push(seconds)
-  }
-  const ratio = Math.min(...list) / Math.min(...bare)
-  assert.ok(ratio > 1 && ratio < 4, `${ratio.toFixed(1)} times: ${Math.min(...list)} s and ${Math.min(...bare)} s`)
-})

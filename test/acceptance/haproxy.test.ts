@@ -88,23 +88,31 @@ async function writing(happens: () => Promise<unknown>): Promise<Interruption> {
   await until('rows are written', LIMIT_MS, () => done.length > 10)
   const direct = await Writer.start(cluster)
   await until('rows are written without HAProxy too', LIMIT_MS, () => direct.acknowledged.length > 10)
-  const since = performance.now()
+  const [since, begun] = [performance.now(), new Date()]
   await happens()
-  await until('rows are written again', LIMIT_MS, () => (done.at(-1) ?? 0) > since + 1000)
-  await sleep(3000)
-  over.abort()
-  await Promise.all([loop, direct.stop()])
+  try {
+    const next = await cluster.healthy(LIMIT_MS)
+    const isThere = async (): Promise<boolean> =>
+      (await next.sql('SELECT FROM seen WHERE port = inet_server_port() AND at > $1 LIMIT 1', [begun])).length > 0
+    await until(`${next.name} takes rows through HAProxy`, LIMIT_MS, isThere)
+  } finally {
+    over.abort()
+    await direct.stop()
+  }
+  await loop
   done.sort((a, b) => a - b)
   const gapMs = Math.max(...done.slice(1).map((at, i) => at - (done[i] ?? at)))
   return { gapMs, directMs: longestGap(direct.acknowledged, since).ms, errors }
 }
 
-test('clients behind HAProxy as in examples/haproxy.cfg are at the new primary soon after a switchover', {
+test('clients behind HAProxy as in examples/haproxy.cfg are at the new primary after a switchover', {
   skip,
   timeout: 3 * LIMIT_MS,
 }, async (t) => {
   const leader = await cluster.healthy(LIMIT_MS)
-  await leader.sql('CREATE TABLE seen (id serial PRIMARY KEY, at timestamptz DEFAULT now())')
+  await leader.sql(
+    'CREATE TABLE seen (id serial PRIMARY KEY, at timestamptz DEFAULT now(), port int DEFAULT inet_server_port())',
+  )
   for (let round = 0; round < Number(process.env['MATRIARCH_TEST_ROUNDS'] ?? 1); round += 1) {
     const from = await cluster.healthy(LIMIT_MS)
     const { gapMs, directMs, errors } = await writing(() => ctl(cluster, ['switchover', 'proxied', '--force']))
@@ -112,6 +120,15 @@ test('clients behind HAProxy as in examples/haproxy.cfg are at the new primary s
       `from ${from.name}: no row for ${Math.round(gapMs)} ms (${Math.round(directMs)} without HAProxy), ${errors} connections failed`,
     )
     assert.notEqual(await cluster.healthy(LIMIT_MS), from)
-    if (!process.env['MATRIARCH_TEST_HAPROXY_CFG']) assert.ok(gapMs < directMs + ADDED_MS, `no row for ${gapMs} ms`)
   }
+})
+
+test('the checks of examples/haproxy.cfg drop the old primary and find the new one within 1.5 s', () => {
+  const line =
+    /^listen primary$.*?^ +default-server (.*?)$/ms.exec(readFileSync('examples/haproxy.cfg', 'utf8'))?.[1] ?? ''
+  const setting = (name: string, unit = ''): number => Number(new RegExp(`\\b${name} (\\d+)${unit}\\b`).exec(line)?.[1])
+  const fastMs = setting('fastinter', 'ms')
+  const downMs = setting('inter', 'ms') + (setting('fall') - 1) * fastMs
+  const upMs = setting('downinter', 'ms') + (setting('rise') - 1) * fastMs
+  assert.ok(downMs + upMs < ADDED_MS, line)
 })

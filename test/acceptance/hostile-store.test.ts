@@ -2,19 +2,18 @@ import assert from 'node:assert/strict'
 import { after, before, beforeEach } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import type { Etcd } from '../harness/etcd.ts'
-import { longestGap, reigns } from '../harness/ledger.ts'
+import { reigns } from '../harness/ledger.ts'
 import type { Member } from '../harness/member.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
 import { assertLeads, assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { story, withLogs } from '../support/story.ts'
+import { writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
 /** Every member has run a cycle or two on each value. */
 const EACH_MS = 1300
-/** A busy machine makes single writes slow; less than any failover takes. */
-const UNNOTICED_MS = 8000
 
 /** What no program of ours would write, into whichever key. */
 const ANYWHERE: readonly (string | Uint8Array)[] = [
@@ -113,13 +112,12 @@ beforeEach(async () => {
 after(() => cluster?.destroy())
 
 /** The primary and its clients have not noticed anything. */
-async function assertUnharmed(since: number): Promise<void> {
+async function assertUnharmed(): Promise<void> {
   await sleep(700)
-  await writer.stop()
+  await writesGoOn(writer, LIMIT_MS).finally(() => writer.stop())
   assert.deepEqual(reigns(writer.acknowledged, 0), [primary().name])
   assertNothingLost(await writer.account())
-  const gap = longestGap(writer.acknowledged, since)
-  assert.ok(gap.ms < UNNOTICED_MS, `writes stopped for ${Math.round(gap.ms)} ms`)
+  assert.deepEqual(writer.interruptions, [])
   await assertLeads(cluster, primary())
   assertNoBug(cluster)
 }
@@ -128,17 +126,17 @@ for (const [key, cunning] of Object.entries(CUNNING)) {
   told(
     `1.3 hostile values in the key ${key}: the primary and its clients do not notice, the cluster is whole after it`,
     async () => {
-      const since = performance.now()
       const before = { postmaster: primary().postmasterPid(), value: await cluster.store.get(cluster.key(key)) }
       const texts = cunning.map((value) => (typeof value === 'string' ? value : JSON.stringify(value)))
       for (const value of [...ANYWHERE, ...texts]) {
         await etcd.put(cluster.key(key), value)
         await sleep(EACH_MS)
+        await writesGoOn(writer, LIMIT_MS)
       }
       if (key === 'config') await etcd.put(cluster.key(key), before.value ?? '{}')
       if (key === 'members/ghost') await etcd.delete(cluster.key(key))
       assert.equal(primary().postmasterPid(), before.postmaster)
-      await assertUnharmed(since)
+      await assertUnharmed()
       await HEALED[key]?.(before.value)
     },
   )

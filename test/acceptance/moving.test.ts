@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
-import { longestGap, reigns } from '../harness/ledger.ts'
+import { reigns } from '../harness/ledger.ts'
 import type { Member } from '../harness/member.ts'
 import { type Program, startProgram } from '../harness/processes.ts'
 import { serverUser } from '../harness/server-user.ts'
@@ -12,6 +12,7 @@ import { sleep, until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
 import { assertLeads, assertNoBug, assertNothingLost, timeline } from '../support/looks.ts'
 import { story, withLogs } from '../support/story.ts'
+import { writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
@@ -90,13 +91,13 @@ async function moved(change: (primary: Member) => Promise<void>): Promise<void> 
   const before = { servers: postmasters(), timeline: await timeline(primary) }
   const writer = await Writer.start(cluster)
   try {
-    await sleep(500)
-    const since = performance.now()
+    await writesGoOn(writer, LIMIT_MS)
     await command('pause', '--wait', cluster.scope)
     const { stdout: dynamic } = await command('show-config')
     for (const member of others(primary)) assert.equal((await member.stop(LIMIT_MS))?.code, 0)
     // Who does this by hand takes his time: without its store and in pause a primary goes on.
     await sleep((TIMING.ttl + 3) * 1000)
+    await writesGoOn(writer, LIMIT_MS)
     assert.equal((await primary.stop(LIMIT_MS))?.code, 0)
     await change(primary)
     // The primary writes it in the cycle after the one that took the lock.
@@ -106,9 +107,9 @@ async function moved(change: (primary: Member) => Promise<void>): Promise<void> 
     assert.equal(await cluster.healthy(LIMIT_MS), primary)
     await assertLeads(cluster, primary)
     await sleep((TIMING.loopWait + 2) * 1000)
+    await writesGoOn(writer, LIMIT_MS)
     await writer.stop()
-    const gap = longestGap(writer.acknowledged, since)
-    assert.ok(gap.ms < 2000, `writes stopped for ${Math.round(gap.ms)} ms`)
+    assert.deepEqual(writer.interruptions, [])
     assert.deepEqual(reigns(writer.acknowledged, 0), [primary.name])
     assert.deepEqual({ servers: postmasters(), timeline: await timeline(primary) }, before)
     const [row] = await primary.sql('SHOW work_mem')

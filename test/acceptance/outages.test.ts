@@ -3,10 +3,11 @@ import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
 import { sleep, until } from '../harness/wait.ts'
+import { Writer } from '../harness/writer.ts'
 import { assertLeads, assertNoBug, assertNothingLost, timeline } from '../support/looks.ts'
 import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
-import { backElsewhere, whileWriting } from '../support/writing.ts'
+import { backElsewhere, whileWriting, writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const HEAL_MS = 60_000
@@ -66,12 +67,15 @@ told(
     const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
     const failsafe = JSON.parse((await cluster.store.get(cluster.key('failsafe'))) ?? '{}') as Record<string, string>
     assert.deepEqual(Object.keys(failsafe).sort(), ['n1', 'n2', 'n3'])
-    const { writer, gap } = await whileWriting(
+    const { writer } = await whileWriting(
       cluster,
       async () => cluster.store.stop(),
-      async () => sleep((TIMING.ttl + 8) * 1000),
+      async (writing) => {
+        await sleep((TIMING.ttl + 8) * 1000)
+        await writesGoOn(writing, STEP_MS)
+      },
     )
-    assert.ok(gap.ms < 1000, `writes stopped for ${Math.round(gap.ms)} ms`)
+    assert.deepEqual(writer.interruptions, [])
     assert.equal(leader.postmasterPid(), before.postmaster)
     assert.equal((await leader.rest('GET', '/primary'))?.status, 200)
     const report = (await leader.report()) as { failsafe_mode_is_active?: boolean } | null
@@ -115,13 +119,16 @@ told(
 told('14.1 without failsafe a primary ends before the store could give its lock away', async () => {
   await configure({ failsafe_mode: false })
   const leader = await cluster.healthy(HEAL_MS)
+  const writer = await Writer.start(cluster)
+  await writesGoOn(writer, STEP_MS)
   cluster.store.freeze()
-  const stoppedAt = performance.now()
-  await until('the primary is read-only', (TIMING.ttl + 2) * 1000, async () => {
+  const leaseEnd = performance.now() + TIMING.ttl * 1000
+  await until('the primary is read-only', HEAL_MS, async () => {
     const rows = await leader.sql('SELECT pg_is_in_recovery() AS standby').catch(() => [])
     return rows[0]?.['standby'] === true
   })
-  assert.ok(performance.now() - stoppedAt < TIMING.ttl * 1000)
+  await writer.stop()
+  assert.equal(writer.firstWrite(null, leaseEnd), null)
   cluster.store.thaw()
   await assertLeads(cluster, await cluster.healthy(HEAL_MS))
 })
@@ -195,10 +202,11 @@ told('11 a primary whose agent ended in pause stays the only one when the cluste
   await assertLeads(cluster, leader)
 })
 
-told('12 a switchover planned for a moment happens at that moment', async () => {
+told('12 a switchover planned for a moment happens, and no sooner', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const other = cluster.members.find((member) => member !== leader)
   assert.ok(other)
+  const moment = performance.now() + 6000
   const at = Date.now() + 6000
   const { writer, result } = await whileWriting(
     cluster,
@@ -210,9 +218,8 @@ told('12 a switchover planned for a moment happens at that moment', async () => 
       }),
     backElsewhere(leader.name, STEP_MS),
   )
-  const late = Date.now() - at
   assert.deepEqual([result?.status, result?.text], [202, 'Switchover scheduled'])
-  assert.ok(late > 0 && late < 4000, `${late} ms after the moment`)
+  assert.ok(writer.acknowledged.every((row) => row.node === leader.name || row.at > moment))
   assert.equal(await cluster.healthy(HEAL_MS), other)
   assertNothingLost(await writer.account())
 })

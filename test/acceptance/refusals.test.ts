@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { after, afterEach, before, beforeEach } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
-import { longestGap, reigns } from '../harness/ledger.ts'
+import { reigns } from '../harness/ledger.ts'
 import type { Member } from '../harness/member.ts'
 import { freePorts } from '../harness/ports.ts'
 import type { Exit } from '../harness/processes.ts'
@@ -15,15 +15,13 @@ import { Writer } from '../harness/writer.ts'
 import { assertLeads, assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
+import { writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-/** A busy machine makes single writes slow; less than any failover takes. */
-const UNNOTICED_MS = 8000
 
 let cluster: Cluster
 let writer: Writer
-let begunAt = 0
 const told = (title: string, tell: (cluster: Cluster) => Promise<void>): void => story(title, () => cluster, tell)
 const primary = (): Member => cluster.member('n1')
 
@@ -45,16 +43,15 @@ before(async () => {
 
 beforeEach(async () => {
   writer = await Writer.start(cluster)
-  begunAt = performance.now()
+  await writesGoOn(writer, LIMIT_MS)
 })
 
 /** Whatever goes wrong with another member, the primary and its clients must not notice. */
 afterEach(async () => {
   await sleep(700)
-  await writer.stop()
+  await writesGoOn(writer, LIMIT_MS).finally(() => writer.stop())
   assertNothingLost(await writer.account())
-  const gap = longestGap(writer.acknowledged, begunAt)
-  assert.ok(gap.ms < UNNOTICED_MS, `writes stopped for ${Math.round(gap.ms)} ms`)
+  assert.deepEqual(writer.interruptions, [])
   assert.deepEqual(reigns(writer.acknowledged, 0), [primary().name])
   await assertLeads(cluster, primary())
 })

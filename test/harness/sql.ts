@@ -14,6 +14,9 @@ export interface ServerAddress {
 
 export type Row = Readonly<Record<string, unknown>>
 
+/** The client's own limit ran out: the server has refused nothing. */
+export class GivenUp extends Error {}
+
 /** One connection to one server. A query that misses its limit ends the connection. */
 export class Session {
   readonly #client: pg.Client
@@ -55,10 +58,16 @@ export class Session {
 
   /** @throws the server's error (with its `code`), or that it did not answer within `limitMs` */
   async query(sql: string, values: readonly unknown[] = [], limitMs = 10_000): Promise<readonly Row[]> {
-    const timer = setTimeout(() => this.destroy(), limitMs)
+    let isLate = false
+    const timer = setTimeout(() => {
+      isLate = true
+      this.destroy()
+    }, limitMs)
     try {
       const result: { rows?: Row[] } = await this.#client.query(sql, values.length > 0 ? [...values] : undefined)
       return result.rows ?? []
+    } catch (error) {
+      throw isLate ? new GivenUp('connection given up') : error
     } finally {
       clearTimeout(timer)
     }

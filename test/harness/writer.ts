@@ -1,7 +1,7 @@
 import type { Cluster } from './cluster.ts'
 import { type Account, type Acknowledged, accountFor } from './ledger.ts'
 import type { Member } from './member.ts'
-import { Session } from './sql.ts'
+import { GivenUp, Session } from './sql.ts'
 import { sleep } from './wait.ts'
 
 /** What a writer needs of a cluster. */
@@ -19,6 +19,8 @@ const STATEMENT_LIMIT_MS = 2000
  */
 export class Writer {
   readonly acknowledged: Acknowledged[] = []
+  /** Writes that a member refused, or whose session it ended, right after one that it took. A slow answer is none. */
+  readonly interruptions: string[] = []
   readonly #cluster: WrittenCluster
   readonly #everyMs: number
   readonly #clients = new Map<Member, Promise<void>>()
@@ -69,12 +71,16 @@ export class Writer {
 
   async #writeTo(member: Member): Promise<void> {
     let session: Session | null = null
+    let wasTaken = false
     while (!this.#stop.signal.aborted && !this.#cluster.ended.aborted) {
       const begun = performance.now()
       try {
         session ??= await Session.open({ ...member.server, settings: QUIET }, STATEMENT_LIMIT_MS)
         await this.#write(session, member.name)
+        wasTaken = true
       } catch (error) {
+        if (wasTaken && !(error instanceof GivenUp)) this.interruptions.push(`${member.name}: ${String(error)}`)
+        wasTaken = false
         if (!isReadOnly(error)) {
           session?.destroy()
           session = null

@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { runInNewContext } from 'node:vm'
 import { parseBody } from '../../src/api/body.ts'
 import { printYaml } from '../../src/config/yaml-print.ts'
 import { messageOf } from '../../src/ctl/errors.ts'
 import { parseArray } from '../../src/ctl/sql/array-text.ts'
 import { clientUrls } from '../../src/dcs/etcd/bootstrap.ts'
 
-const LENGTH = 2 ** 18
+const LENGTH = 2 ** 22
+const LIMIT_MS = 60_000
 const many = (piece: string): string => piece.repeat(LENGTH / piece.length)
 
-/** Each would take minutes if the time grew with the square of the length. */
+/** Each would take hours if the time grew with the square of the length. */
 const CASES: Readonly<Record<string, () => unknown>> = {
   'a body that is one long text': () =>
     parseBody({ kind: 'bytes', bytes: Buffer.from(`{"a": "${many('\\"')}`) }, 'required'),
@@ -21,8 +23,6 @@ const CASES: Readonly<Record<string, () => unknown>> = {
 
 for (const [title, work] of Object.entries(CASES))
   test(`${title} costs time in line with its length`, () => {
-    const { user } = process.cpuUsage()
-    work()
-    const usedMs = (process.cpuUsage().user - user) / 1000
-    assert.ok(usedMs < 1000, `${usedMs} ms`)
+    // Only a script's timeout can interrupt a regular expression.
+    assert.doesNotThrow(() => runInNewContext('work()', { work }, { timeout: LIMIT_MS }))
   })

@@ -36,6 +36,12 @@ export async function whileWriting<T>(
   }
 }
 
+/** A write that is sent from now on is acknowledged: commits do not wait for something that lasts. */
+export async function writesGoOn(writer: Writer, limitMs: number): Promise<void> {
+  const since = performance.now()
+  await until('writes go on', limitMs, () => writer.firstWrite(null, since))
+}
+
 /** Somebody else takes writes. */
 export function backElsewhere(than: string, limitMs: number) {
   return (writer: Writer, since: number): Promise<unknown> =>

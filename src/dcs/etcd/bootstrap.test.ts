@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { SrvRecord } from 'node:dns'
 import { test } from 'node:test'
+import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { budget, LogBook, systemClock } from '../../../test/support/real.ts'
 import { later } from '../../cluster/time.ts'
 import { NameCache } from '../../http/lookup.ts'
@@ -100,14 +101,15 @@ test('3.1 without an SRV record the configured hosts are used, with a warning', 
   assert.ok(d.log.has('warning: Can not resolve SRV for example.org'))
 })
 
-test('6.6 a name server that does not answer costs no more than the budget', async () => {
+test('6.6 a name server that does not answer costs no more than the budget', async (t) => {
+  const waitedMs = expiredLimitsMs(t)
   const d = { ...deps({}), resolveSrv: () => new Promise<never>(() => {}) }
   const begun = systemClock.now()
   const source = { ...NOWHERE, srv: 'example.org', urls: ['http://a:2379'] }
   const deadline = later(begun, 100)
   const { signal } = systemClock.deadline(deadline)
   assert.deepEqual(await bootstrapEndpoints(source, d, { deadline, signal }), ['http://a:2379'])
-  assert.ok(systemClock.now() - begun < 1000)
+  assert.ok(waitedMs() < 1000, `${waitedMs()} ms`)
 })
 
 test('only URLs are taken from a member list', () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
+import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { type MadeStore, startedStore } from '../../../test/support/etcd-store.ts'
 import { FakeEtcd } from '../../../test/support/fake-etcd.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
@@ -105,15 +106,15 @@ test('3.2 a watch that begins in the compacted past is begun anew with a list', 
   assert.equal((await view(a)).leader?.name, 'd')
 })
 
-test('while there is no watch a load waits for it, and says unknown when the budget is over', async () => {
+test('while there is no watch a load waits for it, and says unknown when the budget is over', async (t) => {
   const { etcd, a } = await setUp()
   etcd.fault = (call) => (call.path.endsWith('/watch') ? { kind: 'hang' } : null)
   etcd.endWatches()
   await pause(20)
-  const begun = systemClock.now()
+  const waitedMs = expiredLimitsMs(t)
   const outcome = await a.store.load(budget(200))
   assert.equal(outcome.kind, 'unknown')
-  assert.ok(systemClock.now() - begun < 1000)
+  assert.ok(waitedMs() < 1000, `${waitedMs()} ms`)
   const later = a.store.load(budget(5000))
   etcd.fault = () => null
   assert.equal((await later).kind, 'done')

@@ -61,26 +61,26 @@ function value<T>(outcome: StoreOutcome<T>): T {
   return outcome.kind === 'done' ? outcome.value : assert.fail(`${outcome.kind}: ${outcome.reason}`)
 }
 
-/** The next so many writes of the leader object meet this. */
-function onWrites(count: number, fault: Fault): void {
-  let left = count
+/** The next so many writes of the leader object meet this. @returns when each of them arrived */
+function onWrites(count: number, fault: Fault): readonly number[] {
+  const arrivals: number[] = []
   server.fault = ({ method, path }) => {
     const isWrite = path === LEADER ? method === 'PATCH' : method === 'POST' && path === `${DEFAULT}/configmaps`
-    if (!isWrite || left === 0) return undefined
-    left -= 1
+    if (!isWrite || arrivals.length === count) return undefined
+    arrivals.push(systemClock.now())
     return fault
   }
+  return arrivals
 }
 
 test('a lock whose first answer was lost is ours, counted from before the first attempt', async () => {
   const a = await open('a')
   for (const work of ['created', 'renewed'] as const) {
     const view = value(await a.load(budget(2000)))
-    onWrites(1, 'lost')
-    const at = systemClock.now()
+    const arrivals = onWrites(1, 'lost')
     const outcome = work === 'created' ? await a.acquire(budget(4000)) : await a.renew(view, budget(4000))
     const { sentAt, lastsMs } = value(outcome)
-    assert.ok(sentAt - at < 50 && lastsMs === TIMING.ttlMs, work)
+    assert.ok(sentAt <= (arrivals[0] ?? 0) && lastsMs === TIMING.ttlMs, work)
     assert.equal(server.annotations(LEADER)?.['leader'], 'a')
   }
 })

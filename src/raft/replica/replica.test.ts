@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
 import { type Body, type Entry, NOTHING_RESTORED, nodeId } from '../core/types.ts'
+import type { Command } from '../kv/command.ts'
 import { KeyValues } from '../kv/key-values.ts'
+import { TIMING } from '../node/options.ts'
 import { Replica } from './replica.ts'
 
 const [A, B] = [nodeId('a#1'), nodeId('b#1')]
@@ -25,4 +27,48 @@ test('a snapshot of the leader that arrives while earlier entries are being writ
   if (second) replica.finish(second)
   assert.equal(replica.kvs.index, 10)
   assert.equal(replica.raft.status.applied, 10)
+})
+
+test('dcs 3.8 a lease that is lost together with the Raft leader ends on time: the successor does not restart it', () => {
+  const TTL_MS = 10_000
+  const voters = [A, B, nodeId('c#1')]
+  const snapshot = { index: 1, term: 0, membership: { voters, learners: [] }, data: '' }
+  let now = 0
+  let running = voters.map((id, i) => {
+    const raft = { ...TIMING, id, appendBytesMax: 1e6, random: () => i / voters.length }
+    const options = { raft, now: () => now as Instant, firstRead: 1, snapshotEvery: 1000, keepEntries: 1000 }
+    return { id, replica: new Replica(options, { ...NOTHING_RESTORED, snapshot }) }
+  })
+  const runUntil = (at: number): void => {
+    while (now < at) {
+      now += TIMING.tickMs
+      for (const { replica } of running) replica.tick()
+      for (let hop = 0; hop < 10; hop += 1)
+        for (const { replica } of running) {
+          const ready = replica.ready()
+          if (!ready) continue
+          for (const message of [...ready.messages, ...ready.answers])
+            running.find(({ id }) => id === message.to)?.replica.step(message)
+          replica.finish(ready)
+        }
+    }
+  }
+  const leases = (): readonly number[] => running.map(({ replica }) => replica.kvs.leases.size)
+  runUntil(5000)
+  const leader = running.find(({ replica }) => replica.raft.isLeader)
+  assert.ok(leader)
+  let session = 0
+  leader.replica.submit({ kind: 'open' }, (outcome) => {
+    if ('result' in outcome && outcome.result.kind === 'opened') session = outcome.result.session
+  })
+  runUntil(6000)
+  const branches = [{ conditions: [], changes: [{ kind: 'lease', lease: 'a', ttlMs: TTL_MS } as const] }]
+  const grant: Command = { kind: 'transaction', session, request: 1, answeredBelow: 1, transaction: { branches } }
+  leader.replica.submit(grant, () => {})
+  runUntil(9000)
+  running = running.filter((one) => one !== leader)
+  runUntil(6000 + TTL_MS)
+  assert.deepEqual(leases(), [1, 1])
+  runUntil(6000 + TTL_MS + 1000)
+  assert.deepEqual(leases(), [0, 0])
 })
