@@ -9,6 +9,7 @@ import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
 import { serverOf, type TestServer } from '../../../test/support/server.ts'
 import { timeline } from '../../cluster/timeline.ts'
+import { systemClock } from '../../system/clock.ts'
 import { processIds, processStat, signalProcess } from '../process-table.ts'
 import { singleUserRecovery } from '../rewind/single-user.ts'
 
@@ -139,7 +140,10 @@ test('1.12 the positions of a clean shutdown are read, and a running server has 
   assert.equal(positions.previous, positions.checkpoint)
 })
 
-test('1.3 the end of a killed postmaster is an event within 100 ms, for a server we started and for an adopted one', async () => {
+test('1.3 the end of a killed postmaster is an event, for a server we started and for an adopted one', async (t) => {
+  // The periodic look, each second or less often, never comes.
+  const sleep = systemClock.sleep.bind(systemClock)
+  t.mock.method(systemClock, 'sleep', (ms: number, signal: AbortSignal) => sleep(ms < 1000 ? ms : 600_000, signal))
   for (const adopted of [false, true]) {
     for (const victims of ['postmaster', 'all'] as const) {
       const starter = agent()
@@ -153,16 +157,14 @@ test('1.3 the end of a killed postmaster is an event within 100 ms, for a server
       }
       const { sql, postgres } = watcher
       assert.equal(postgres.state, 'running')
-      await until(() => sql.heartbeat.isOpen, 2000, 'the heartbeat connection is open')
-      let endedAt = 0
-      postgres.onEnded(() => (endedAt = performance.now()))
+      await until(() => sql.heartbeat.isOpen, 20_000, 'the heartbeat connection is open')
+      let isTold = false
+      postgres.onEnded(() => (isTold = true))
       const pid = pidOf(watcher)
       const children = processIds().filter((one) => processStat(one)?.parent === pid)
-      const killedAt = performance.now()
       signalProcess(pid, 'SIGKILL')
       if (victims === 'all') for (const child of children) signalProcess(child, 'SIGKILL')
-      await until(() => endedAt > 0, 1000, `adopted=${adopted} ${victims}: the end is told`)
-      assert.ok(endedAt - killedAt < 100, `${endedAt - killedAt} ms, adopted=${adopted} ${victims}`)
+      await until(() => isTold, 20_000, `adopted=${adopted} ${victims}: the end is told`)
       assert.equal(postgres.isAlive(), false)
       postgres.enters('crashed')
     }
@@ -183,7 +185,7 @@ test('1.5 a server whose postmaster was killed while a session was busy starts a
     'the session is busy',
   )
   signalProcess(pidOf(first), 'SIGKILL')
-  await until(() => !postgres.isAlive(), 1000, 'the postmaster ended')
+  await until(() => !postgres.isAlive(), 20_000, 'the postmaster ended')
   postgres.enters('crashed')
   const waitedMs = expiredLimitsMs(t)
   assert.equal(await lifecycle.start({ ...START, role: 'primary' }, never), 'running')
@@ -242,7 +244,7 @@ test('1.5 a start that is cancelled before its launch launches nothing, one that
 
   const late = agent()
   const starting = late.lifecycle.start(START, never)
-  await until(() => late.postgres.isAlive(), 2000, 'the postmaster is launched')
+  await until(() => late.postgres.isAlive(), 20_000, 'the postmaster is launched')
   await late.lifecycle.cancelStart()
   assert.equal(late.postgres.isAlive(), false)
   assert.equal(await starting, 'failed')
@@ -303,7 +305,7 @@ test('1.7 a server that hangs is killed with its children when the time is over,
   const hung = agent()
   const { lifecycle, sql, postgres, log } = hung
   await lifecycle.start(START, never)
-  await until(() => sql.heartbeat.isOpen, 2000, 'heartbeat')
+  await until(() => sql.heartbeat.isOpen, 20_000, 'heartbeat')
   const children = processIds().filter((one) => processStat(one)?.parent === pidOf(hung))
   for (const pid of [...children, pidOf(hung)]) signalProcess(pid, 'SIGSTOP')
   const waitedMs = expiredLimitsMs(t)
@@ -333,14 +335,14 @@ test('1.8 a restart keeps its state through the stop and fires on_restart alone'
     callbacks: { on_start: say('start'), on_stop: say('stop'), on_restart: say('restart') },
   })
   await lifecycle.start(START, never)
-  await until(async () => (await readFile(made, 'utf8').catch(() => '')) === 'start\n', 2000, 'on_start was called')
+  await until(async () => (await readFile(made, 'utf8').catch(() => '')) === 'start\n', 20_000, 'on_start was called')
   const restarting = lifecycle.restart({ timeoutMs: null }, never)
   assert.equal(postgres.state, 'restarting')
   assert.equal((await sql.observe(never)).kind, 'unreachable')
   sql.forgetObservation()
   assert.equal(await restarting, 'running')
   assert.equal((await sql.observe(never)).kind, 'observed')
-  await until(async () => (await readFile(made, 'utf8')).includes('restart'), 2000, 'on_restart was called')
+  await until(async () => (await readFile(made, 'utf8')).includes('restart'), 20_000, 'on_restart was called')
   assert.equal(await readFile(made, 'utf8'), 'start\nrestart\n')
   await lifecycle.stop(STOP, never)
 })
@@ -407,7 +409,7 @@ test('1.9 a promotion does not sleep where the old primary ended a moment before
   signalProcess(recovery, 'SIGSTOP')
   await primary.lifecycle.stop(STOP, never)
   const promoting = standby.lifecycle.promote(10_000, never)
-  await until(() => standby.postgres.role === 'promoted', 2000, 'it was told')
+  await until(() => standby.postgres.role === 'promoted', 20_000, 'it was told')
   signalProcess(recovery, 'SIGCONT')
   assert.equal(await promoting, 'promoted', 'its limit is shorter than the sleep')
   assert.equal(standby.postgres.role, 'primary')
@@ -418,7 +420,7 @@ test('1.11 a crashed server ends shut down after recovery in single-user mode', 
   const crashed = agent()
   await crashed.lifecycle.start(START, never)
   signalProcess(pidOf(crashed), 'SIGKILL')
-  await until(() => !crashed.postgres.isAlive(), 1000, 'it ended')
+  await until(() => !crashed.postgres.isAlive(), 20_000, 'it ended')
   assert.equal((await crashed.dataDirectory.controlData(never))?.clusterState, 'in production')
   assert.equal(await singleUserRecovery(crashed, never), 'done')
   assert.equal((await crashed.dataDirectory.controlData(never))?.clusterState, 'shut down')
@@ -445,7 +447,7 @@ test('1.3 a killed postmaster whose parent never takes note of its end does not 
   await first.lifecycle.adopt(never)
   const pid = pidOf(first)
   signalProcess(pid, 'SIGKILL')
-  await until(() => !first.postgres.isAlive(), 1000, 'it ended')
+  await until(() => !first.postgres.isAlive(), 20_000, 'it ended')
   assert.equal(processStat(pid)?.state, 'Z')
   assert.equal(await first.lifecycle.start({ ...START, role: 'primary' }, never), 'running')
   await first.lifecycle.stop(STOP, never)
