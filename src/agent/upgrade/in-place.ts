@@ -255,7 +255,7 @@ export class InPlaceUpgrade {
       await new UpgradeFolder(this.#dataDir).takeData()
       this.#meter.report('pg_upgrade')
       const problem = await this.#whileConverting(c.signal, (signal) =>
-        convertInPlace(prepared, signal, this.#meter.report),
+        convertInPlace(prepared, signal, { clock: c.clock, onProgress: this.#meter.report }),
       )
       if (problem !== null) throw new Error(problem)
       return () =>

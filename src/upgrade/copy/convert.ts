@@ -5,10 +5,15 @@ import { inOneLine, textForm } from '../../cluster/values.ts'
 import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
 import { whileMeasuring } from '../../pg-tools/measuring.ts'
-import { runTool } from '../../pg-tools/tool.ts'
-import { systemClock } from '../../system/clock.ts'
+import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
+import type { Clock } from '../../ports/clock.ts'
 import type { Installation } from '../check/target.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
+
+export interface Watch {
+  readonly clock: Clock
+  readonly onProgress: ReportProgress
+}
 
 export interface Conversion {
   /** The copy under the old version: it runs, and takes connections. Its files are used up. */
@@ -16,7 +21,7 @@ export interface Conversion {
   readonly target: Installation
   /** Where the new version gets its data. */
   readonly dataDir: string
-  readonly onProgress?: ReportProgress | undefined
+  readonly watch?: Watch | undefined
 }
 
 /** `superuser`: who made the old cluster, and so the new one. */
@@ -40,7 +45,7 @@ export const LIKENESS = `SELECT json_build_object(
 
 /** Turns the copy of a server into one of the new major version, by links to the same files. */
 export async function convert(
-  { old, target, dataDir, onProgress }: Conversion,
+  { old, target, dataDir, watch }: Conversion,
   user: string,
   signal: AbortSignal,
 ): Promise<Converted> {
@@ -52,7 +57,7 @@ export async function convert(
   const { socketDir } = old
   const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
   const problem =
-    (await initdbLike(likeness, target, dataDir, signal)) ?? (await runPgUpgrade({ ...run, onProgress }, signal))
+    (await initdbLike(likeness, target, dataDir, signal)) ?? (await runPgUpgrade({ ...run, watch }, signal))
   return problem === null ? { kind: 'converted', superuser } : failed(problem)
 }
 
@@ -79,26 +84,26 @@ export interface PgUpgradeRun {
   readonly workDir: string
   readonly options: readonly string[]
   readonly env?: Readonly<Record<string, string>>
-  readonly onProgress?: ReportProgress | undefined
+  readonly watch?: Watch | undefined
 }
 
 /** @returns why it failed; `null`: it is done */
 export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Promise<string | null> {
-  const { old, new: next, superuser, socketDir, workDir, options } = run
+  const { old, new: next, superuser, socketDir, workDir, options, watch } = run
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
   const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
   const words = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
-  const progress = run.onProgress && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, run.onProgress)
+  const progress = watch && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, watch.onProgress)
   const onOutputLine = (line: string): boolean => {
     progress?.onLine(line)
     return false
   }
   const env = { ...run.env, LC_ALL: 'C' }
-  const upgraded = await whileMeasuring(
-    systemClock,
-    async (ended) => progress?.measure(ended),
-    () => runTool(words, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine }),
-  )
+  const work = (): Promise<ToolOutcome> =>
+    runTool(words, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
+  const upgraded = await (watch && progress
+    ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)
+    : work())
   if (upgraded.kind === 'done') return null
   return `pg_upgrade: ${(await firstError([join(next.dataDir, 'pg_upgrade_output.d'), socketDir])) ?? upgraded.reason}`
 }

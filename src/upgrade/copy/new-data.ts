@@ -93,7 +93,11 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       [
         'pg_upgrade',
         async () => {
-          const converted = await convert({ old: copy, target, dataDir, onProgress }, user, signal)
+          const converted = await convert(
+            { old: copy, target, dataDir, watch: onProgress && { clock, onProgress } },
+            user,
+            signal,
+          )
           if (converted.kind === 'failed') return converted.reason
           superuser = converted.superuser
           return null

@@ -3,12 +3,11 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
-import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import type { Installation } from '../check/target.ts'
-import { initdbLike, LIKENESS, type PgUpgradeRun, runPgUpgrade } from '../copy/convert.ts'
+import { initdbLike, LIKENESS, type PgUpgradeRun, runPgUpgrade, type Watch } from '../copy/convert.ts'
 import type { Server } from '../server.ts'
 
 /** Where the data of a leader are converted. */
@@ -85,17 +84,13 @@ export async function checkRunning(
  * Links the files of the stopped server into the new cluster. The old data stay usable until the new server has run.
  * @returns why it failed; `null`: it is done, and on disk
  */
-export function convertInPlace(
-  prepared: Prepared,
-  signal: AbortSignal,
-  onProgress?: ReportProgress,
-): Promise<string | null> {
-  return pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], onProgress }, signal)
+export function convertInPlace(prepared: Prepared, signal: AbortSignal, watch?: Watch): Promise<string | null> {
+  return pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], watch }, signal)
 }
 
 function pgUpgrade(
   { place, old, target, superuser }: Prepared,
-  more: Pick<PgUpgradeRun, 'options' | 'env' | 'onProgress'>,
+  more: Pick<PgUpgradeRun, 'options' | 'env' | 'watch'>,
   signal: AbortSignal,
 ): Promise<string | null> {
   const files = { config_file: 'postgresql.conf', hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }
