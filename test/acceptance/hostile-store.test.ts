@@ -114,7 +114,8 @@ after(() => cluster?.destroy())
 /** The primary and its clients have not noticed anything. */
 async function assertUnharmed(): Promise<void> {
   await sleep(700)
-  await writesGoOn(writer, LIMIT_MS).finally(() => writer.stop())
+  await writesGoOn(writer, LIMIT_MS)
+  await writer.stop()
   assert.deepEqual(reigns(writer.acknowledged, 0), [primary().name])
   assertNothingLost(await writer.account())
   assert.deepEqual(writer.interruptions, [])

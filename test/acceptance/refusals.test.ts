@@ -49,7 +49,8 @@ beforeEach(async () => {
 /** Whatever goes wrong with another member, the primary and its clients must not notice. */
 afterEach(async () => {
   await sleep(700)
-  await writesGoOn(writer, LIMIT_MS).finally(() => writer.stop())
+  await writesGoOn(writer, LIMIT_MS)
+  await writer.stop()
   assertNothingLost(await writer.account())
   assert.deepEqual(writer.interruptions, [])
   assert.deepEqual(reigns(writer.acknowledged, 0), [primary().name])

@@ -4,7 +4,6 @@ import type { Instant } from '../../cluster/time.ts'
 import { type Body, type Entry, NOTHING_RESTORED, nodeId } from '../core/types.ts'
 import type { Command } from '../kv/command.ts'
 import { KeyValues } from '../kv/key-values.ts'
-import { TIMING } from '../node/options.ts'
 import { Replica } from './replica.ts'
 
 const [A, B] = [nodeId('a#1'), nodeId('b#1')]
@@ -31,6 +30,7 @@ test('a snapshot of the leader that arrives while earlier entries are being writ
 
 test('dcs 3.8 a lease that is lost together with the Raft leader ends on time: the successor does not restart it', () => {
   const TTL_MS = 10_000
+  const TIMING = { tickMs: 250, heartbeatTicks: 2, electionTicks: 5, jitterTicks: 3 }
   const voters = [A, B, nodeId('c#1')]
   const snapshot = { index: 1, term: 0, membership: { voters, learners: [] }, data: '' }
   let now = 0
