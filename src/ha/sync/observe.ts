@@ -1,3 +1,4 @@
+import { requiredSlots } from '../../cluster/logical-slots.ts'
 import { type Lsn, maxLsn } from '../../cluster/lsn.ts'
 import type { Member } from '../../cluster/member.ts'
 import { NameSet } from '../../cluster/name-set.ts'
@@ -9,6 +10,7 @@ import { type Look, observation, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { orderBySite, type SitedStandby, type SitePolicy, votersBySite } from './by-site.ts'
+import { compareBySlots, type SlottedStandby } from './by-slots.ts'
 import { memberNames, noteNamesChanged } from './names.ts'
 import { noteReady } from './readiness.ts'
 import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
@@ -99,7 +101,10 @@ function eligible(c: Pick<Cycle, 'name' | 'view' | 'sql' | 'memory'>, seen: Obse
       found.set(member.name, { member, sender, lsn, condition: conditionOf(c.memory.sync.progress, member.name) })
   }
   const streaming = new NameSet(senders.map(({ name }) => name))
-  return [...found.values()].filter(({ member }) => !shouldCascade(member, members, streaming)).sort(byMerit)
+  const slots = requiredSlots(c.view.status.logicalSlots)
+  return [...found.values()]
+    .filter(({ member }) => !shouldCascade(member, members, streaming))
+    .sort((a, b) => byMerit(a, b, slots))
 }
 
 /** A member that should stream from another one which streams from us is not waited for. A chain that runs in a circle ends nowhere. */
@@ -115,7 +120,14 @@ function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, str
   return false
 }
 
-function byMerit(a: Candidate, b: Candidate): number {
+function withSlots({ member, sender }: Candidate): SlottedStandby {
+  return {
+    slots: member.data.logicalSlots,
+    isSynchronous: sender.syncState === 'sync' || sender.syncState === 'quorum',
+  }
+}
+
+function byMerit(a: Candidate, b: Candidate, slots: readonly string[]): number {
   const stalled = Number(isStalled(a.condition)) - Number(isStalled(b.condition))
   if (stalled !== 0) return stalled
   // Of two that have stalled, the one that has moved on since.
@@ -126,6 +138,8 @@ function byMerit(a: Candidate, b: Candidate): number {
   if (probation !== 0) return probation
   const priority = syncPriority(b.member.data.tags) - syncPriority(a.member.data.tags)
   if (priority !== 0) return priority
+  const readiness = compareBySlots(slots, withSlots(a), withSlots(b))
+  if (readiness !== 0) return readiness
   if (a.sender.syncState !== b.sender.syncState) return a.sender.syncState < b.sender.syncState ? 1 : -1
   return b.lsn - a.lsn
 }

@@ -346,3 +346,19 @@ test('a stalled standby is replaced despite its sync_priority, and returns a min
   for (let i = 0; i < 6; i++) assert.deepEqual(await after(10, 'b', 'c'), [])
   assert.deepEqual(await after(10, 'b', 'c'), ['sync a::0', 'names b', 'sync a:b:0'])
 })
+
+test('a standby with the logical slots becomes synchronous, and stays so when the other has them too', async () => {
+  const s = new Synchronous({ synchronous_mode: true })
+  const after = async (b: JsonObject, c: JsonObject, tags: JsonObject = {}): Promise<string> => {
+    const cdc = { lsn: 900, timeline: 1, database: 'd', plugin: 'p' }
+    s.keys.set('status', printJson({ optime: 1000, logical_slots: { cdc } }))
+    await s.member('b', { logical_slots: b, tags }).member('c', { logical_slots: c }).step()
+    return s.live
+  }
+  const ready = { cdc: 'ready' }
+  assert.equal(await after({}, {}), 'b')
+  assert.equal(await after({}, ready), 'c')
+  assert.equal(await after(ready, ready), 'c')
+  assert.equal(await after(ready, { cdc: 'unverified' }), 'c')
+  assert.equal(await after({}, ready, { sync_priority: 2 }), 'b')
+})

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { SlotStates } from '../../cluster/logical-slots.ts'
+import { compareBySlots } from './by-slots.ts'
+
+const STATES: readonly (SlotStates | null)[] = [null, {}, { cdc: 'unverified' }, { cdc: 'ready' }]
+
+function displaces(slots: SlotStates | null, holder: SlotStates | null, required = ['cdc']): boolean {
+  return compareBySlots(required, { slots, isSynchronous: false }, { slots: holder, isSynchronous: true }) < 0
+}
+
+test('only a standby with verified slots displaces a synchronous one, and only one that lacks a slot', () => {
+  const pairs = STATES.flatMap((one) => STATES.flatMap((holder) => (displaces(one, holder) ? [[one, holder]] : [])))
+  assert.deepEqual(pairs, [[{ cdc: 'ready' }, {}]])
+})
+
+test('it takes every required slot, and others do not count', () => {
+  assert.equal(displaces({ cdc: 'ready' }, {}, ['cdc', 'audit']), false)
+  assert.equal(displaces({ cdc: 'ready' }, {}, []), false)
+})
