@@ -1,4 +1,5 @@
 import type { JsonObject } from '../cluster/json.ts'
+import { requiredSlots } from '../cluster/logical-slots.ts'
 import { textForm } from '../cluster/values.ts'
 import { leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import { answerText, callMember, QUICK_MS } from './calls.ts'
@@ -39,6 +40,9 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
     session.log.warning(
       `A swap with cluster ${swap.peer} is unfinished: unless that cluster is stopped, this risks split-brain. swap-clusters resumes it or rolls it back`,
     )
+  const slots = action === 'demote' ? requiredSlots(group.view.status.logicalSlots) : []
+  if (slots.length > 0)
+    session.log.warning(`A standby cluster drops its logical slots, and their consumers get a gap: ${slots.join(', ')}`)
   if (!force && !(await confirm(terminal, `Are you sure you want to ${action} ${cluster} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`)
   await patch(session, group, leader, change)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { JsonObject } from '../cluster/json.ts'
 import { answered, type Keys, memberKey, ORDERS, testWorld } from './testing/world.ts'
 
 process.env['TZ'] = 'UTC'
@@ -377,4 +378,30 @@ test('reinit --wait tells of a failed attempt, once', async () => {
   world.answer = ({ method }) => answered(200, method === 'POST' ? 'started' : JSON.stringify(states.shift()))
   const { err } = await world.run('reinit', 'orders', 'db2', '--force', '--wait')
   assert.equal(err.match(/db2: directory exists but is not empty/g)?.length, 1)
+})
+
+const GAP = { cdc: { lsn: 900, timeline: 1, database: 'd', plugin: 'p', gap: 'missing' } }
+
+test('reinit names a logical slot that the primary lacks: it asks, or with --force warns', async () => {
+  const db2 = { ...(ORDERS['members/db2'] as JsonObject), logical_slots: { cdc: 'ready' } }
+  const world = testWorld({ orders: { ...ORDERS, 'members/db2': db2, status: { logical_slots: GAP } } })
+  world.answer = () => answered(200, 'reinitialize started')
+  const reinit = (input: string[], ...flags: string[]) =>
+    Object.assign(world, { input }).run('reinit', 'orders', 'db2', ...flags)
+  assert.match((await reinit(['y', 'n'])).err, /db2 has logical slot cdc, which the primary lacks/)
+  assert.equal(world.sent.length, 0)
+  assert.match((await reinit(['y', 'y'])).out, /Delete it and reinitialize db2 anyway.*\nSuccess/)
+  assert.match((await reinit([], '--force')).err, /db2 has logical slot cdc/)
+  assert.deepEqual(
+    world.sent.map(({ body }) => body?.['force']),
+    [true, true],
+  )
+})
+
+test('demote-cluster names the logical slots that it drops before it asks', async () => {
+  const { gap: _, ...cdc } = GAP.cdc
+  const world = testWorld({ orders: { ...ORDERS, status: { logical_slots: { cdc } } } })
+  world.input = ['n']
+  const { err } = await world.run('demote-cluster', 'orders', '--host', 'west1')
+  assert.match(err, /A standby cluster drops its logical slots.*: cdc/)
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type JsonObject, printJson } from '../cluster/json.ts'
 import { longAction } from '../cluster/long-action.ts'
 import { reinitializeFrom } from './recovery/repair.ts'
 import { reinitialize } from './reinitialize.ts'
@@ -84,4 +85,29 @@ test('13.3 the source is asked once more right before the data are given up', as
   assert.equal(await reinitializeFrom(s.ha, { kind: 'member', member: leader }, never), false)
   assert.ok(s.said('Keeping the data directory: no copy can be made from b now: connection refused'))
   assert.ok(!s.calls.some((call) => call === 'clone' || call.startsWith('stop')))
+})
+
+/** Replica `a` has the logical slot `cdc`. @param record what the DCS says of that slot */
+function withSlot(record: JsonObject | null, leaderSlots: JsonObject = {}): Scene {
+  const s = new Scene().leader('b').member('b', { logical_slots: leaderSlots })
+  const known = record && { cdc: { lsn: 900, timeline: 1, database: 'd', plugin: 'p', ...record } }
+  s.keys.set('status', printJson({ optime: 1000, logical_slots: known }))
+  Object.assign(s.ha.slots, { states: { cdc: 'ready' } })
+  return s
+}
+
+test('a member with a logical slot that the primary lacks is reinitialized only by force', async () => {
+  for (const s of [withSlot({ gap: 'missing' }), withSlot(null)]) {
+    const { ok, text } = await reinitialize(s.ha, PLAIN, never)
+    assert.match(text, /^Can not reinitialize: a has logical slot cdc, which the primary lacks/)
+    assert.deepEqual([ok, s.ha.actions.running], [false, null])
+    assert.equal((await reinitialize(s.ha, { ...PLAIN, force: true }, never)).text, 'reinitialize started')
+    assert.ok(s.said('WARNING Reinitializing by force: a has logical slot cdc'))
+  }
+})
+
+test('a slot that the primary has, or one on a diverged timeline, does not hold up a reinitialization', async () => {
+  const diverged = withSlot({ gap: 'missing' }).remembers('divergence', { state: 'failed' })
+  for (const s of [withSlot({}), withSlot({ gap: 'ahead' }), withSlot(null, { cdc: 'ready' }), diverged])
+    assert.equal((await reinitialize(s.ha, PLAIN, never)).text, 'reinitialize started')
 })

@@ -1,3 +1,4 @@
+import { lastSlotsWords } from '../cluster/last-slots.ts'
 import { longAction } from '../cluster/long-action.ts'
 import { isLocked, leaderMember } from '../cluster/view.ts'
 import type { RequestAnswer } from '../ports/control.ts'
@@ -8,14 +9,14 @@ import { freshCycle, type StoreReader } from './view-loading.ts'
 import { type Ha, holdsLock } from './world.ts'
 
 export interface ReinitializeRequest {
-  /** End whatever long action runs. */
+  /** End whatever long action runs, and give up logical slots that the primary lacks. */
   readonly force: boolean
   readonly fromLeader: boolean
 }
 
 /** Throws this member's data away and copies it anew, on the operator's order (spec ha.md 13.3). */
 export async function reinitialize(
-  ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery'>,
+  ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery' | 'slots'>,
   request: ReinitializeRequest,
   signal: AbortSignal,
 ): Promise<RequestAnswer> {
@@ -32,28 +33,33 @@ export async function reinitialize(
       reinitializeFrom(ha, plan.source, running, request.fromLeader),
     )
     if (begun.kind === 'busy') return refusal(`${begun.running.text} already in progress`)
+    if (plan.lastSlots !== null) ha.log.warning(`Reinitializing by force: ${plan.lastSlots}`)
     return { ok: true, text: 'reinitialize started' }
   })
 }
 
 type CopyPlan =
-  | { readonly kind: 'copy'; readonly source: Upstream }
+  | { readonly kind: 'copy'; readonly source: Upstream; readonly lastSlots: string | null }
   | { readonly kind: 'refused'; readonly answer: RequestAnswer }
 
 async function planCopy(
-  ha: StoreReader & Pick<Ha, 'copies' | 'random' | 'identity'>,
-  { fromLeader }: ReinitializeRequest,
+  ha: StoreReader & Pick<Ha, 'copies' | 'random' | 'identity' | 'slots'>,
+  { force, fromLeader }: ReinitializeRequest,
   signal: AbortSignal,
 ): Promise<CopyPlan> {
   const refused = (text: string): CopyPlan => ({ kind: 'refused', answer: refusal(text) })
   const c = await freshCycle(ha, signal)
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
+  // A diverged member cannot take over, and its slots point into WAL that the cluster has left.
+  const isDiverged = ['needed', 'failed'].includes(ha.memory.divergence.state)
+  const lastSlots = isDiverged ? null : lastSlotsWords(c, c.name, ha.slots.states)
+  if (lastSlots !== null && !force) return refused(`Can not reinitialize: ${lastSlots}; use force to go on`)
   const leader = leaderMember(c.view)
   const source = fromLeader ? leader && { kind: 'member' as const, member: leader } : chooseCloneSource(c)?.source
   if (!source) return refused('Cluster has no leader, can not reinitialize')
   const obstacle = await obstacleToCopy(ha, source, { basebackupOnly: fromLeader }, signal)
-  return obstacle === null ? { kind: 'copy', source } : refused(`Can not reinitialize: ${obstacle}`)
+  return obstacle === null ? { kind: 'copy', source, lastSlots } : refused(`Can not reinitialize: ${obstacle}`)
 }
 
 function refusal(text: string): RequestAnswer {

@@ -1,4 +1,5 @@
 import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { lastSlotsWords } from '../../cluster/last-slots.ts'
 import { isNostream } from '../../cluster/tags.ts'
 import { callMember, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
@@ -58,7 +59,12 @@ async function reinitialize(
     const body: JsonObject = { force: forced, from_leader: fromLeader }
     return callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body, limitMs: QUICK_MS })
   }
-  let answer = await request(force)
+  const lastSlots = lastSlotsWords(target.group, target.name, target.member.data.logicalSlots)
+  if (lastSlots !== null) {
+    session.log.warning(lastSlots)
+    if (!force && !(await confirm(terminal, `Delete it and reinitialize ${target.name} anyway?`))) return false
+  }
+  let answer = await request(force || lastSlots !== null)
   if (!force && isBusy(answer)) {
     reportFailure(session, `reinitialize for member ${target.name}`, answer)
     if (!(await confirm(terminal, 'Do you want to cancel it and reinitialize anyway?'))) return false

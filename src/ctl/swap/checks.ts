@@ -1,6 +1,7 @@
 import type { ClusterSwap } from '../../cluster/cluster-swap.ts'
 import { pending } from '../../cluster/failover-request.ts'
 import { isObject, type Json } from '../../cluster/json.ts'
+import { requiredSlots } from '../../cluster/logical-slots.ts'
 import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import { leaderMember, lockOwner } from '../../cluster/view.ts'
@@ -33,7 +34,8 @@ export function blockers(source: Side, target: Side): readonly string[] {
 /** What the source has and the target will not. */
 export function cautions(source: Side, target: Side): readonly string[] {
   const { permanentSlots, synchronousMode } = source.settings
-  const logical = Object.keys(permanentSlots).filter((slot) => isLogical(permanentSlots[slot]))
+  const permanent = Object.keys(permanentSlots).filter((slot) => isLogical(permanentSlots[slot]))
+  const logical = [...new Set([...permanent, ...requiredSlots(source.view.status.logicalSlots)])]
   const isWeaker = synchronousMode !== 'off' && target.settings.synchronousMode === 'off'
   return [
     ...(logical.length > 0 ? [`Logical slots do not move to ${target.name}: ${logical.join(', ')}`] : []),

@@ -7,7 +7,7 @@ import type { Found } from './problems.ts'
 
 /** A standby that would lose a slot, or that can still close a gap. */
 export function logicalSlotProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
-  if (report.inRecovery !== true) return []
+  if (report.inRecovery !== true || facts.settings.standbyCluster) return []
   const { view, scope } = facts
   const words = report.problems.some(({ code }) => code === 'slot_not_ready') ? null : slotWords(facts, name)
   const lacking: Found = {

@@ -92,3 +92,17 @@ test('records that cannot be read hide no other, and an unknown cause is still a
   const read = parseSlotRecords({ a: 5, "b'": good, c: { ...good, lsn: 'far' }, d: { ...good, gap: 'new' } })
   assert.deepEqual(read, { d: { ...BEFORE, gap: { cause: 'missing', at: 80 } } })
 })
+
+test('a demotion to a standby cluster opens a gap, which lasts until it is acknowledged', () => {
+  const dynamic = { standby_cluster: { host: 'h' } }
+  const demoted = { dynamic, inRecovery: true }
+  const gap = next(BEFORE, null, demoted)
+  assert.equal(gap?.gap?.cause, 'demoted')
+  assert.match(gapText({ l: gap as SlotRecord }) ?? '', /became a standby cluster/)
+  assert.equal(next(BEFORE, null, { dynamic, timeline: 1 })?.gap?.cause, 'demoted', 'dropped before the stop')
+  assert.equal(next(BEFORE, at(300, { synced: true }), demoted)?.gap?.cause, 'demoted', 'of the other cluster')
+  assert.deepEqual(next(BEFORE, at(80), demoted), BEFORE, 'not dropped yet')
+  assert.deepEqual(next(gap, null, { timeline: 3 })?.gap, gap?.gap, 'promoted again')
+  const accepted = { ...demoted, dynamic: { ...dynamic, acknowledged_slot_gaps: { l: '0/50' } } }
+  assert.equal(next(gap, null, accepted), undefined)
+})

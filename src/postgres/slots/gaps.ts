@@ -1,3 +1,4 @@
+import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
 import {
   type GapCause,
   isInterrupted,
@@ -14,15 +15,19 @@ import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 export interface GapFacts {
   /** As the DCS has them. */
   readonly known: SlotRecords
-  readonly settings: Pick<ClusterSettings, 'permanentSlots' | 'hasUnreadableSlots' | 'acknowledgedSlotGaps'>
+  readonly settings: Pick<
+    ClusterSettings,
+    'permanentSlots' | 'hasUnreadableSlots' | 'acknowledgedSlotGaps' | 'standbyCluster' | 'clusterSwap'
+  >
   readonly seen: Pick<Observation, 'inRecovery' | 'timeline' | 'primaryLsn' | 'replayedLsn' | 'slots'>
   /** What this server had when it last was a standby; `null`: not known. */
   readonly beforePromotion: SlotStates | null
 }
 
-/** The records as the leader publishes them now. Only a primary changes them. */
+/** The records as the leader publishes them now. Only a primary changes them, or the demotion of the cluster. */
 export function slotRecords(facts: GapFacts): SlotRecords {
   const { known, seen, settings } = facts
+  if (givesUpLogicalSlots(settings)) return afterDemotion(facts)
   if (seen.inRecovery) return known
   const logical = new Map(seen.slots.filter(({ type }) => type === 'logical').map((slot) => [slot.name, slot]))
   const names = [...new Set([...Object.keys(known), ...logical.keys()])].sort()
@@ -36,6 +41,18 @@ export function slotRecords(facts: GapFacts): SlotRecords {
       const isClosed = before?.gap !== undefined && isAcknowledged(settings, name, before.lsn)
       const record = nextRecord(isClosed ? undefined : before, slot, facts)
       return record && !(record.gap && isAcknowledged(settings, name, record.lsn)) ? [[name, record] as const] : []
+    }),
+  )
+}
+
+/** The other cluster creates its slots anew, and knows nothing of these: only this one can tell of the gap. */
+function afterDemotion({ known, seen, settings }: GapFacts): SlotRecords {
+  const gap = { cause: 'demoted', at: seen.inRecovery ? seen.replayedLsn : seen.primaryLsn } as const
+  return Object.fromEntries(
+    Object.entries(known).flatMap(([name, before]) => {
+      const isThere = seen.slots.some((slot) => slot.name === name && slot.type === 'logical' && !slot.synced)
+      const record = isThere || isInterrupted(before) ? before : { ...before, gap }
+      return record.gap && isAcknowledged(settings, name, record.lsn) ? [] : [[name, record] as const]
     }),
   )
 }
@@ -91,6 +108,7 @@ const CAUSES: Readonly<Record<GapCause, string>> = {
   missing: 'a primary was promoted without it',
   lost: 'PostgreSQL invalidated it',
   ahead: 'its consumer was ahead of the promoted standby',
+  demoted: 'this cluster became a standby cluster',
 }
 
 /** For the member's problem; `null`: there is no gap. */

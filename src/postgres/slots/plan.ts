@@ -1,5 +1,6 @@
 import { roleClass } from '../../cluster/instance.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
 import { isInterrupted, isUpgradeSlot, ofSlot, type SlotRecords } from '../../cluster/logical-slots.ts'
 import { type Lsn, maxLsn } from '../../cluster/lsn.ts'
 import { isTruthy } from '../../cluster/values.ts'
@@ -72,6 +73,10 @@ function unwanted(slot: SlotFact, input: PlanInput): SlotStep[] {
   const { situation, wanted, observation } = input
   const { settings, version } = situation
   const isFailover = slot.type === 'logical' && slot.failover && version >= 170000
+  if (isFailover && observation.inRecovery && givesUpLogicalSlots(settings))
+    return settings.paused
+      ? []
+      : [dropOrLeave(slot, `Trying to drop failover slot '${slot.name}' in a standby cluster`)]
   if (isFailover && observation.inRecovery)
     return hasOtherLeader(situation) && ownSlotFate(slot, input) === 'drop'
       ? [{ kind: 'drop', name: slot.name, message: null }]
@@ -80,7 +85,8 @@ function unwanted(slot: SlotFact, input: PlanInput): SlotStep[] {
   if (want && !isSameSlot(want, slot)) return changed(slot, want, input)
   if (settings.paused || isIgnored(slot, settings.ignoreSlots) || (isFailover && !want)) return []
   if (!observation.inRecovery && isSlotOfCitus(slot, situation.citusDatabase ?? null)) return []
-  if (!want && isLastCopy(slot, input)) return observation.inRecovery ? [] : [{ kind: 'leave-last', name: slot.name }]
+  if (!want && isLastCopy(slot, input))
+    return observation.inRecovery || settings.standbyCluster ? [] : [{ kind: 'leave-last', name: slot.name }]
   if (!want) return [dropOrLeave(slot, `Trying to drop unknown replication slot '${slot.name}'`)]
   return unusable(slot, input)
 }
@@ -99,8 +105,7 @@ function changed(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[]
 /** Of a logical slot that the configuration names. Only taking it out of there gives it up. */
 function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
   const { settings } = situation
-  // Nothing advances a logical slot in a standby cluster: it would fill the disk.
-  if (slot.type !== 'logical' || settings.standbyCluster || !isConfigured(settings, slot.name)) return false
+  if (slot.type !== 'logical' || givesUpLogicalSlots(settings) || !isConfigured(settings, slot.name)) return false
   if (!observation.inRecovery) return true
   return ofSlot(records, slot.name) !== undefined && onPrimary(situation.view, slot.name) === null
 }

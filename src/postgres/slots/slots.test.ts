@@ -263,7 +263,7 @@ const logical = (name: string, more: Partial<SlotFact> = {}) =>
 
 function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Observation> = {}) {
   const where = situation(given)
-  const inRecovery = where.role === 'replica'
+  const inRecovery = where.role === 'replica' || where.role === 'standby_leader'
   const observation = {
     inRecovery,
     slots,
@@ -434,4 +434,15 @@ test('7.5 logical slots of a standby are copied once, then advanced', () => {
     ),
     [],
   )
+})
+
+test('a demoted cluster drops its logical slots, but not while its swap can be rolled back', () => {
+  const slots = [logical('l'), logical('m', { failover: true })]
+  const records = { l: record({ failover: false }), m: record() }
+  const demoted = { slots: { l: LOGICAL }, standby_cluster: { host: 'h' } }
+  const leader = { members: { 'node-1': {} }, role: 'standby_leader', version: 170000, records } as const
+  const swap = { id: '1', role: 'source', phase: 'demoted', peer: 'west' }
+  assert.deepEqual(plan(slots, { ...leader, dynamic: { ...demoted, cluster_swap: swap } }), [])
+  assert.deepEqual(plan(slots, { ...leader, dynamic: demoted }), ['drop l', 'drop m'])
+  assert.deepEqual(plan(slots, { ...leader, dynamic: { ...demoted, pause: true } }), [])
 })

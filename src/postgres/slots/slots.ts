@@ -204,7 +204,7 @@ export class ServerSlots implements ReplicationSlots {
     const active = named('leave-active').map((name) => `Unable to drop replication slot '${name}', slot is active`)
     this.#complain([...errors, ...active, ...unusable])
     problems.report('slot_unusable', unusable.join('; ') || null)
-    const gap = observation.inRecovery ? null : gapText(records)
+    const gap = observation.inRecovery && input.situation.role !== 'standby_leader' ? null : gapText(records)
     if (problems.report('slot_gap', gap) && gap) log.error(gap)
   }
 
