@@ -3326,6 +3326,10 @@ components:
         tags: {$ref: '#/components/schemas/Tags'}
         site: {type: string}
         problems: {$ref: '#/components/schemas/Problems'}
+        unready_slots:
+          type: array
+          items: {type: string}
+          description: Logical slots that it lacks or has not verified
         receive_lag:
           oneOf:
           - {type: integer, minimum: 0}

@@ -159,6 +159,8 @@ export interface TopologyMember {
   readonly tags?: Tags
   readonly site?: string
   readonly problems?: Problems
+  /** Logical slots that it lacks or has not verified */
+  readonly unready_slots?: readonly string[]
   readonly receive_lag?: number | 'unknown'
   readonly receive_lsn?: string
   readonly replay_lag?: number | 'unknown'

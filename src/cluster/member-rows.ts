@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject } from './json.ts'
+import { requiredSlots, slotShortfall } from './logical-slots.ts'
 import { type Lsn, parseLsn, printLsn } from './lsn.ts'
 import type { Member } from './member.ts'
 import { problemsJson } from './member-problem.ts'
@@ -34,7 +35,7 @@ export interface MemberRow {
   readonly host: string | null
   /** `null` only where there is no host. */
   readonly port: number | null
-  /** Copied from the member key, where present there: see `COPIED_KEYS`; and `problems`. */
+  /** Copied from the member key, where present there: see `COPIED_KEYS`; and `problems` and `unready_slots`. */
   readonly published: JsonObject
   /** `null` for the holder of the lock. */
   readonly positions: RowPositions | null
@@ -68,6 +69,7 @@ function memberRow(member: Member, view: ClusterView, settings: ClusterSettings)
     published: {
       ...Object.fromEntries(COPIED_KEYS.filter((key) => key in raw).map((key) => [key, raw[key] as Json])),
       ...problemsJson(member.data.problems),
+      ...(isLeader || settings.standbyCluster ? {} : unreadySlots(member, view)),
     },
     positions: isLeader
       ? null
@@ -77,6 +79,12 @@ function memberRow(member: Member, view: ClusterView, settings: ClusterSettings)
           location: position(raw['xlog_location'], leaderLsn),
         },
   }
+}
+
+function unreadySlots({ data }: Member, view: ClusterView): JsonObject {
+  const { missing, unverified } = slotShortfall(requiredSlots(view.status.logicalSlots), data.logicalSlots)
+  const slots = [...missing, ...unverified]
+  return slots.length > 0 ? { unready_slots: slots } : {}
 }
 
 export function rowRole(name: string, view: ClusterView, settings: ClusterSettings): RowRole {

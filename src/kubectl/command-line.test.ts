@@ -15,6 +15,7 @@ test('a line that might mean something else is refused', () => {
   for (const [line, complaint] of [
     ['promote orders', /either a POD or --standby/],
     ['promote orders 1 --standby', /either a POD or --standby/],
+    ['promote orders --standby --allow-slot-loss', /--allow-slot-loss needs a POD/],
     ['promote orders billing-1', /POD is billing-1/],
     ['restart orders orders-1', /restart has no use for orders-1/],
     ['restart -- --all', /CLUSTER is "--all"/],

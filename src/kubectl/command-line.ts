@@ -6,7 +6,7 @@ export const USAGE = `usage: kubectl matriarch COMMAND CLUSTER [options]
 
 commands:
   status CLUSTER              members, what the operator waits for, backups
-  promote CLUSTER POD         this member takes over from the leader
+  promote CLUSTER POD         this member takes over from the leader: [--allow-slot-loss]
   promote CLUSTER --standby   a standby cluster stops following its source, and takes writes
   restart CLUSTER             replace all pods one by one, the leader last
   backup CLUSTER              make a Backup: [--incremental] [--name NAME]
@@ -24,7 +24,7 @@ options:
 type Command =
   | { readonly kind: 'status' | 'restart' | 'promote standby' }
   | { readonly kind: 'ui'; readonly port: number }
-  | { readonly kind: 'promote'; readonly pod: string }
+  | { readonly kind: 'promote'; readonly pod: string; readonly allowSlotLoss?: true }
   | { readonly kind: 'backup'; readonly type: 'full' | 'incremental'; readonly name: string | undefined }
   | { readonly kind: 'logs'; readonly pod: string | undefined; readonly flags: readonly string[] }
 
@@ -47,6 +47,7 @@ const OPTIONS = {
   timeout: text,
   'no-wait': flag,
   standby: flag,
+  'allow-slot-loss': flag,
   incremental: flag,
   name: text,
   follow: { ...flag, short: 'f' },
@@ -61,7 +62,7 @@ const WAITING = ['timeout', 'no-wait']
 const OF_LOGS = ['follow', 'tail', 'since', 'previous']
 const OWN_OPTIONS = new Map<string, readonly string[]>([
   ['status', []],
-  ['promote', [...WAITING, 'standby']],
+  ['promote', [...WAITING, 'standby', 'allow-slot-loss']],
   ['restart', WAITING],
   ['backup', [...WAITING, 'incremental', 'name']],
   ['logs', OF_LOGS],
@@ -112,7 +113,9 @@ function commandOf(word: string, pod: string | undefined, values: Values): Comma
   if (word === 'logs')
     return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, OF_LOGS) }
   if ((pod === undefined) === (values.standby === undefined)) throw new Error('promote needs either a POD or --standby')
-  return pod === undefined ? { kind: 'promote standby' } : { kind: 'promote', pod }
+  if (pod !== undefined) return { kind: 'promote', pod, ...(values['allow-slot-loss'] ? { allowSlotLoss: true } : {}) }
+  if (values['allow-slot-loss']) throw new Error('--allow-slot-loss needs a POD, not --standby')
+  return { kind: 'promote standby' }
 }
 
 function flagsOf(values: Values, names: readonly string[]): readonly string[] {

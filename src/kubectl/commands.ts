@@ -48,7 +48,11 @@ export async function status({ kubectl, name, nowMs, say }: Invocation): Promise
   )
 }
 
-export async function promoteMember({ kubectl, name, say, waiting }: Invocation, to: string): Promise<void> {
+export async function promoteMember(
+  { kubectl, name, say, waiting }: Invocation,
+  to: string,
+  allowSlotLoss?: true,
+): Promise<void> {
   const cluster = await kubectl.get(CLUSTERS, name)
   const from = textAt(cluster, 'status', 'currentPrimary')
   const members = listAt(cluster, 'status', 'instances').map((one) => textAt(one, 'name'))
@@ -59,7 +63,7 @@ export async function promoteMember({ kubectl, name, say, waiting }: Invocation,
     kubectl.patch(CLUSTERS, name, {
       metadata: { annotations: { [SWITCHOVER_REQUEST]: request, [SWITCHOVER_ANSWER]: null } },
     })
-  await ask(JSON.stringify({ from, to }))
+  await ask(JSON.stringify({ from, to, allowSlotLoss }))
   say(`The operator is asked to make ${to} the leader`)
   if (!waiting) return
   try {

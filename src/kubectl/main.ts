@@ -32,7 +32,7 @@ async function run({ command, cluster, flags, waitMs }: CommandLine): Promise<nu
   const invocation = { kubectl: new Kubectl(flags), name: cluster, nowMs: systemClock.wallMs(), say, waiting }
   if (command.kind === 'logs') return logs(invocation, command.pod, command.flags)
   if (command.kind === 'ui') await ui(flags, command.port, say, patience(null))
-  else if (command.kind === 'promote') await promoteMember(invocation, command.pod)
+  else if (command.kind === 'promote') await promoteMember(invocation, command.pod, command.allowSlotLoss)
   else if (command.kind === 'backup') await backup(invocation, command.type, command.name)
   else await { status, restart, 'promote standby': promoteStandby }[command.kind](invocation)
   return 0

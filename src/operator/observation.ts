@@ -138,7 +138,7 @@ function readPod(
   }
 }
 
-function readMember({ name, role, state, lag, problems }: TopologyMember): Member {
+function readMember({ name, role, state, lag, problems, unready_slots: slots }: TopologyMember): Member {
   const isLeader = role === 'leader' || role === 'standby_leader'
   return {
     name,
@@ -148,6 +148,8 @@ function readMember({ name, role, state, lag, problems }: TopologyMember): Membe
     isHealthy: HEALTHY.has(state) && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,
     problem: parseProblems(problems).find(({ code }) => KEEPS_DOWN.test(code))?.text ?? '',
+    unreadySlots: Array.isArray(slots) ? slots.map(String) : [],
+    areSlotsOverdue: parseProblems(problems).some(({ code }) => code === 'slot_not_ready'),
   }
 }
 

@@ -252,6 +252,7 @@ async function advance(
     databases,
     ...ofPoolers,
     upgrade.failure,
+    step.kind === 'wait' && step.isOverdue ? step.reason : null,
     ...refused,
     judged.failure,
     ...ofBudgets,

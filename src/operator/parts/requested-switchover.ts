@@ -38,12 +38,13 @@ async function switchOver(
   const request = parseSwitchoverRequest(asked)
   if (!request)
     return { isDone: false, text: `${SWITCHOVER_REQUEST} is ${asked}: expected {"from": "POD", "to": "POD"}` }
-  const { from, to } = request
+  const { from, to, allowSlotLoss } = request
   if (members?.some(({ name, isLeader }) => name === to && isLeader))
     return { isDone: true, text: `${to} is the leader` }
   if (!agent) return { isDone: false, text: 'no agent answers' }
+  const body = { leader: from, candidate: to, ...(allowSlotLoss ? { allow_slot_loss: true } : {}) }
   try {
-    return { isDone: true, text: (await agent.switchover({ leader: from, candidate: to }, { signal })).text }
+    return { isDone: true, text: (await agent.switchover(body, { signal })).text }
   } catch (error) {
     return {
       isDone: false,

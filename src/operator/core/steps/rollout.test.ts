@@ -175,3 +175,17 @@ test('a stopped cluster starts with all members that it had', () => {
   assert.equal(step({ ...stopped, wanted: 1 }), 'scale to 3')
   assert.equal(step({ ...stopped, wanted: 0 }), 'nothing')
 })
+
+test('a leader hands over to a member that has the logical slots, or says how to go on without', () => {
+  const lacking = { unreadySlots: ['cdc'] }
+  for (const leader of [pod(0, old), pod(0, { mustMove: true })]) {
+    const pods = [leader, pod(1), pod(2)]
+    assert.equal(step({ pods, members: [member(0), member(1, lacking), member(2, { lagBytes: 9 })] }), 'db-0 to db-2')
+    const next = (changes: Partial<Member>) =>
+      nextStep(facts({ pods, members: [member(0), member(1, changes), member(2, changes)] }))
+    const reason =
+      'db-1 cannot take over from db-0 before it is ready for logical slot cdc. Keep the consumer running, or accept a gap: kubectl matriarch promote db db-1 --allow-slot-loss'
+    assert.deepEqual(next(lacking), { kind: 'wait', reason, isOverdue: false })
+    assert.deepEqual(next({ ...lacking, areSlotsOverdue: true }), { kind: 'wait', reason, isOverdue: true })
+  }
+})

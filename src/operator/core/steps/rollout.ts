@@ -28,6 +28,10 @@ export interface Member {
   readonly lagBytes: number | null
   /** What its agent says is wrong. */
   readonly problem?: string
+  /** Logical slots for which the leader would refuse a switchover to it. */
+  readonly unreadySlots?: readonly string[]
+  /** For longer than a copy takes, by the word of its agent. */
+  readonly areSlotsOverdue?: boolean
 }
 
 export interface RolloutFacts {
@@ -54,8 +58,8 @@ export interface RolloutFacts {
 /** The next thing to do to the pods. One at a time: after it everything is looked at again. */
 export type RolloutStep =
   | { readonly kind: 'nothing' }
-  /** `reason` for people: it stands in the status of the cluster. */
-  | { readonly kind: 'wait'; readonly reason: string }
+  /** `reason` for people: it stands in the status of the cluster. `isOverdue`: as a failure, since it needs a person. */
+  | { readonly kind: 'wait'; readonly reason: string; readonly isOverdue?: boolean }
   | { readonly kind: 'replace'; readonly pod: Pod; readonly reason: string }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string; readonly reason: string }
   | { readonly kind: 'restart'; readonly member: string; readonly parameters: readonly string[] }
@@ -178,7 +182,16 @@ function handOver(facts: DrainFacts, from: Pod, candidates: readonly Pod[], reas
     (a, b) => Number(b.isSynchronous) - Number(a.isSynchronous) || (a.lagBytes ?? 0) - (b.lagBytes ?? 0),
   )
   if (!best) return { kind: 'wait', reason: `no member can take over from ${from.name}` }
-  return { kind: 'switchover', from: from.name, to: best.name, reason }
+  const ready = able.find(({ unreadySlots = [] }) => unreadySlots.length === 0)
+  return ready ? { kind: 'switchover', from: from.name, to: ready.name, reason } : waitForSlots(from, best)
+}
+
+/** Only a person may give a slot up: its consumer then needs a new snapshot. */
+function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = false }: Member): RolloutStep {
+  const slots = `logical slot${unreadySlots.length > 1 ? 's' : ''} ${unreadySlots.join(', ')}`
+  const command = `kubectl matriarch promote ${from.name.replace(/-\d+$/, '')} ${name} --allow-slot-loss`
+  const reason = `${name} cannot take over from ${from.name} before it is ready for ${slots}. Keep the consumer running, or accept a gap: ${command}`
+  return { kind: 'wait', reason, isOverdue: areSlotsOverdue }
 }
 
 /** Why the cluster is not whole; `null`: it is. */

@@ -9,6 +9,7 @@ export const SWITCHOVER_ANSWER = 'operator.matriarch/switchover-answer'
 export interface SwitchoverRequest {
   readonly from: string
   readonly to: string
+  readonly allowSlotLoss: boolean
 }
 
 export interface SwitchoverAnswer {
@@ -19,7 +20,7 @@ export interface SwitchoverAnswer {
 export function parseSwitchoverRequest(annotation: string): SwitchoverRequest | null {
   const document = parseJson(annotation)
   const [from, to] = [textAt(document, 'from'), textAt(document, 'to')]
-  return from === '' || to === '' ? null : { from, to }
+  return from === '' || to === '' ? null : { from, to, allowSlotLoss: valueAt(document, 'allowSlotLoss') === true }
 }
 
 export function parseSwitchoverAnswer(annotation: string): SwitchoverAnswer | null {
