@@ -1,5 +1,6 @@
 import { isStarting } from '../cluster/instance.ts'
 import type { Json, JsonObject } from '../cluster/json.ts'
+import type { SlotStates } from '../cluster/logical-slots.ts'
 import { problemsJson } from '../cluster/member-problem.ts'
 import type { Tags } from '../cluster/tags.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
@@ -29,6 +30,12 @@ function change(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): vo
 export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
   const { tags } = ha.identity()
   return ha.memory.sync.steppingDown > 0 ? { ...tags, nosync: true, sync_priority: 0 } : tags
+}
+
+/** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */
+export function usableSlots({ memory, slots }: Pick<Ha, 'memory' | 'slots'>): SlotStates | null {
+  const { states } = slots
+  return states && (['needed', 'failed'].includes(memory.divergence.state) ? {} : states)
 }
 
 /** What a member says about itself is made of this. */
@@ -62,7 +69,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (fastFailover) data['fast_failover'] = fastFailover
   const routers = isLeader(ha) ? ha.routers.present : []
   if (routers.length > 0) data['routers'] = [...routers].sort()
-  const { states } = ha.slots
+  const states = usableSlots(ha)
   if (states) data['logical_slots'] = states
   const idle = actions.running === null || actions.running.kind === 'promote'
   if (

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type JsonObject, printJson } from '../cluster/json.ts'
 import { longAction } from '../cluster/long-action.ts'
+import { memberData } from './member-key.ts'
 import { reinitializeFrom } from './recovery/repair.ts'
 import { reinitialize } from './reinitialize.ts'
 import { Scene } from './testing/scene.ts'
@@ -110,4 +111,11 @@ test('a slot that the primary has, or one on a diverged timeline, does not hold 
   const diverged = withSlot({ gap: 'missing' }).remembers('divergence', { state: 'failed' })
   for (const s of [withSlot({}), withSlot({ gap: 'ahead' }), withSlot(null, { cdc: 'ready' }), diverged])
     assert.equal((await reinitialize(s.ha, PLAIN, never)).text, 'reinitialize started')
+})
+
+test('a diverged member publishes no logical slot, so that nobody advises a switchover to it', async () => {
+  const s = withSlot({ gap: 'missing' })
+  assert.deepEqual((await memberData(s.ha, never))['logical_slots'], { cdc: 'ready' })
+  s.remembers('divergence', { state: 'failed' })
+  assert.deepEqual((await memberData(s.ha, never))['logical_slots'], {})
 })

@@ -3,6 +3,7 @@ import { longAction } from '../cluster/long-action.ts'
 import { isLocked, leaderMember } from '../cluster/view.ts'
 import type { RequestAnswer } from '../ports/control.ts'
 import type { Upstream } from '../ports/upstream.ts'
+import { usableSlots } from './member-key.ts'
 import { type CopyScope, chooseCloneSource, obstacleToCopy } from './recovery/clone.ts'
 import { reinitializeFrom } from './recovery/repair.ts'
 import { freshCycle, type StoreReader } from './view-loading.ts'
@@ -51,9 +52,7 @@ async function planCopy(
   const c = await freshCycle(ha, signal)
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
-  // A diverged member cannot take over, and its slots point into WAL that the cluster has left.
-  const isDiverged = ['needed', 'failed'].includes(ha.memory.divergence.state)
-  const lastSlots = isDiverged ? null : lastSlotsWords(c, c.name, ha.slots.states)
+  const lastSlots = lastSlotsWords(c, c.name, usableSlots(ha))
   if (lastSlots !== null && !force) return refused(`Can not reinitialize: ${lastSlots}; use force to go on`)
   const leader = leaderMember(c.view)
   const source = fromLeader ? leader && { kind: 'member' as const, member: leader } : chooseCloneSource(c)?.source
