@@ -1,41 +1,15 @@
 import assert from 'node:assert/strict'
-import { after, before } from 'node:test'
-import type { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
-import { REMOTE_SLOT, TwoSites } from '../harness/two-sites.ts'
+import { REMOTE_SLOT } from '../harness/two-sites.ts'
 import { until } from '../harness/wait.ts'
 import { assertNoBug } from '../support/looks.ts'
-import { testStore } from '../support/store.ts'
-import { story, withLogs } from '../support/story.ts'
-import { assertSucceeded, sitesWritten } from '../support/swaps.ts'
+import { assertSucceeded, onTwoSites, sitesWritten } from '../support/swaps.ts'
 
 const HEAL_MS = 90_000
 
-const clusters: Cluster[] = []
-let sites: TwoSites
+const told = onTwoSites({ primary_start_timeout: 0 })
 
-function told(title: string, tell: () => Promise<void>): void {
-  story(
-    title,
-    () => sites.east,
-    () => tell().catch((error: unknown) => Promise.reject(withLogs(error, sites.west))),
-    300_000,
-  )
-}
-
-before(async () => {
-  sites = await TwoSites.start({
-    checkout: process.cwd(),
-    store: testStore(),
-    timing: { ttl: 20, loopWait: 1, retryTimeout: 3 },
-    dcs: { primary_start_timeout: 0 },
-    created: (cluster) => clusters.push(cluster),
-  })
-})
-
-after(() => Promise.all(clusters.map((cluster) => cluster.destroy())))
-
-told('the site is published, and a switchover to an unknown site is refused', async () => {
+told('the site is published, and a switchover to an unknown site is refused', async (sites) => {
   const { east } = sites
   const leader = await sites.healthy(HEAL_MS)
   assert.match((await ctl(east, ['list'])).stdout, /Site: east, Cluster: east/)
@@ -48,7 +22,7 @@ told('the site is published, and a switchover to an unknown site is refused', as
   )
 })
 
-told('swap-clusters, killed after the demotion, is resumed by two runs at once and loses no row', async () => {
+told('swap-clusters, killed after the demotion, is resumed by two runs at once and loses no row', async (sites) => {
   const { east, west } = sites
   const written = await sitesWritten(sites, west, async () => {
     const killed = await ctl(east, sites.swapArguments(west), { killAt: /Demote east/ })
@@ -62,7 +36,7 @@ told('swap-clusters, killed after the demotion, is resumed by two runs at once a
     })
 })
 
-told('the former primary cluster follows a failover in the new one', async () => {
+told('the former primary cluster follows a failover in the new one', async (sites) => {
   const primary = await sites.healthy(HEAL_MS)
   primary.killPostmaster()
   const next = await sites.west.writable(HEAL_MS, { otherThan: primary })
@@ -71,6 +45,6 @@ told('the former primary cluster follows a failover in the new one', async () =>
     await until(`${member.name} has the table`, HEAL_MS, () => member.sql('TABLE after_failover'))
 })
 
-told('nothing that happened was a bug', async () => {
-  for (const cluster of clusters) assertNoBug(cluster)
+told('nothing that happened was a bug', async (sites) => {
+  for (const cluster of [sites.east, sites.west]) assertNoBug(cluster)
 })

@@ -1,13 +1,40 @@
 import assert from 'node:assert/strict'
+import { after, before } from 'node:test'
 import type { Cluster } from '../harness/cluster.ts'
 import type { CtlResult } from '../harness/ctl.ts'
 import { reigns } from '../harness/ledger.ts'
-import type { TwoSites } from '../harness/two-sites.ts'
+import type { ConfigDocument } from '../harness/member.ts'
+import { TwoSites } from '../harness/two-sites.ts'
 import { until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
 import { assertNothingLost } from './looks.ts'
+import { testStore } from './store.ts'
+import { story, withLogs } from './story.ts'
 
 const WRITES_MS = 60_000
+
+/** Gives the tests of a file two sites. @returns what declares such a test: a failure shows the logs of both */
+export function onTwoSites(dcs: ConfigDocument): (title: string, tell: (sites: TwoSites) => Promise<void>) => void {
+  const clusters: Cluster[] = []
+  let sites: TwoSites
+  before(async () => {
+    sites = await TwoSites.start({
+      checkout: process.cwd(),
+      store: testStore(),
+      timing: { ttl: 20, loopWait: 1, retryTimeout: 3 },
+      dcs,
+      created: (cluster) => clusters.push(cluster),
+    })
+  })
+  after(() => Promise.all(clusters.map((cluster) => cluster.destroy())))
+  return (title, tell) =>
+    story(
+      title,
+      () => sites.east,
+      () => tell(sites).catch((error: unknown) => Promise.reject(withLogs(error, sites.west))),
+      300_000,
+    )
+}
 
 export function assertSucceeded({ code, stdout, stderr }: CtlResult): void {
   assert.equal(code, 0, stdout + stderr)

@@ -1,56 +1,30 @@
 import assert from 'node:assert/strict'
-import { after, before } from 'node:test'
-import type { Cluster } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
 import { processTree, signalAll } from '../../harness/processes.ts'
-import { TwoSites } from '../../harness/two-sites.ts'
+import type { TwoSites } from '../../harness/two-sites.ts'
 import { until } from '../../harness/wait.ts'
 import { assertNoBug } from '../../support/looks.ts'
-import { testStore } from '../../support/store.ts'
-import { story, withLogs } from '../../support/story.ts'
-import { assertSucceeded, sitesWritten } from '../../support/swaps.ts'
+import { assertSucceeded, onTwoSites, sitesWritten } from '../../support/swaps.ts'
 
 const HEAL_MS = 90_000
 
-const clusters: Cluster[] = []
-let sites: TwoSites
+const told = onTwoSites({ synchronous_mode: true })
 
-function told(title: string, tell: () => Promise<void>): void {
-  story(
-    title,
-    () => sites.east,
-    () => tell().catch((error: unknown) => Promise.reject(withLogs(error, sites.west))),
-    300_000,
-  )
-}
+const configurations = ({ east, west }: TwoSites): Promise<readonly (string | null)[]> =>
+  Promise.all([east, west].map((cluster) => cluster.store.get(cluster.key('config'))))
 
-before(async () => {
-  sites = await TwoSites.start({
-    checkout: process.cwd(),
-    store: testStore(),
-    timing: { ttl: 20, loopWait: 1, retryTimeout: 3 },
-    dcs: { synchronous_mode: true },
-    created: (cluster) => clusters.push(cluster),
-  })
-})
-
-after(() => Promise.all(clusters.map((cluster) => cluster.destroy())))
-
-const configurations = (): Promise<readonly (string | null)[]> =>
-  Promise.all(clusters.map((cluster) => cluster.store.get(cluster.key('config'))))
-
-async function standbyLeader(): Promise<Member> {
+async function standbyLeader(sites: TwoSites): Promise<Member> {
   await sites.healthy(HEAL_MS)
   return sites.west.member((await sites.west.store.get(sites.west.key('leader'))) ?? '')
 }
 
 told(
   'a lagging standby cluster, an unreachable one and an unreachable DCS are named, and nothing changes',
-  async () => {
+  async (sites) => {
     const { east, west } = sites
-    const leader = await standbyLeader()
-    const unchanged = await configurations()
+    const leader = await standbyLeader(sites)
+    const unchanged = await configurations(sites)
     const assertRefused = async (expected: RegExp): Promise<void> => {
       const { code, stderr } = await sites.swap(west, '--max-lag', '1')
       assert.match(stderr, expected)
@@ -69,12 +43,12 @@ told(
       await assertRefused(/Cluster west is unreachable/).finally(() => west.store.thaw())
     })
     assert.deepEqual(written, ['east'])
-    assert.deepEqual(await configurations(), unchanged)
+    assert.deepEqual(await configurations(sites), unchanged)
   },
 )
 
 for (const step of ['Prepare west', 'Demote east', 'Promote west'])
-  told(`a swap that is killed after "${step}" is rolled back, and loses no row`, async () => {
+  told(`a swap that is killed after "${step}" is rolled back, and loses no row`, async (sites) => {
     const { east, west } = sites
     const written = await sitesWritten(sites, east, async () => {
       const killed = await ctl(east, sites.swapArguments(west), { killAt: new RegExp(step) })
@@ -83,14 +57,14 @@ for (const step of ['Prepare west', 'Demote east', 'Promote west'])
       assertSucceeded(await sites.swap(west, '--rollback'))
     })
     assert.match(written.join(' '), /^east( west east)?$/)
-    for (const text of await configurations()) assert.doesNotMatch(text ?? '', /cluster_swap/)
+    for (const text of await configurations(sites)) assert.doesNotMatch(text ?? '', /cluster_swap/)
   })
 
 told(
   'a standby cluster that does not get the shutdown checkpoint is not promoted: the swap rolls back by itself',
-  async () => {
+  async (sites) => {
     const { east, west } = sites
-    const leader = await standbyLeader()
+    const leader = await standbyLeader(sites)
     const written = await sitesWritten(sites, east, async () => {
       const primary = await sites.healthy(HEAL_MS)
       // The frozen checkpointer holds the demotion up until replication is cut.
@@ -100,7 +74,7 @@ told(
       signalAll(held, 'SIGSTOP')
       try {
         const swapping = sites.swap(west)
-        await until('east is demoted', HEAL_MS, async () => (await configurations())[0]?.includes('demoted'))
+        await until('east is demoted', HEAL_MS, async () => (await configurations(sites))[0]?.includes('demoted'))
         signalAll(standby, 'SIGSTOP')
         await primary.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1', [
           leader.name,
@@ -121,6 +95,6 @@ told(
   },
 )
 
-told('nothing that happened was a bug', async () => {
-  for (const cluster of clusters) assertNoBug(cluster)
+told('nothing that happened was a bug', async (sites) => {
+  for (const cluster of [sites.east, sites.west]) assertNoBug(cluster)
 })
