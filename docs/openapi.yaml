@@ -3761,6 +3761,7 @@ components:
         force:
           type: [boolean, string, integer]
           default: false
+          description: Cancels a running action, and deletes logical slots that the primary lacks
         from_leader:
           type: [boolean, string, integer]
           default: false

@@ -526,6 +526,7 @@ export interface RestartRequest {
 }
 
 export interface ReinitializeRequest {
+  /** Cancels a running action, and deletes logical slots that the primary lacks */
   readonly force?: boolean | string | number
   readonly from_leader?: boolean | string | number
 }

@@ -96,6 +96,8 @@ told('a switchover that would lose a slot is refused; if it is forced, switching
   assert.match(await switchover(n2, '--allow-slot-loss'), /Successfully switched over/)
   await statusSays(/Logical slot cdc has a gap.*n1.*has a copy of logical slot cdc from before the gap/)
   await assert.rejects(consume(n2), /does not exist/)
+  const refused = await n1.rest('POST', '/reinitialize', {})
+  assert.match(`${refused?.status} ${refused?.text}`, /^503 .*n1 has logical slot cdc, which the primary lacks/)
   await n2.sql('INSERT INTO t VALUES (3)')
   assert.match(await switchover(n1), /Successfully switched over/)
   await statusSays(/gap at/, false)
@@ -137,6 +139,29 @@ told(
     assert.deepEqual(await consume(n2), [5])
   },
 )
+
+told('a rewind takes the last copy of a slot with its diverged timeline, and the gap stays in status', async () => {
+  const old = await slotsReady(cluster, ['cdc'])
+  const next = cluster.members.find((member) => member !== old) as Member
+  const right = 'EXECUTE ON FUNCTION pg_read_binary_file(text)'
+  await old.sql(`REVOKE ${right} FROM rewind_user`)
+  await until('the copy is dropped', CDC_LIMIT_MS, () => next.sql("SELECT pg_drop_replication_slot('cdc')"))
+  await next.killHost()
+  await old.sql('INSERT INTO t VALUES (8)')
+  await old.killHost()
+  await cluster.store.delete(cluster.key('leader'))
+  await next.start()
+  await cluster.writable(CDC_LIMIT_MS)
+  await next.sql(`GRANT ${right} TO rewind_user`)
+  await old.start()
+  await cluster.healthy(CDC_LIMIT_MS)
+  assert.equal(await has(old, 'cdc'), false)
+  const text = await statusSays(/cdc has a gap.*a primary was promoted without it/)
+  assert.doesNotMatch(text, /has a copy/)
+  const [, ...command] = /matriarchctl (edit-config) (-s) (\S+)/.exec(text) ?? []
+  assert.equal((await ctl(cluster, [...command, '--force'])).code, 0)
+  await slotsReady(cluster, ['cdc'])
+})
 
 test('the last copy of a failover slot outlasts a promotion without it', { timeout: 240_000 }, async (t) => {
   const first = await cluster.healthy(CDC_LIMIT_MS)
