@@ -98,7 +98,7 @@ test('a demotion to a standby cluster opens a gap, which lasts until it is ackno
   const demoted = { dynamic, inRecovery: true }
   const gap = next(BEFORE, null, demoted)
   assert.equal(gap?.gap?.cause, 'demoted')
-  assert.match(gapText({ l: gap as SlotRecord }) ?? '', /became a standby cluster/)
+  assert.match(gapText({ l: gap }) ?? '', /became a standby cluster/)
   assert.equal(next(BEFORE, null, { dynamic, timeline: 1 })?.gap?.cause, 'demoted', 'dropped before the stop')
   assert.equal(next(BEFORE, at(300, { synced: true }), demoted)?.gap?.cause, 'demoted', 'of the other cluster')
   assert.deepEqual(next(BEFORE, at(80), demoted), BEFORE, 'not dropped yet')
