@@ -276,11 +276,12 @@ test('killed processes that hang in I/O: the lock is released, and the data dire
   assert.ok(s.did('single user recovery'))
 })
 
-test('the old primary waits for a successor only while the lock is free', async () => {
-  const waitedMs = async (successor: string | null): Promise<number> => {
+test('the old primary waits while the lock is free, and for the promotion unless commits may need it', async () => {
+  const waitedMs = async (successor: string | null, isSynchronous: boolean): Promise<number> => {
     let releasedAt = 0
     const s = await demoted('graceful', (scene) => {
-      scene.peer('b', { lsn: lsn(1120) })
+      scene.keys.set('sync', JSON.stringify({ leader: 'a', sync_standby: 'b' }))
+      scene.config({ synchronous_mode: isSynchronous }).peer('b', { lsn: lsn(1120) })
       Object.assign(scene.ha.lifecycle, {
         stop: async (request: StopRequest) => {
           await request.onShutdownCheckpoint?.({ checkpoint: lsn(1000), previous: lsn(976) })
@@ -293,6 +294,7 @@ test('the old primary waits for a successor only while the lock is free', async 
     assert.ok(s.did('release'))
     return s.nowMs - releasedAt
   }
-  assert.equal(await waitedMs(null), 2000)
-  assert.equal(await waitedMs('b'), 0)
+  assert.equal(await waitedMs(null, true), 2000)
+  assert.equal(await waitedMs('b', true), 0)
+  assert.equal(await waitedMs('b', false), 250)
 })

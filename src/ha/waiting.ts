@@ -1,7 +1,11 @@
+import { syncMode } from '../cluster/settings.ts'
 import { later } from '../cluster/time.ts'
 import { isLocked } from '../cluster/view.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { type Ha, inStore } from './world.ts'
+
+/** From taking the lock to the first write, on most hosts. */
+const PROMOTION_MS = 250
 
 /** A wait inside of a cycle takes at most half of `loop_wait`: the next cycle is not to be late for it. */
 export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
@@ -18,6 +22,14 @@ export function awaitNextLeader(
     const read = await inStore({ ...ha, signal: limit }, (budget) => ha.dcs.load(budget))
     return read.kind === 'done' && isLocked(read.value)
   })
+}
+
+/**
+ * A member that follows at once logs in to the successor several times while that is being promoted and clients wait, and has
+ * to ask again afterwards. In synchronous mode it does not wait: commits may need it.
+ */
+export async function yieldToPromotion(ha: Pick<Ha, 'clock' | 'memory'>, signal: AbortSignal): Promise<void> {
+  if (syncMode(ha.memory.settings) === 'off') await ha.clock.sleep(insideCycleMs(ha, PROMOTION_MS), signal)
 }
 
 /** Waits for one of these events in the store, at most `limitMs`. */
