@@ -61,6 +61,8 @@ export class SqlSessions implements ServerSql {
   #listening: Listening | null = null
   /** Identity of the postmaster that was told to stop. */
   #signalled: string | null = null
+  /** Attempts to open the heartbeat connection that are under way. */
+  #logins = 0
   #seen: Promise<ObservationOutcome> | null = null
   /** Told of what the loop sees. */
   onObserved: (seen: Observation, signal: AbortSignal) => Promise<void> = async () => {}
@@ -140,6 +142,11 @@ export class SqlSessions implements ServerSql {
   /** The postmaster was told to stop. On a busy host its file says so only later. */
   signalled(): void {
     this.#signalled = this.#server.identity
+  }
+
+  /** Whether a statement of the loop needs no login of its own. */
+  get hasHeartbeat(): boolean {
+    return this.heartbeat.isOpen || this.#logins > 0
   }
 
   get #isShuttingDown(): boolean {
@@ -375,7 +382,8 @@ export class SqlSessions implements ServerSql {
     let told: string | null = null
     let pauseMs = REOPEN_MS
     while (isWanted() && !this.heartbeat.isOpen) {
-      const failure = await this.heartbeat.open(budgetOf(clock, OPEN_LIMIT_MS, life))
+      this.#logins += 1
+      const failure = await this.heartbeat.open(budgetOf(clock, OPEN_LIMIT_MS, life)).finally(() => (this.#logins -= 1))
       if (failure === null) return
       const reason = failure.kind === 'rows' ? '' : failureText(failure)
       if (reason !== told && isWanted()) log.warning(`The heartbeat connection to postgres failed: ${reason}`)

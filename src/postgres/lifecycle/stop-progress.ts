@@ -18,7 +18,8 @@ export async function askSenders(
   { clock, sql }: Pick<LifecycleParts, 'clock' | 'sql'>,
   signal: AbortSignal,
 ): Promise<readonly Sender[]> {
-  if (!sql.heartbeat.isOpen) return []
+  // A login that is under way, as after a cancelled cycle, is waited for: the signal would make it fail with a FATAL line.
+  if (!sql.hasHeartbeat) return []
   const rows = await withBudget(clock, SENDERS_LIMIT_MS, signal, (budget) => sql.rows(SENDERS, [], budget.signal))
   return (rows ?? []).map((row) => {
     const isLogical = row['logical'] === true
