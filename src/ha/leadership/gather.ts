@@ -69,7 +69,12 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
   const { primarySeen, startSeenAt } = c.memory.freeLock
   const before: RaceFacts = { ...own, position, unattended: null, answers: [], primarySeen, startSeenAt }
-  const [unattended, answers] = await Promise.all([unattendedServer(c), askOthers(c, before)])
+  const asking = askOthers(c, before)
+  const handedOver = asking.then(
+    (said) => stoppedLeader(own, said),
+    () => null,
+  )
+  const [unattended, answers] = await Promise.all([unattendedServer(c, handedOver), asking])
   const now = c.clock.now()
   noteRaceAnswers(c.memory, answers, now)
   noteTimelines(c.memory, answers)
@@ -81,6 +86,11 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
     primarySeen: c.memory.freeLock.primarySeen,
     startSeenAt: c.memory.freeLock.startSeenAt,
   }
+}
+
+function stoppedLeader({ request }: OwnFacts, answers: readonly PeerStatus[]): string | null {
+  const answer = answers.find(({ name }) => name === request?.leader)
+  return answer?.kind === 'unreachable' && answer.stopped ? answer.name : null
 }
 
 /** Where this standby is in the WAL; how it came there is in its own files. `null`: its server does not say. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { type JsonObject, printJson } from '../../cluster/json.ts'
 import { lsn } from '../../cluster/lsn.ts'
 import { MINIMUM_GUARDED_TIMING } from '../../cluster/settings.ts'
@@ -596,4 +597,18 @@ test('6.2 a leader whose key has become nonsense is asked at the address that it
   s.leader(null)
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
   assert.ok(s.said('WARNING Primary (b) is still alive without an agent'))
+})
+
+test('6.2 only a switchover whose old leader says that it has stopped does not wait for the answer of its PostgreSQL', async () => {
+  const decides = async (leader: string | null, stopped: boolean): Promise<string> => {
+    const s = await endedEarly()
+    s.request({ leader, member: 'a' })
+    s.peers.set('b', { kind: 'unreachable', name: 'b', ...(stopped ? { stopped } : {}) })
+    const late = async (): Promise<ServerRole> => (await setImmediate(), 'primary')
+    Object.assign(s.ha.recovery, { roleOf: late })
+    return (await s.cycle()).rule
+  }
+  assert.equal(await decides('b', true), 'promote-by-acquiring')
+  assert.equal(await decides('b', false), 'follow-not-healthiest')
+  assert.equal(await decides(null, true), 'follow-not-healthiest')
 })

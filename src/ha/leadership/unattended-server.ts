@@ -21,14 +21,21 @@ const LEFT_IN_PAUSE_MS = 3000
 /**
  * A primary may have lost its agent, and with it its key, and go on taking writes: no guard stops it. Only the server itself can say
  * that it is there.
+ * @param handedOver the leader of a switchover, once its agent has said that its server is stopped
  * @returns `null`: nothing suggests that there is one
  */
 export async function unattendedServer(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,
+  handedOver: Promise<string | null> = Promise.resolve(null),
 ): Promise<UnattendedServer | null> {
   // Remembered: a member that stands back stops streaming, and with that the sign is gone.
   const seen = await observation(c)
-  const asked = await Promise.all(suspects(c, seen).map(async (one) => ({ suspect: one, role: await roleOf(c, one) })))
+  const asked = await Promise.all(
+    suspects(c, seen).map(async (one) => ({
+      suspect: one,
+      role: await unlessHandedOver(one, roleOf(c, one), handedOver),
+    })),
+  )
   const found = asked.find((one) => one.role === 'primary') ?? asked.find((one) => one.role === 'unknown') ?? asked[0]
   if (!found) return null
   const { suspect, role } = found
@@ -43,6 +50,16 @@ export async function unattendedServer(
   const isSlow = role === 'unknown' && (suspect.isPrimary || isReceiving(c.memory, seen))
   const times = { silentMs: elapsedMs(heardAt, now), suspectedMs: elapsedMs(suspect.since, now) }
   return { name, sign, role, isSlow, ...times, hasLeaseLeft: leaseUntil !== undefined && now < leaseUntil }
+}
+
+/** A postmaster that exits keeps its port while it frees `shared_buffers`, and answers nothing. Clients would wait for that. */
+function unlessHandedOver(
+  { name, sign, isPrimary }: Suspect,
+  role: Promise<ServerRole>,
+  handedOver: Promise<string | null>,
+): Promise<ServerRole> {
+  if (sign !== 'lease-may-run' || isPrimary) return role
+  return Promise.race([role, handedOver.then((leader) => (leader === name ? 'unknown' : role))])
 }
 
 function roleOf(
