@@ -16,7 +16,7 @@ import { writeLastLsn } from './status.ts'
 import { setNames } from './sync/names.ts'
 import { chooseUpstream } from './upstream.ts'
 import { freshCycle, type StoreReader } from './view-loading.ts'
-import { awaitNextLeader, yieldToPromotion } from './waiting.ts'
+import { awaitPromotion } from './waiting.ts'
 import { whileClientsWait } from './waiting-clients.ts'
 import { type Cycle, did, type Ha, holdsLock } from './world.ts'
 /** Why and how a primary is stopped (spec ha.md 10.1). */
@@ -118,10 +118,7 @@ export async function demote(
   if (manner.releases && !release.done) await release.now(positions?.previous ?? null, signal)
   // The rest needs the data disk. The cycle recovers the server when its processes are gone.
   if (postgres.hasKilledProcesses) return true
-  if (release.done) {
-    await awaitNextLeader(c, SUCCESSION_MS, signal)
-    await yieldToPromotion(c, signal)
-  }
+  if (release.done) await awaitPromotion(c, SUCCESSION_MS, signal)
   await requestDivergenceCheck(c, signal)
   if (archives) did(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
   else if (wholeCluster) log.info('Not archiving latest checkpoint WAL file. Archiving is not configured.')

@@ -18,7 +18,7 @@ import { follow } from './recovery/follow.ts'
 import { enforceStandbyLeader } from './standby-leader.ts'
 import { storeOutage } from './store-outage.ts'
 import { reloadView } from './view-loading.ts'
-import { awaitNextLeader, insideCycleMs, yieldToPromotion } from './waiting.ts'
+import { awaitNextLeader, awaitPromotion, insideCycleMs } from './waiting.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
 /** A member that may not take over waits so long for somebody who may, before it decides whom to follow. */
@@ -61,8 +61,7 @@ async function standBack(c: Cycle): Promise<CycleResult> {
   const nofailover = isNofailover(c.identity().tags)
   if (pending(c.view.failover)?.candidate || (nofailover && !c.settings.paused)) {
     await requestDivergenceCheck(c, c.signal)
-    await awaitNextLeader(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
-    await yieldToPromotion(c, c.signal)
+    await awaitPromotion(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
   }
   const reasons = nofailover
     ? { demoting: result('demote-not-allowed'), following: result('follow-not-allowed') }

@@ -1,5 +1,5 @@
 import { syncMode } from '../cluster/settings.ts'
-import { later } from '../cluster/time.ts'
+import { elapsedMs, later } from '../cluster/time.ts'
 import { isLocked } from '../cluster/view.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { type Ha, inStore } from './world.ts'
@@ -25,11 +25,19 @@ export function awaitNextLeader(
 }
 
 /**
- * A member that follows at once logs in to the successor several times while that is being promoted and clients wait, and has
- * to ask again afterwards. In synchronous mode it does not wait: commits may need it.
+ * As `awaitNextLeader`, and then for the promotion, within the same limit. A member that follows at once logs in to the successor
+ * several times while clients wait, and has to ask again afterwards. In synchronous mode it does follow at once: commits may need it.
  */
-export async function yieldToPromotion(ha: Pick<Ha, 'clock' | 'memory'>, signal: AbortSignal): Promise<void> {
-  if (syncMode(ha.memory.settings) === 'off') await ha.clock.sleep(insideCycleMs(ha, PROMOTION_MS), signal)
+export async function awaitPromotion(
+  ha: Pick<Ha, 'clock' | 'dcs' | 'memory'>,
+  limitMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock, memory } = ha
+  const deadline = later(clock.now(), limitMs)
+  await awaitNextLeader(ha, limitMs, signal)
+  const leftMs = elapsedMs(clock.now(), deadline)
+  if (leftMs > 0 && syncMode(memory.settings) === 'off') await clock.sleep(Math.min(leftMs, PROMOTION_MS), signal)
 }
 
 /** Waits for one of these events in the store, at most `limitMs`. */
