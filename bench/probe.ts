@@ -60,9 +60,12 @@ export async function probe(
     await cluster.revive()
     await until('the cluster heals', HEAL_MS, () => sleep(200).then(() => cluster.healthy(0)))
     const account = await direct.account()
+    // Without stalls before and after the change of primary, as a CHECKPOINT causes on a slow disk.
+    const lastOnOld = direct.acknowledged.findLast(({ node, at }) => node === old.name && at <= first.at)
     return {
       gapMs: Math.ceil(longestGap(direct.acknowledged, since).ms),
       ...(routed ? { routerGapMs: Math.ceil(longestGap(routed.acknowledged, since).ms) } : {}),
+      ...(inPlace ? {} : { handoverMs: Math.ceil(first.at - (lastOnOld?.at ?? since)) }),
       dualWriteMs: Math.round(dualWriteMs(direct.acknowledged, old.name, first.node, since)),
       moved: Number(first.node !== old.name),
       healedMs: Math.round(performance.now() - healing),
