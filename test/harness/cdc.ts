@@ -18,6 +18,7 @@ export async function decodingCluster(
   store: StoreKind,
   members: readonly string[],
   dcs: Readonly<Record<string, unknown>> = {},
+  more: Readonly<Record<string, string>> = {},
 ): Promise<Cluster> {
   const parameters = { wal_level: 'logical', wal_log_hints: 'on', shared_buffers: '16MB', hot_standby_feedback: 'on' }
   return Cluster.create({
@@ -26,7 +27,7 @@ export async function decodingCluster(
     scope: 'cdc',
     purpose: 'cdc',
     members,
-    dcs: { ...dcs, postgresql: { use_pg_rewind: true, parameters } },
+    dcs: { ...dcs, postgresql: { use_pg_rewind: true, parameters: { ...parameters, ...more } } },
   })
 }
 

@@ -28,11 +28,6 @@ export class CopyReadiness {
     return [...this.#queue.keys()]
   }
 
-  /** Slots whose horizon on the primary is not known yet. */
-  get unasked(): readonly string[] {
-    return [...this.#queue].filter(([, xmin]) => xmin === null).map(([name]) => name)
-  }
-
   add(names: Iterable<string>): void {
     for (const name of names) this.#queue.set(name, null)
   }

@@ -75,14 +75,16 @@ export class StandbyCopies {
       readiness.unsafe.includes(name) && !isInterrupted(ofSlot(view.status.logicalSlots, name))
     if (!copies.some(isOpen) || !leader || leader.name === self) return
     const physicalName = slotName(topOfChain(situation))
-    const originals = await readOriginals(this.#parts, leader, [physicalName, ...readiness.unasked], version, signal)
+    const originals = await readOriginals(this.#parts, leader, [physicalName, ...readiness.unsafe], version, signal)
     if (!originals) return
     const feedback = `SELECT pg_catalog.current_setting('hot_standby_feedback') AS value`
     const [row] = (await this.#parts.sql.rows(feedback, [], signal)) ?? []
     readiness.judge(physicalName, originals, copies, row?.['value'] === 'on')
-    // catalog_xmin follows one advance late, and an idle consumer causes no further one.
+    // catalog_xmin follows one advance late, and an idle consumer causes no further one. A leader that waits for this copy in a
+    // switchover publishes no positions, so its own word counts. PostgreSQL stops the advance at what is replayed.
     for (const { name, database, confirmedFlushLsn } of copies.filter(isOpen))
-      if (database !== null && confirmedFlushLsn !== null) this.advance.schedule(name, database, confirmedFlushLsn)
+      if (database !== null && confirmedFlushLsn !== null)
+        this.advance.schedule(name, database, maxLsn(confirmedFlushLsn, originals.get(name)?.confirmedFlushLsn))
   }
 
   /** Those of the missing slots whose copy would work now. The log says once why another one waits. */
