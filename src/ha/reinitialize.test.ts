@@ -113,7 +113,7 @@ test('a slot that the primary has, or one on a diverged timeline, does not hold 
     assert.equal((await reinitialize(s.ha, PLAIN, never)).text, 'reinitialize started')
 })
 
-test('a diverged member publishes no logical slot, so that nobody advises a switchover to it', async () => {
+test('a diverged member publishes no logical slot, so that status advises no switchover to it', async () => {
   const s = withSlot({ gap: 'missing' })
   assert.deepEqual((await memberData(s.ha, never))['logical_slots'], { cdc: 'ready' })
   s.remembers('divergence', { state: 'failed' })

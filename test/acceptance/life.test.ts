@@ -259,7 +259,7 @@ told(
     await writesGoOn(writer, HEAL_MS)
     await cluster.store.stop()
     const cutAt = performance.now()
-    await until('nobody takes writes', HEAL_MS, async () => {
+    await until('no member takes writes', HEAL_MS, async () => {
       const last = writer.acknowledged.at(-1)?.at ?? 0
       return performance.now() - last > 3000 && (await cluster.leader()) === null
     })
