@@ -18,9 +18,9 @@ export class CitusNodeTable implements NodeTable {
   readonly #connection: SqlConnection
   #isInTransaction = false
 
-  constructor({ clock, connector }: Context, sql: SqlSessions, database: string) {
+  constructor({ clock }: Context, sql: SqlSessions, database: string) {
     this.#clock = clock
-    this.#connection = connector.connection(() => ({
+    this.#connection = sql.connector.connection(() => ({
       ...sql.superuserKeywords,
       dbname: database,
       application_name: 'Patroni citus',

@@ -274,7 +274,8 @@ export class ServerSlots implements ReplicationSlots {
       options: '-c statement_timeout=2000 -c search_path=pg_catalog',
       connect_timeout: '3',
     }
-    return askOnce(this.#parts, keywords, { sql, parameters, limitMs: STATEMENT_LIMIT_MS }, signal)
+    const context = { clock: this.#parts.clock, connector: this.#parts.sql.connector }
+    return askOnce(context, keywords, { sql, parameters, limitMs: STATEMENT_LIMIT_MS }, signal)
   }
 
   async #canCreate({ database, name, plugin }: LogicalSlot, signal: AbortSignal): Promise<boolean> {
