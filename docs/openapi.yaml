@@ -3761,7 +3761,10 @@ components:
         force:
           type: [boolean, string, integer]
           default: false
-          description: Cancels a running action, and deletes logical slots that the primary lacks
+          description: Cancels a running action
+        allow_slot_loss:
+          type: [boolean, string, integer]
+          description: Deletes logical slots that the primary lacks; by default as `force`
         from_leader:
           type: [boolean, string, integer]
           default: false

@@ -273,6 +273,12 @@ describe('12 POST /reinitialize', () => {
       assert.deepEqual(agent.asked, [['reinitialize', { force, fromLeader }]])
     })
 
+  test('allow_slot_loss is passed on apart from force', async () => {
+    const agent = fakeAgent()
+    await ask('POST /reinitialize', { force: true, allow_slot_loss: false }, { agent })
+    assert.deepEqual(agent.asked, [['reinitialize', { force: true, fromLeader: false, allowSlotLoss: false }]])
+  })
+
   test('refusals are 503 with their text', async () => {
     const agent = fakeAgent()
     agent.answers.reinitialize = async () => ({ ok: false, text: 'restart already in progress' })

@@ -47,8 +47,10 @@ export const reinitialize: Handler = async (request, call) => {
   if (body.kind === 'bad') return badRequest(call, body)
   const force = parseBool(body.object['force']) ?? false
   const fromLeader = parseBool(body.object['from_leader']) ?? false
+  const allowSlotLoss = parseBool(body.object['allow_slot_loss'])
+  const consent = typeof allowSlotLoss === 'boolean' ? { allowSlotLoss } : {}
   const answer = await onItsOwn(call, REINITIALIZE_LIMIT_MS, (budget) =>
-    call.control.reinitialize({ force, fromLeader }, budget),
+    call.control.reinitialize({ force, fromLeader, ...consent }, budget),
   )
   return text(answer.ok ? 200 : 503, answer.text)
 }

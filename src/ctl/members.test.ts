@@ -204,7 +204,7 @@ Success: reinitialize for member db2
     world.sent.map(({ body }) => body),
     [
       { force: false, from_leader: false },
-      { force: true, from_leader: false },
+      { force: true, from_leader: false, allow_slot_loss: false },
     ],
   )
   world.input = ['db1']
@@ -393,8 +393,17 @@ test('reinit names a logical slot that the primary lacks: it asks, or with --for
   assert.match((await reinit(['y', 'y'])).out, /Delete it and reinitialize db2 anyway.*\nSuccess/)
   assert.match((await reinit([], '--force')).err, /db2 has logical slot cdc/)
   assert.deepEqual(
-    world.sent.map(({ body }) => body?.['force']),
-    [true, true],
+    world.sent.map(({ body }) => body),
+    [
+      { force: false, from_leader: false, allow_slot_loss: true },
+      { force: true, from_leader: false },
+    ],
+  )
+  world.answer = () => answered(503, 'restart already in progress')
+  assert.match((await reinit(['y', 'y', 'n'])).out, /Do you want to cancel it/)
+  assert.deepEqual(
+    world.sent.slice(2).map(({ body }) => body?.['force']),
+    [false],
   )
 })
 

@@ -103,8 +103,17 @@ test('a member with a logical slot that the primary lacks is reinitialized only 
     assert.match(text, /^Can not reinitialize: a has logical slot cdc, which the primary lacks/)
     assert.deepEqual([ok, s.ha.actions.running], [false, null])
     assert.equal((await reinitialize(s.ha, { ...PLAIN, force: true }, never)).text, 'reinitialize started')
-    assert.ok(s.said('WARNING Reinitializing by force: a has logical slot cdc'))
+    assert.ok(s.said('WARNING Reinitializing as requested, although a has logical slot cdc'))
   }
+})
+
+test('consent to lose a slot cancels no action, and consent to cancel one loses no slot', async () => {
+  const s = withSlot({ gap: 'missing' })
+  s.ha.actions.begin(longAction('restart'), () => new Promise(() => {}))
+  assert.equal((await reinitialize(s.ha, { ...PLAIN, allowSlotLoss: true }, never)).text, 'restart already in progress')
+  const { text } = await reinitialize(s.ha, { ...PLAIN, force: true, allowSlotLoss: false }, never)
+  assert.match(text, /a has logical slot cdc, which the primary lacks/)
+  assert.equal(s.ha.actions.running?.kind, 'restart')
 })
 
 test('a slot that the primary has, or one on a diverged timeline, does not hold up a reinitialization', async () => {

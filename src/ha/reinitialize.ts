@@ -10,9 +10,11 @@ import { freshCycle, type StoreReader } from './view-loading.ts'
 import { type Ha, holdsLock } from './world.ts'
 
 export interface ReinitializeRequest {
-  /** End whatever long action runs, and give up logical slots that the primary lacks. */
+  /** End whatever long action runs. */
   readonly force: boolean
   readonly fromLeader: boolean
+  /** Give up logical slots that the primary lacks. By default as `force`. */
+  readonly allowSlotLoss?: boolean
 }
 
 /** Throws this member's data away and copies it anew, on the operator's order (spec ha.md 13.3). */
@@ -34,7 +36,7 @@ export async function reinitialize(
       reinitializeFrom(ha, plan.source, running, request.fromLeader),
     )
     if (begun.kind === 'busy') return refusal(`${begun.running.text} already in progress`)
-    if (plan.lastSlots !== null) ha.log.warning(`Reinitializing by force: ${plan.lastSlots}`)
+    if (plan.lastSlots !== null) ha.log.warning(`Reinitializing as requested, although ${plan.lastSlots}`)
     return { ok: true, text: 'reinitialize started' }
   })
 }
@@ -45,7 +47,7 @@ type CopyPlan =
 
 async function planCopy(
   ha: StoreReader & Pick<Ha, 'copies' | 'random' | 'identity' | 'slots'>,
-  { force, fromLeader }: ReinitializeRequest,
+  { force, fromLeader, allowSlotLoss = force }: ReinitializeRequest,
   signal: AbortSignal,
 ): Promise<CopyPlan> {
   const refused = (text: string): CopyPlan => ({ kind: 'refused', answer: refusal(text) })
@@ -53,7 +55,7 @@ async function planCopy(
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
   const lastSlots = lastSlotsWords(c, c.name, usableSlots(ha))
-  if (lastSlots !== null && !force) return refused(`Can not reinitialize: ${lastSlots}; use force to go on`)
+  if (lastSlots !== null && !allowSlotLoss) return refused(`Can not reinitialize: ${lastSlots}; use allow_slot_loss to go on`)
   const leader = leaderMember(c.view)
   const source = fromLeader ? leader && { kind: 'member' as const, member: leader } : chooseCloneSource(c)?.source
   if (!source) return refused('Cluster has no leader, can not reinitialize')

@@ -153,7 +153,7 @@ export interface AgentControl {
   /** @returns whether there was one. */
   deleteScheduledRestart(): Promise<boolean>
   reinitialize(
-    request: { readonly force: boolean; readonly fromLeader: boolean },
+    request: { readonly force: boolean; readonly fromLeader: boolean; readonly allowSlotLoss?: boolean },
     budget: Budget,
   ): Promise<RequestAnswer>
   /**

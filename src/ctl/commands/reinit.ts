@@ -55,16 +55,19 @@ async function reinitialize(
   { force, fromLeader }: { readonly force: boolean; readonly fromLeader: boolean },
 ): Promise<boolean> {
   const { terminal } = session
-  const request = (forced: boolean): Promise<MemberAnswer> => {
-    const body: JsonObject = { force: forced, from_leader: fromLeader }
-    return callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body, limitMs: QUICK_MS })
-  }
   const lastSlots = lastSlotsWords(target.group, target.name, target.member.data.logicalSlots)
   if (lastSlots !== null) {
     session.log.warning(lastSlots)
     if (!force && !(await confirm(terminal, `Delete it and reinitialize ${target.name} anyway?`))) return false
   }
-  let answer = await request(force || lastSlots !== null)
+  const request = (forced: boolean): Promise<MemberAnswer> => {
+    // Left out, it follows `force`. But consent to cancel an action is none to lose a slot, nor the other way round.
+    const allowsSlotLoss = force || lastSlots !== null
+    const consent = allowsSlotLoss === forced ? {} : { allow_slot_loss: allowsSlotLoss }
+    const body: JsonObject = { force: forced, from_leader: fromLeader, ...consent }
+    return callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body, limitMs: QUICK_MS })
+  }
+  let answer = await request(force)
   if (!force && isBusy(answer)) {
     reportFailure(session, `reinitialize for member ${target.name}`, answer)
     if (!(await confirm(terminal, 'Do you want to cancel it and reinitialize anyway?'))) return false
