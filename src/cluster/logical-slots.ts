@@ -19,6 +19,10 @@ export interface SlotRecord {
   readonly plugin: string
   /** PostgreSQL synchronizes it to the standbys (17 and later). */
   readonly failover: boolean
+  /** Of a failover slot: the member on which it was created. Tells it from a namesake that a consumer created elsewhere. */
+  readonly origin?: string
+  /** No primary has seen it: the last one may have had it just before it failed. */
+  readonly presumed?: true
   /** `at`: the primary's position when the gap opened. A slot that was created later stands beyond it. */
   readonly gap?: { readonly cause: GapCause; readonly at: Lsn }
 }
@@ -30,6 +34,9 @@ export type SlotState = 'ready' | 'unverified'
 
 /** The usable logical slots of one member. */
 export type SlotStates = Readonly<Record<string, SlotState>>
+
+/** The positions of failover slots that a former primary had, and that never reached the DCS. */
+export type UnrecordedSlots = Readonly<Record<string, Lsn>>
 
 export const SLOT_NAME = /^[a-z0-9_]{1,63}$/
 
@@ -85,8 +92,8 @@ export function parseSlotStates(value: Json | undefined): SlotStates | null {
   return isObject(value) ? bySlot<SlotState>(value, (one) => (one === 'ready' ? one : 'unverified')) : null
 }
 
-/** `acknowledged_slot_gaps`: for each slot the position up to which gaps are accepted. */
-export function parseAcknowledgedGaps(value: Json | undefined): Readonly<Record<string, Lsn>> {
+/** A position for each slot, as in `acknowledged_slot_gaps`. */
+export function parseSlotPositions(value: Json | undefined): Readonly<Record<string, Lsn>> {
   return isObject(value) ? bySlot(value, parseLsn) : {}
 }
 
@@ -98,13 +105,17 @@ export function parseSlotRecords(value: Json | undefined): SlotRecords {
 
 function parseSlotRecord(value: Json): SlotRecord | null {
   if (!isObject(value)) return null
-  const { database, plugin } = value
+  const { database, plugin, origin } = value
   const lsn = parseLsn(value['lsn'])
   const timeline = parseTimeline(value['timeline'])
   if (lsn === null || timeline === null || typeof database !== 'string' || typeof plugin !== 'string') return null
   const cause = value['gap'] === undefined ? null : (GAP_CAUSES.find((one) => one === value['gap']) ?? 'missing')
   const gap = cause && { gap: { cause, at: parseLsn(value['gap_at']) ?? lsn } }
-  return { lsn, timeline, database, plugin, failover: value['failover'] === true, ...gap }
+  const more = {
+    ...(typeof origin === 'string' ? { origin } : {}),
+    ...(value['presumed'] === true ? { presumed: true as const } : {}),
+  }
+  return { lsn, timeline, database, plugin, failover: value['failover'] === true, ...more, ...gap }
 }
 
 export function printSlotRecords(records: SlotRecords): JsonObject {

@@ -1,6 +1,6 @@
 import { INSTANCE_STATES, type InstanceState, parseRole, type Role } from './instance.ts'
 import { isObject, type JsonObject, parseJson } from './json.ts'
-import { parseSlotStates, type SlotStates } from './logical-slots.ts'
+import { parseSlotPositions, parseSlotStates, type SlotStates, type UnrecordedSlots } from './logical-slots.ts'
 import { type Lsn, parseLsn } from './lsn.ts'
 import { type MemberProblem, parseProblems } from './member-problem.ts'
 import type { Version } from './stored.ts'
@@ -42,6 +42,7 @@ export interface MemberData {
   readonly routers: readonly string[]
   /** `null`: it does not say. */
   readonly logicalSlots: SlotStates | null
+  readonly unrecordedSlots: UnrecordedSlots
   /** What a person has to mend there. */
   readonly problems: readonly MemberProblem[]
 }
@@ -90,6 +91,7 @@ export function memberDataFrom(raw: JsonObject): MemberData {
     paused: raw['pause'] === true,
     routers: Array.isArray(routers) ? textItems(routers).slice(0, ROUTERS_MAX) : [],
     logicalSlots: parseSlotStates(raw['logical_slots']),
+    unrecordedSlots: parseSlotPositions(raw['unrecorded_slots']),
     problems: parseProblems(raw['problems']),
   }
 }

@@ -1,7 +1,7 @@
 import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
 import { type ClusterSwap, parseClusterSwap } from './cluster-swap.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
-import { parseAcknowledgedGaps } from './logical-slots.ts'
+import { parseSlotPositions } from './logical-slots.ts'
 import type { Lsn } from './lsn.ts'
 import { peerLeaseMs } from './peer-lease.ts'
 import { type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
@@ -188,7 +188,7 @@ export function clusterSettings(
     permanentSlots: permanentSlots(document),
     hasUnreadableSlots: isTruthy(document['slots']) && !isObject(document['slots']),
     ignoreSlots: Array.isArray(document['ignore_slots']) ? document['ignore_slots'].filter(isObject) : [],
-    acknowledgedSlotGaps: parseAcknowledgedGaps(document['acknowledged_slot_gaps']),
+    acknowledgedSlotGaps: parseSlotPositions(document['acknowledged_slot_gaps']),
     managesStandbySlots: flag('manage_synchronized_standby_slots'),
     routingHoldLimitMs: holdLimitMs(isObject(routing) ? routing['hold_limit'] : undefined),
     routingMaxLagBytes: parseInteger(isObject(routing) ? routing['max_lag'] : undefined, 'B') ?? MAX_LAG_BYTES,

@@ -71,6 +71,8 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (routers.length > 0) data['routers'] = [...routers].sort()
   const states = usableSlots(ha)
   if (states) data['logical_slots'] = states
+  const { unrecorded = {} } = ha.slots
+  if (Object.keys(unrecorded).length > 0) data['unrecorded_slots'] = unrecorded
   const idle = actions.running === null || actions.running.kind === 'promote'
   if (
     idle &&

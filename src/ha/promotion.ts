@@ -1,5 +1,6 @@
 import { clusterTimeline } from '../cluster/history.ts'
 import { longAction } from '../cluster/long-action.ts'
+import { withSlotRecords } from '../cluster/status.ts'
 import type { Instant } from '../cluster/time.ts'
 import { highestCredible, type Timeline, timeline } from '../cluster/timeline.ts'
 import { isLeader } from './lease.ts'
@@ -9,7 +10,7 @@ import type { Memory } from './memory.ts'
 import type { CycleResult } from './messages.ts'
 import { forgetDivergence, noteCheckpoint } from './recovery/divergence.ts'
 import type { Promotion, PromotionReplay } from './state/promotion.ts'
-import { asLastLeader } from './status.ts'
+import { asLastLeader, currentSlotRecords } from './status.ts'
 import { type Cycle, did, inStore } from './world.ts'
 
 export const NO_PROMOTION: Promotion = {
@@ -126,7 +127,10 @@ async function promote(c: Promoting, begins: Timeline, signal: AbortSignal): Pro
  * @returns `null` when the number could not be taken: then nobody is promoted now
  */
 export async function reserveTimeline(
-  c: Pick<Cycle, 'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal'>,
+  c: Pick<
+    Cycle,
+    'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal' | 'settings' | 'slots'
+  >,
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
   const { reserved, begun } = memory.promotion
@@ -138,7 +142,12 @@ export async function reserveTimeline(
   const seenBefore = timeline(Math.max(own, memory.store.trust.timeline))
   const used = highestCredible(own, [clusterTimeline(view.history), view.status.timeline, seenBefore, ...told])
   const next = timeline(used + 1)
-  const status = { ...view.status, timeline: next, leader: asLastLeader(c) }
+  const status = {
+    ...view.status,
+    ...withSlotRecords(currentSlotRecords(c, null)),
+    timeline: next,
+    leader: asLastLeader(c),
+  }
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return null

@@ -55,7 +55,8 @@ async function planCopy(
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
   const lastSlots = lastSlotsWords(c, c.name, usableSlots(ha))
-  if (lastSlots !== null && !allowSlotLoss) return refused(`Can not reinitialize: ${lastSlots}; use allow_slot_loss to go on`)
+  if (lastSlots !== null && !allowSlotLoss)
+    return refused(`Can not reinitialize: ${lastSlots}; use allow_slot_loss to go on`)
   const leader = leaderMember(c.view)
   const source = fromLeader ? leader && { kind: 'member' as const, member: leader } : chooseCloneSource(c)?.source
   if (!source) return refused('Cluster has no leader, can not reinitialize')

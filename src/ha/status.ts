@@ -48,11 +48,11 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
   }
 }
 
-export function currentSlotRecords(c: Pick<Cycle, 'view' | 'settings' | 'slots'>, seen: Observation): SlotRecords {
-  const known = c.view.status.logicalSlots
-  return known || seen.slots.some(({ type }) => type === 'logical')
-    ? c.slots.records(known ?? {}, c.settings, seen)
-    : {}
+export function currentSlotRecords(
+  c: Pick<Cycle, 'view' | 'settings' | 'slots'>,
+  seen: Observation | null,
+): SlotRecords {
+  return c.slots.records(c.view.status.logicalSlots ?? {}, c, seen)
 }
 
 /** Only a primary names itself: the record also says that `timeline` is kept up to date, which it is not in a standby cluster. */

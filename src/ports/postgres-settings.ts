@@ -1,4 +1,4 @@
-import type { SlotRecords, SlotStates } from '../cluster/logical-slots.ts'
+import type { SlotRecords, SlotStates, UnrecordedSlots } from '../cluster/logical-slots.ts'
 import type { Member } from '../cluster/member.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { ClusterView } from '../cluster/view.ts'
@@ -26,8 +26,18 @@ export type RecoveryDifference = 'none' | 'reload' | 'restart'
 export interface ReplicationSlots {
   /** The logical slots that this server could serve as a primary; `null`: there is no logical decoding, or no look yet. */
   readonly states: SlotStates | null
-  /** What a leader publishes about logical slots and their gaps. @param known what the DCS has */
-  records(known: SlotRecords, settings: ClusterSettings, seen: Observation): SlotRecords
+  /** For the leader, which opens a gap for each. */
+  readonly unrecorded?: UnrecordedSlots
+  /**
+   * What a leader publishes about logical slots and their gaps.
+   * @param known what the DCS has
+   * @param seen `null`: just before a promotion
+   */
+  records(
+    known: SlotRecords,
+    cluster: { readonly view: ClusterView; readonly settings: ClusterSettings },
+    seen: Observation | null,
+  ): SlotRecords
   /** Creates, advances and drops slots so that the server has those of spec ha.md 18.3. @returns logical slots to copy */
   sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]>
   /** Copies them from the leader: stops the server, writes, starts it. */

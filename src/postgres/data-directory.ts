@@ -27,6 +27,8 @@ export class LocalDataDirectory implements DataDirectory {
   readonly #context: Pick<Context, 'config' | 'commands' | 'log' | 'note'>
   readonly #server: WatchedServer
   #systemIdentifier: string | null = null
+  /** Awaited before a removal or a rewind, which deletes the replication slots too. */
+  beforeSlotsAreLost: () => Promise<void> = async () => {}
 
   constructor(context: Pick<Context, 'config' | 'commands' | 'log' | 'note'>, server: WatchedServer) {
     this.#context = context
@@ -91,6 +93,7 @@ export class LocalDataDirectory implements DataDirectory {
   /** If we are killed meanwhile, the next agent deletes the rest instead of trying to use it: see `UnfinishedWork`. */
   async remove(): Promise<void> {
     const { log, note } = this.#context
+    await this.beforeSlotsAreLost()
     this.#server.becomes('uninitialized')
     this.forgetSystemIdentifier()
     await note()

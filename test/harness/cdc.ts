@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { Cluster } from './cluster.ts'
+import { ctl } from './ctl.ts'
 import { type Member, SUPERUSER } from './member.ts'
 import type { StoreKind } from './store.ts'
 import { sleep, until } from './wait.ts'
@@ -56,6 +57,15 @@ export async function slotsReady(cluster: Cluster, slots: readonly string[]): Pr
       throw new Error(JSON.stringify(key.logical_slots))
     })
   return leader
+}
+
+/** @returns the screen of `status`, in one line, once it matches, or with `isSaid` false once it does not */
+export function statusMatches(cluster: Cluster, pattern: RegExp, isSaid = true): Promise<string> {
+  return until(`status ${isSaid ? 'says' : 'no longer says'} ${pattern}`, CDC_LIMIT_MS, async () => {
+    const text = (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' ')
+    if (pattern.test(text) !== isSaid) throw new Error(text)
+    return text
+  })
 }
 
 export interface CaptureResult {

@@ -136,6 +136,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     await archiveReadySegments(this.#parts, signal)
     // A former primary's files name no restore_command.
     await files.configureAsStandby(upstream, signal)
+    await this.#parts.dataDirectory.beforeSlotsAreLost()
     return this.#execute(upstream, source, found.timeline, signal)
   }
 

@@ -30,6 +30,7 @@ interface Given {
 /** On a primary whose timeline, 2 unless given, began at 100. Each record goes through its stored form. */
 function next(before: SlotRecord | undefined, slot: SlotFact | null, given: Given = {}): SlotRecord | undefined {
   const records = slotRecords({
+    name: 'a',
     known: before ? { l: before } : {},
     settings: clusterSettings({ slots: { l: { database: 'd', plugin: 'p' } }, ...given.dynamic }, DEFAULT_TIMING),
     seen: {

@@ -13,6 +13,8 @@ import type { ClusterSettings } from '../../cluster/settings.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 
 export interface GapFacts {
+  /** Of this member. */
+  readonly name: string
   /** As the DCS has them. */
   readonly known: SlotRecords
   readonly settings: Pick<
@@ -79,12 +81,14 @@ function nextRecord(before: SlotRecord | undefined, slot: SlotFact | undefined, 
     isInterrupted(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
   // A slot that vanishes from a running primary was dropped on purpose.
   if (!slot) return before && (isPromoted || before.gap) ? open(before, 'missing') : null
+  const origin = slot.failover && !slot.synced ? facts.name : before?.origin
   const now: SlotRecord = {
     lsn: slot.confirmedFlushLsn ?? before?.lsn ?? ZERO_LSN,
     timeline,
     database: slot.database ?? '',
     plugin: slot.plugin ?? '',
     failover: slot.failover,
+    ...(origin === undefined ? {} : { origin }),
   }
   if (slot.walStatus === 'lost') return open(before?.gap ? before : now, 'lost')
   // Still being created.
@@ -92,7 +96,7 @@ function nextRecord(before: SlotRecord | undefined, slot: SlotFact | undefined, 
   if (!isPromoted) return before.gap ? before : now
   if (!continuesStream(slot, before, fork, facts.beforePromotion)) return open(before, 'missing')
   if (before.gap?.cause === 'ahead') return { ...before, timeline }
-  return before.lsn > fork ? open(before, 'ahead') : now
+  return before.lsn > fork && !before.presumed ? open(before, 'ahead') : now
 }
 
 /** Some consumers create a missing slot themselves, at once: that one begins after the gap. */
@@ -113,13 +117,16 @@ const CAUSES: Readonly<Record<GapCause, string>> = {
 
 /** For the member's problem; `null`: there is no gap. */
 export function gapText(records: SlotRecords): string | null {
-  const gaps = Object.entries(records).flatMap(([name, { gap, lsn }]) => (gap ? [{ name, lsn, ...gap }] : []))
+  const gaps = Object.entries(records).flatMap(([name, { gap, lsn, presumed }]) =>
+    gap ? [{ name, lsn, presumed, ...gap }] : [],
+  )
   const [first] = gaps
   if (!first) return null
   const position = printLsn(first.lsn)
   const more = gaps.length > 1 ? ` (${gaps.length} slots have gaps)` : ''
+  const doubt = first.presumed ? ', and the last primary may have created it just before it failed' : ''
   return (
-    `Logical slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}. ` +
+    `Logical slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}${doubt}. ` +
     `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`
   )
 }

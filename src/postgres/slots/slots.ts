@@ -7,6 +7,7 @@ import {
   type SlotStates,
   shortfallWords,
   slotShortfall,
+  type UnrecordedSlots,
 } from '../../cluster/logical-slots.ts'
 import { printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import type { Member } from '../../cluster/member.ts'
@@ -19,6 +20,7 @@ import type { ReplicationSlots } from '../../ports/postgres-settings.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { Configuration } from '../configuration/configuration.ts'
 import type { Context } from '../context.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { askOnce, failureText, type SqlFailure, type SqlOutcome } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
@@ -27,7 +29,9 @@ import { SLOT_IN_USE } from './advance.ts'
 import { holdsSynchronization, isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
 import { gapText, slotRecords } from './gaps.ts'
 import { type PlanInput, planSlots, type SlotStep } from './plan.ts'
+import { SlotWitness } from './slot-witness.ts'
 import { StandbyCopies } from './standby-copies.ts'
+import { withPresumed, withReported } from './unrecorded.ts'
 import { type LogicalSlot, needsFeedback, type SlotSituation, type WantedSlot, wantedSlots } from './wanted.ts'
 
 export interface SlotParts extends Context {
@@ -35,8 +39,10 @@ export interface SlotParts extends Context {
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
   readonly configuration: Configuration
+  readonly dataDirectory: LocalDataDirectory
 }
 
+type Cluster = Pick<SlotSituation, 'view' | 'settings'>
 type PhysicalMove = Extract<SlotStep, { readonly kind: 'advance-physical' }>
 
 const STATEMENT_LIMIT_MS = 2500
@@ -56,6 +62,8 @@ WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type 
 const TRY_LOGICAL = `SELECT pg_catalog.pg_drop_replication_slot(slot_name)
 FROM pg_catalog.pg_create_logical_replication_slot($1, $2, true)`
 const TRIAL_SLOT = 'matriarch_trial'
+/** No such database, no such plugin, a plugin that is not allowed, `wal_level` too low. */
+const CANNOT_EXIST = ['3D000', '58P01', '42501', '55000']
 
 /** Of the two sides of an upgrade, the one whose subscriptions rest is followed: its slots have been in use. */
 const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
@@ -69,12 +77,15 @@ JOIN pg_catalog.pg_replication_slots AS s ON s.slot_name OPERATOR(pg_catalog.=) 
 export class ServerSlots implements ReplicationSlots {
   readonly #parts: SlotParts
   readonly #copies: StandbyCopies
+  readonly #witness: SlotWitness
   #incarnation: string | null = null
   #wantedBefore: ReadonlyMap<string, WantedSlot> = new Map()
   #states: SlotStates | null = null
   #beforePromotion: SlotStates | null = null
   #unreadySince: Instant | null = null
   readonly #recorded = new Set<string>()
+  /** Of presumed slots that were tried: whether the last primary could have created it. */
+  readonly #couldExist = new Map<string, boolean>()
   readonly #said = new Set<string>()
   /** Why wanted slots could not be created in this cycle. */
   #failures: string[] = []
@@ -82,6 +93,8 @@ export class ServerSlots implements ReplicationSlots {
   constructor(parts: SlotParts) {
     this.#parts = parts
     this.#copies = new StandbyCopies(parts)
+    this.#witness = new SlotWitness(parts)
+    parts.dataDirectory.beforeSlotsAreLost = () => this.#witness.readDisk()
     parts.lifecycle.onPromotion = () => this.#copies.beforePromotion()
   }
 
@@ -90,26 +103,58 @@ export class ServerSlots implements ReplicationSlots {
     return Object.fromEntries(Object.keys(this.#states).map((name) => [name, 'unverified']))
   }
 
-  records(known: SlotRecords, settings: ClusterSettings, seen: Observation): SlotRecords {
+  get unrecorded(): UnrecordedSlots {
+    return this.#witness.unrecorded
+  }
+
+  records(known: SlotRecords, { view, settings }: Cluster, seen: Observation | null): SlotRecords {
+    const presumed = withPresumed(known, this.#situation({ view, settings }), this.#recorded)
+    return seen ? this.#judged(presumed, { view, settings }, seen) : presumed
+  }
+
+  #judged(all: SlotRecords, { view, settings }: Cluster, seen: Observation): SlotRecords {
+    const known = Object.fromEntries(
+      Object.entries(all).filter(([name, { presumed }]) => !presumed || this.#couldExist.get(name) !== false),
+    )
     const beforePromotion = this.#isSameServer() ? this.#beforePromotion : null
-    return slotRecords({ known, settings, seen, beforePromotion })
+    const facts = { name: this.#parts.config().name, known, settings, seen, beforePromotion }
+    return withReported(slotRecords(facts), view.members, facts)
+  }
+
+  #situation({ view, settings }: Cluster): SlotSituation {
+    const { config, server, sql } = this.#parts
+    const { name, tags, citus } = config()
+    const citusDatabase = citus?.database ?? null
+    return { view, settings, name, tags, role: server.role, version: sql.serverVersion, citusDatabase }
+  }
+
+  /** A faulty entry in `slots` must not become a gap at each failover. */
+  async #recordsOnPrimary(situation: SlotSituation, seen: Observation, signal: AbortSignal): Promise<SlotRecords> {
+    const records = (): SlotRecords => this.records(situation.view.status.logicalSlots ?? {}, situation, seen)
+    for (const [name, { presumed, failover, database, plugin }] of Object.entries(records())) {
+      if (!presumed || failover || this.#couldExist.has(name)) continue
+      const outcome = await this.#inDatabase(database, TRY_LOGICAL, [TRIAL_SLOT, plugin], signal)
+      this.#couldExist.set(name, outcome.kind === 'rows' || !CANNOT_EXIST.includes(outcome.sqlState ?? ''))
+    }
+    return records()
   }
 
   /** Costs no query where the last observation shows what is wanted. */
   async sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]> {
-    const { config, configuration, server, sql } = this.#parts
+    const { configuration, sql } = this.#parts
     const version = sql.serverVersion
     if (version > 0 && version < 90400) return []
     const outcome = await sql.observe(signal)
     if (outcome.kind !== 'observed') return []
     const { observation } = outcome
-    const { name, tags, citus } = config()
-    const citusDatabase = citus?.database ?? null
-    const situation: SlotSituation = { view, settings, name, tags, role: server.role, version, citusDatabase }
-    this.#noticeRestart()
+    const situation = this.#situation({ view, settings })
+    await this.#noticeRestart()
+    await this.#witness.settle(situation, observation)
     const { slots: wanted, errors } = wantedSlots(situation)
     this.#wantedBefore = wanted
-    const records = this.records(view.status.logicalSlots ?? {}, settings, observation)
+    const records = observation.inRecovery
+      ? this.#judged(view.status.logicalSlots ?? {}, situation, observation)
+      : await this.#recordsOnPrimary(situation, observation, signal)
     for (const slot of Object.keys(records)) this.#recorded.add(slot)
     const broken = this.#copies.advance.takeBroken()
     const input: PlanInput = { situation, wanted, observation, records, recorded: this.#recorded, broken }
@@ -143,11 +188,13 @@ export class ServerSlots implements ReplicationSlots {
     return this.#parts.server.identity === this.#incarnation
   }
 
-  #noticeRestart(): void {
+  async #noticeRestart(): Promise<void> {
     if (this.#isSameServer()) return
     this.#incarnation = this.#parts.server.identity
     this.#beforePromotion = null
     this.#copies.forget()
+    this.#couldExist.clear()
+    await this.#witness.readDisk()
   }
 
   /** Finds out which logical slots this server could serve as a primary. */

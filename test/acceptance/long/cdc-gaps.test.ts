@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { CDC_LIMIT_MS, configure, decodingCluster, hasFailoverSlots, slotsReady } from '../../harness/cdc.ts'
+import {
+  CDC_LIMIT_MS,
+  configure,
+  decodingCluster,
+  hasFailoverSlots,
+  slotsReady,
+  statusMatches,
+} from '../../harness/cdc.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
@@ -21,14 +28,7 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-/** @returns the screen of `status`, in one line, once it matches, or with `isSaid` false once it does not */
-function statusSays(pattern: RegExp, isSaid = true): Promise<string> {
-  return until(`status ${isSaid ? 'says' : 'no longer says'} ${pattern}`, CDC_LIMIT_MS, async () => {
-    const text = (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' ')
-    if (pattern.test(text) !== isSaid) throw new Error(text)
-    return text
-  })
-}
+const statusSays = (pattern: RegExp, isSaid = true): Promise<string> => statusMatches(cluster, pattern, isSaid)
 
 async function consume(member: Member, slot = 'cdc'): Promise<readonly number[]> {
   const rows = await member.sql('SELECT data FROM pg_logical_slot_get_changes($1, NULL, NULL)', [slot])

@@ -1,0 +1,78 @@
+import { readdir, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { SLOT_NAME, type UnrecordedSlots } from '../../cluster/logical-slots.ts'
+import { type Lsn, parseLsn } from '../../cluster/lsn.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import type { Context } from '../context.ts'
+import { errorCode, errorText, exists } from '../files.ts'
+import { isOwnFailoverSlot } from './failover-slots.ts'
+import { isUnrecorded } from './unrecorded.ts'
+import type { SlotSituation } from './wanted.ts'
+
+/**
+ * In the directory of a slot that the DCS has had: if it lacks the slot later, that was dropped on purpose. PostgreSQL ignores
+ * the file, deletes it with the slot, and leaves it out of base backups.
+ */
+const RECORDED_MARK = 'matriarch.recorded'
+
+/** Where `ReplicationSlotOnDisk` has its fields, in the format that PostgreSQL 17 introduced. */
+const STATE = { format: 5, formatAt: 8, persistencyAt: 84, confirmedAt: 112, syncedAt: 193, failoverAt: 194 } as const
+
+/** The position of a persistent failover slot that was created on this server; `null`: it is another kind of slot. */
+function ownFailoverPosition(state: Buffer): Lsn | null {
+  if (state.length <= STATE.failoverAt || state.readUInt32LE(STATE.formatAt) !== STATE.format) return null
+  const isOwn =
+    state.readUInt32LE(STATE.persistencyAt) === 0 && state[STATE.syncedAt] === 0 && state[STATE.failoverAt] === 1
+  return isOwn ? parseLsn(Number(state.readBigUInt64LE(STATE.confirmedAt))) : null
+}
+
+/** Remembers the failover slots that a former primary had and the DCS has not, also after a rewind has deleted them. */
+export class SlotWitness {
+  readonly #context: Pick<Context, 'config' | 'log'>
+  readonly #unrecorded = new Map<string, Lsn>()
+  #marked = new Set<string>()
+
+  constructor(context: Pick<Context, 'config' | 'log'>) {
+    this.#context = context
+  }
+
+  get unrecorded(): UnrecordedSlots {
+    return Object.fromEntries(this.#unrecorded)
+  }
+
+  /** Reads the files, because a diverged server is rewound without a start. */
+  async readDisk(): Promise<void> {
+    this.#marked.clear()
+    const names = await readdir(this.#path()).catch(() => [])
+    for (const name of names.filter((one) => SLOT_NAME.test(one))) {
+      const state = await readFile(this.#path(name, 'state')).catch(() => null)
+      const position = state && ownFailoverPosition(state)
+      if (position !== null && !(await exists(this.#path(name, RECORDED_MARK)))) this.#unrecorded.set(name, position)
+    }
+  }
+
+  /** Forgets and marks what the DCS knows by now. */
+  async settle(situation: SlotSituation, { slots, inRecovery }: Observation): Promise<void> {
+    // What a primary has, it records itself.
+    for (const [name, position] of this.#unrecorded)
+      if (!inRecovery || situation.settings.standbyCluster || !isUnrecorded(situation, name, position))
+        this.#unrecorded.delete(name)
+    const recorded = slots
+      .filter(isOwnFailoverSlot)
+      .filter(({ name, confirmedFlushLsn: at }) => at !== null && !isUnrecorded(situation, name, at))
+      .map(({ name }) => name)
+    for (const name of recorded) if (!this.#marked.has(name)) await this.#mark(name)
+    this.#marked = new Set(recorded)
+  }
+
+  async #mark(name: string): Promise<void> {
+    await writeFile(this.#path(name, RECORDED_MARK), '').catch((error: unknown) => {
+      if (errorCode(error) !== 'ENOENT')
+        this.#context.log.warning(`Failover slot ${name} cannot be marked as recorded: ${errorText(error)}`)
+    })
+  }
+
+  #path(...parts: readonly string[]): string {
+    return join(this.#context.config().postgresql.dataDir, 'pg_replslot', ...parts)
+  }
+}

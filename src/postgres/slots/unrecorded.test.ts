@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type JsonObject, printJson } from '../../cluster/json.ts'
+import { parseSlotRecords, printSlotRecords, type SlotRecords } from '../../cluster/logical-slots.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { memberDataFrom } from '../../cluster/member.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { parseStatus } from '../../cluster/status.ts'
+import { version } from '../../cluster/stored.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import { EMPTY_VIEW } from '../../cluster/view.ts'
+import type { SlotFact } from '../../ports/postgres-sql.ts'
+import { gapText, slotRecords } from './gaps.ts'
+import { isUnrecorded, withPresumed, withReported } from './unrecorded.ts'
+import type { SlotSituation } from './wanted.ts'
+
+const PERMANENT = { slots: { l: { database: 'd', plugin: 'p' } } }
+const ledBy = (name: string) => ({ last_leader: { name, conn_url: 'c', api_url: 'a', version: '4', lease_ms: 1 } })
+
+interface Given {
+  readonly dynamic?: JsonObject
+  readonly status?: JsonObject
+  /** The member key of `other`. */
+  readonly other?: JsonObject
+  readonly dropped?: readonly string[]
+  readonly slot?: Partial<SlotFact>
+}
+
+function situation({ dynamic = {}, status = ledBy('old'), other = {} }: Given, name = 'new'): SlotSituation {
+  const view = {
+    ...EMPTY_VIEW,
+    members: [{ name: 'other', version: version('1'), session: null, data: memberDataFrom(other) }],
+    status: parseStatus({ text: printJson({ optime: 120, ...status }), version: version('1'), session: null }, undefined),
+  }
+  return { view, settings: clusterSettings(dynamic, DEFAULT_TIMING), name, tags: {}, role: 'replica', version: 170000 }
+}
+
+/** What `new` publishes after its promotion at 100. */
+function promoted(given: Given): SlotRecords {
+  const now = situation(given)
+  const presumed = withPresumed(now.view.status.logicalSlots ?? {}, now, new Set(given.dropped))
+  const slot = { name: 'l', type: 'logical', database: 'd', plugin: 'p', confirmedFlushLsn: 90, ...given.slot }
+  const slots = given.slot ? [slot as SlotFact] : []
+  const seen = { inRecovery: false, timeline: timeline(2), primaryLsn: lsn(500), replayedLsn: lsn(100), slots }
+  const known = parseSlotRecords(printSlotRecords(presumed))
+  const facts = { name: now.name, known, settings: now.settings, seen, beforePromotion: null }
+  return parseSlotRecords(printSlotRecords(withReported(slotRecords(facts), now.view.members, facts)))
+}
+
+const gapOf = (given: Given) => promoted(given)['l']?.gap?.cause
+
+test('a permanent slot without a record is a gap after a promotion without it, also one from Patroni', () => {
+  assert.match(gapText(promoted({ dynamic: PERMANENT })) ?? '', /may have created it just before.*gaps\.l=0\/78$/)
+  assert.equal(gapOf({ dynamic: PERMANENT, status: { slots: { l: 80 } } }), 'missing')
+  assert.deepEqual(promoted({ dynamic: PERMANENT, slot: {} }), {
+    l: { lsn: 90, timeline: 2, database: 'd', plugin: 'p', failover: false },
+  })
+})
+
+test('no slot is presumed where no other primary of this cluster could have had it', () => {
+  for (const given of [
+    { dynamic: PERMANENT, status: {} },
+    { dynamic: PERMANENT, status: ledBy('new') },
+    { dynamic: { ...PERMANENT, postgresql: { use_slots: false } } },
+    { dynamic: { slots: { l: { ...PERMANENT.slots.l, cluster_type: 'standby' } } } },
+    { dynamic: { slots: { matriarch_upgrade_1: PERMANENT.slots.l } } },
+  ])
+    assert.deepEqual(promoted(given), {}, JSON.stringify(given))
+})
+
+test("another standby's copy of an unrecorded failover slot is a gap, unless the slot was dropped on purpose", () => {
+  const other = { logical_slots: { l: 'ready' } }
+  assert.equal(gapOf({ other }), 'missing')
+  assert.equal(gapOf({ other, slot: { failover: true, synced: true } }), undefined)
+  assert.equal(gapOf({ other, dropped: ['l'] }), undefined)
+})
+
+test("a former primary's report opens a gap, which a namesake does not hide", () => {
+  const other = { unrecorded_slots: { l: 110 } }
+  assert.deepEqual(promoted({ other })['l']?.gap, { cause: 'missing', at: 100 })
+  assert.equal(gapOf({ other, slot: { failover: true, synced: false } }), 'missing')
+  assert.equal(gapOf({ other, slot: { failover: true, synced: true } }), undefined, 'inherited')
+  assert.equal(gapOf({ other, dynamic: { acknowledged_slot_gaps: { l: '0/6E' } } }), undefined)
+})
+
+test('a former primary reports a slot until the DCS has it, or its gap', () => {
+  const record = { lsn: 90, timeline: 2, database: 'd', plugin: 'p', failover: true }
+  const reports = (status: JsonObject): boolean => isUnrecorded(situation({ status }, 'old'), 'l', lsn(80))
+  assert.equal(reports({}), true)
+  assert.equal(reports({ logical_slots: { l: { ...record, origin: 'new' } } }), true)
+  assert.equal(reports({ logical_slots: { l: { ...record, origin: 'new', gap: 'missing' } } }), false)
+  assert.equal(reports({ logical_slots: { l: { ...record, origin: 'old' } } }), false)
+  assert.equal(reports({ logical_slots: { l: record } }), false)
+  assert.equal(reports({ slots: { l: 90 } }), false, "Patroni's leader has it")
+})

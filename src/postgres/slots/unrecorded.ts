@@ -1,0 +1,89 @@
+import {
+  isUpgradeSlot,
+  ofSlot,
+  type SlotRecord,
+  type SlotRecords,
+  type UnrecordedSlots,
+} from '../../cluster/logical-slots.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import type { ClusterView } from '../../cluster/view.ts'
+import { type GapFacts, isAcknowledged } from './gaps.ts'
+import { type SlotSituation, wantedSlots } from './wanted.ts'
+
+/*
+ * A primary records its slots once per cycle, and may fail before that. Its successor learns of such a slot from the
+ * configuration, from a copy on another standby, or from the former primary when that returns.
+ */
+
+/** Earlier than that of any promoted server, so the record is judged like one that the last primary left. */
+const BEFORE_PROMOTION = timeline(1)
+
+/**
+ * Adds the slots that the last primary may have had without a record. Only while `status` is still that primary's.
+ * @param dropped names that once had a record: if that is gone, the slot was dropped on purpose
+ */
+export function withPresumed(known: SlotRecords, situation: SlotSituation, dropped: ReadonlySet<string>): SlotRecords {
+  const { view, settings, name: self } = situation
+  const { leader, slots: positions, lastLsn } = view.status
+  if (settings.standbyCluster || leader?.name === self) return known
+  const permanent = [...wantedSlots(situation).slots.values()].filter((slot) => slot.kind === 'logical')
+  const copies = view.members
+    .flatMap(({ data }) => Object.keys(data.logicalSlots ?? {}))
+    .filter((name) => ofSlot(settings.permanentSlots, name) === undefined)
+    .filter((name) => !dropped.has(name) && !isAcknowledged(settings, name, null))
+  const candidates = [
+    ...permanent.map(({ name, database, plugin }) => ({ name, database, plugin, failover: false })),
+    ...copies.map((name) => ({ name, database: '', plugin: '', failover: true })),
+  ]
+  const presumed = candidates.flatMap(({ name, ...definition }) => {
+    const position = ofSlot(positions, name)
+    // Without a last leader this was a new cluster, a standby cluster, or Patroni's, which publishes positions.
+    if (isUpgradeSlot(name) || (!leader && position === undefined)) return []
+    const record: SlotRecord = { ...definition, lsn: position ?? lastLsn, timeline: BEFORE_PROMOTION, presumed: true }
+    return [[name, record] as const]
+  })
+  return { ...Object.fromEntries(presumed), ...known }
+}
+
+/** Whether the record leaves out a failover slot that was created on this member: there is none, or it is of a namesake. */
+function leavesOut(record: SlotRecord | undefined, member: string): boolean {
+  return !record || (!record.gap && record.origin !== undefined && record.origin !== member)
+}
+
+/** Whether the DCS has yet to hear of a failover slot that was created on this member. */
+export function isUnrecorded(
+  {
+    view,
+    settings,
+    name: self,
+  }: { readonly view: ClusterView; readonly settings: ClusterSettings; readonly name: string },
+  name: string,
+  slot: UnrecordedSlots[string],
+): boolean {
+  const record = ofSlot(view.status.logicalSlots, name)
+  // Patroni keeps no records, and publishes positions.
+  if (!record && ofSlot(view.status.slots, name) !== undefined) return false
+  return leavesOut(record, self) && !isAcknowledged(settings, name, slot)
+}
+
+/** Opens a gap for each slot that a former primary reports, and that this primary has not inherited. */
+export function withReported(
+  records: SlotRecords,
+  members: ClusterView['members'],
+  { name: self, settings, seen }: Pick<GapFacts, 'name' | 'settings' | 'seen'>,
+): SlotRecords {
+  if (seen.inRecovery || settings.standbyCluster) return records
+  const gaps = members
+    .filter((member) => member.name !== self)
+    .flatMap((member) => Object.entries(member.data.unrecordedSlots).map((entry) => [member.name, ...entry] as const))
+    .filter(([member, name, at]) => leavesOut(ofSlot(records, name), member) && !isAcknowledged(settings, name, at))
+    .map(([, name, position]) => {
+      // A namesake stands beyond the start of this timeline, which a diverged slot may too.
+      const gap = { cause: 'missing', at: lsn(Math.min(position, seen.replayedLsn || position)) } as const
+      const record = { lsn: position, timeline: seen.timeline, database: '', plugin: '', failover: true, gap }
+      return [name, record] as const
+    })
+  return { ...records, ...Object.fromEntries(gaps) }
+}
