@@ -526,8 +526,10 @@ export interface RestartRequest {
 }
 
 export interface ReinitializeRequest {
-  /** Cancels a running action, and deletes logical slots that the primary lacks */
+  /** Cancels a running action */
   readonly force?: boolean | string | number
+  /** Deletes logical slots that the primary lacks; by default as `force` */
+  readonly allow_slot_loss?: boolean | string | number
   readonly from_leader?: boolean | string | number
 }
 

@@ -30,7 +30,10 @@ function situation({ dynamic = {}, status = ledBy('old'), other = {} }: Given, n
   const view = {
     ...EMPTY_VIEW,
     members: [{ name: 'other', version: version('1'), session: null, data: memberDataFrom(other) }],
-    status: parseStatus({ text: printJson({ optime: 120, ...status }), version: version('1'), session: null }, undefined),
+    status: parseStatus(
+      { text: printJson({ optime: 120, ...status }), version: version('1'), session: null },
+      undefined,
+    ),
   }
   return { view, settings: clusterSettings(dynamic, DEFAULT_TIMING), name, tags: {}, role: 'replica', version: 170000 }
 }
