@@ -20,6 +20,7 @@ Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the v
 - Three members in network namespaces of one machine; \`ttl\` 30, \`loop_wait\` 10, \`retry_timeout\` 10; asynchronous replication unless stated.
   PostgreSQL runs with fsync on. The DCS is one etcd (API v3, without fsync) unless stated.
 - A client at each member inserts a row every 10 ms. The figure is the longest time between two acknowledged rows.
+  A run also counts as failed if the old primary does not stream again within 10 minutes.
 - **busy**: pgbench scale 50, \`shared_buffers\` 1 GB, a checkpoint, then 1,000 transactions a second for 40 s. **large**: scale 500, and
   a bulk update after the checkpoint for ten times the WAL. The table has the rate that was reached and the WAL since the checkpoint.
 - **killed**: SIGKILL to the host's agent and PostgreSQL. **silent**: its link drops every packet. **crash**: SIGKILL to the postmaster.
@@ -120,9 +121,9 @@ function resultOf(scenario: string, series: Series): string {
     case 'rest': {
       const requests = usual('storeRequestsPerMinute')
       const cpu = (Math.ceil(usual('cpuMsPerMinute') / 6) / 100).toFixed(2)
-      const dcs = Number.isNaN(requests)
-        ? ''
-        : `; all three send ${requests} DCS requests a minute, ${usual('storeWritesPerMinute')} of them writes`
+      const writes = usual('storeWritesPerMinute')
+      const ofThem = Number.isNaN(writes) ? '' : `, ${writes} of them writes`
+      const dcs = Number.isNaN(requests) ? '' : `; all three send ${requests} DCS requests a minute${ofThem}`
       return `at most ${usual('pssMb')} MB PSS and ${cpu} % of a CPU${dcs}`
     }
     case 'bootstrap':

@@ -45,3 +45,8 @@ test('of two members that accept writes, the worst run is shown', () => {
   const runs = [0, 4, 0].map((dualWriteMs) => run({ dualWriteMs }, { scenario: 'agent-killed' }))
   assert.match(tables(runs), /accept writes for 4 ms/)
 })
+
+test('a count that a run does not have is left out', () => {
+  const figures = { pssMb: 40, cpuMsPerMinute: 60, storeRequestsPerMinute: 22 }
+  assert.match(tables([run(figures, { scenario: 'rest' })]), /send 22 DCS requests a minute \|/)
+})
