@@ -27,6 +27,8 @@ export interface MatriarchClientOptions {
     readonly cert?: string
     readonly key?: string
     readonly passphrase?: string
+    /** The name that the certificate must have, where `url` has another or an IP address. */
+    readonly servername?: string
     /** Accepts any certificate. */
     readonly insecure?: boolean
   }
@@ -193,6 +195,7 @@ export class MatriarchClient {
         content === null ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) },
       ...(credentials && method !== 'GET' ? { auth: `${credentials.username}:${credentials.password}` } : {}),
       ...(tls ? { ca: tls.ca, cert: tls.cert, key: tls.key, passphrase: tls.passphrase } : {}),
+      ...(tls?.servername ? { servername: tls.servername } : {}),
       ...(tls?.insecure ? { rejectUnauthorized: false } : {}),
     }
     const url = new URL(path, this.#url)

@@ -4,18 +4,21 @@ import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { listAt, textAt } from './core/fields.ts'
-import { AGENT_USER, certificateSecret, ordinalOf } from './core/names.ts'
+import { AGENT_USER, authoritySecret, certificateSecret, ordinalOf, podsService, restSecret } from './core/names.ts'
+import { hasRestTls } from './core/objects/connections.ts'
 import type { Settings } from './core/settings.ts'
 import { isDrained } from './core/steps/drained-node.ts'
 import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
-import type { LookByName } from './parts/look.ts'
+import { readData, type Scope } from './origin/variables.ts'
+import { type LookByName, messageOf } from './parts/look.ts'
 
 export interface ReachablePod extends Pod {
   readonly ip: string
   /** It mounts the certificate of the cluster's own authority. A pod from before an adoption, or with `spec.tls`, has another. */
   readonly hasOwnCertificate: boolean
+  readonly hasRestTls: boolean
 }
 
 /** A cluster as it is: what Kubernetes and the agents say of it. */
@@ -35,6 +38,8 @@ export interface Observation {
   /** Of the members whose pods have the template as it is now. */
   readonly problems: readonly MemberProblem[]
   readonly configuration: JsonObject | null
+  /** Why the operator refuses the certificate of an agent that it has asked. */
+  readonly distrust: string | null
 }
 
 /** On a pod: it is replaced in a rolling update. Zalando's operator leaves it on those that it has not replaced yet. */
@@ -70,12 +75,24 @@ export async function observe(
     .sort((a, b) => a.ordinal - b.ordinal)
   // A pod that is not ready may be cut off: it answers late, or with an old view.
   const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
-  const agents = new Map(asked.map(({ name, ip }) => [name, agentAt(ip, password)]))
-  for (const agent of [...agents.values()].slice(0, ASKED_MAX)) {
-    const topology = await agent.cluster({ signal }).catch(() => null)
+  const scope = { api, namespace: manifest.namespace, budget }
+  const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(messageOf) : null
+  let distrust = typeof trust === 'string' ? trust : null
+  const agents = new Map(
+    asked.flatMap(({ name, ip, hasRestTls: isTls }) => {
+      const tls = isTls ? trust : null
+      return typeof tls === 'string' ? [] : [[name, agentAt(ip, password, tls)] as const]
+    }),
+  )
+  for (const [pod, agent] of [...agents].slice(0, ASKED_MAX)) {
+    const topology = await agent.cluster({ signal }).catch((error: unknown) => {
+      if (/certificate/.test(messageOf(error)))
+        distrust ??= `the REST API of ${pod} is not trusted: ${messageOf(error)}`
+      return null
+    })
     if (topology === null || !Array.isArray(topology.members)) continue
     const members = topology.members.map(readMember)
-    const leader = asked.find((pod) => members.some(({ name, isLeader }) => isLeader && name === pod.name))
+    const leader = asked.find((one) => members.some(({ name, isLeader }) => isLeader && name === one.name))
     const [configuration, status] = await Promise.all([
       agent.configuration({ signal }).catch(() => null),
       agent.status({ signal }).catch(() => null),
@@ -91,20 +108,37 @@ export async function observe(
       majorVersion: typeof version === 'number' ? String(Math.floor(version / 10_000)) : null,
       leader: leader ?? null,
       problems: topology.members
-        .filter(({ name }) => pods.some((pod) => pod.name === name && pod.isCurrent))
+        .filter(({ name }) => pods.some((one) => one.name === name && one.isCurrent))
         .flatMap(({ problems }) => parseProblems(problems)),
       configuration: isObject(configuration) ? configuration : null,
+      distrust,
     }
   }
   const unknown = { members: null, agent: null, majorVersion: null, leader: null, configuration: null }
-  return { ...unknown, pods, agents, restarts: [], problems: [], isPaused: false }
+  return { ...unknown, pods, agents, restarts: [], problems: [], isPaused: false, distrust }
 }
 
-/** @param password for requests that change something: `agentPassword` has it */
-export function agentAt(ip: string, password: string): MatriarchClient {
-  const url = `http://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`
+interface RestTrust {
+  readonly ca: string
+  readonly servername: string
+}
+
+/** What the REST certificates of a cluster are verified against. @throws when that is not known */
+export async function restTrust(scope: Scope, cluster: string): Promise<RestTrust> {
+  // A deleted Secret is not restored while the manifest is invalid.
+  const ca =
+    (await readData(scope, 'Secret', restSecret(cluster)))['ca.crt'] ||
+    (await readData(scope, 'Secret', authoritySecret(cluster)))['tls.crt']
+  if (!ca) throw new Error(`Secret ${restSecret(cluster)} has no ca.crt`)
+  return { ca, servername: podsService(cluster) }
+}
+
+/** @param password for requests that change something: `agentPassword` has it @param tls `null`: the pod has plain HTTP */
+export function agentAt(ip: string, password: string, tls: RestTrust | null): MatriarchClient {
+  const url = `${tls ? 'https' : 'http'}://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`
   return new MatriarchClient({
     url,
+    ...(tls ? { tls } : {}),
     credentials: { username: AGENT_USER, password },
     timeoutMs: AGENT_MS,
     maxAnswerBytes: ANSWER_MAX,
@@ -132,6 +166,7 @@ function readPod(
     mustMove: cordoned.has(textAt(pod, 'spec', 'nodeName')),
     trouble: podTrouble(pod),
     ip: textAt(pod, 'status', 'podIP'),
+    hasRestTls: hasRestTls(pod),
     hasOwnCertificate: listAt(pod, 'spec', 'volumes').some(
       (one) => textAt(one, 'secret', 'secretName') === certificateSecret(cluster),
     ),

@@ -5,6 +5,7 @@ import type { JsonObject } from '../cluster/json.ts'
 import type { Gateway, Request } from '../http/gateway.ts'
 import { type Budget, budgetOf } from '../ports/clock.ts'
 import { systemClock as clock } from '../system/clock.ts'
+import { newAuthority } from '../system/x509.ts'
 import { KubernetesApi, referenceOf } from './api.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
@@ -18,6 +19,8 @@ const { signal } = new AbortController()
 const { settings } = parseSettings({ docker_image: 'image' })
 const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
+const authority = newAuthority('shop CA', { fromMs: 0, untilMs: Date.parse('2100-01-01') })
+
 /** A namespace with the manifest `shop` and these objects, by the end of their paths. It takes every write, and keeps none. */
 function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | null>> = {}, metadata: JsonObject = {}) {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
@@ -29,7 +32,7 @@ function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | nu
   }
   const secret = {
     metadata: { labels: { 'cluster-name': 'shop' } },
-    data: { password: 'eA==', 'tls.crt': 'eA==', 'tls.key': 'eA==' },
+    data: { password: 'eA==', 'tls.crt': btoa(authority.certificate), 'tls.key': btoa(authority.key) },
   }
   const known: typeof objects = { 'postgresqls/shop': object, pods: {}, ...objects }
   const writes: string[] = []

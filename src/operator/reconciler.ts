@@ -23,6 +23,7 @@ import { keepDatabases } from './databases.ts'
 import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { configure } from './parts/configuration.ts'
+import { type Connections, keepConnections } from './parts/connections.ts'
 import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
 import { type Look, messageOf } from './parts/look.ts'
 import { applyObjects, takenName, workKey } from './parts/objects.ts'
@@ -33,7 +34,7 @@ import { Report } from './parts/report.ts'
 import { answerSwitchover } from './parts/requested-switchover.ts'
 import { rotatePasswords } from './parts/rotation.ts'
 import { serveRunningMembers } from './parts/running-members.ts'
-import { keepStatefulSet, type StatefulSetState } from './parts/stateful-set.ts'
+import { findStatefulSet, keepStatefulSet, type StatefulSetState, templateOf } from './parts/stateful-set.ts'
 import { perform } from './parts/step.ts'
 import { noteStoppedSize, readStoppedSize } from './parts/stopped-size.ts'
 import { applySystemPasswords, readApplied } from './parts/system-passwords.ts'
@@ -69,7 +70,8 @@ export class Reconciler {
   /** An object of the cluster with this uid has changed or is gone: the next reconcile applies it again. */
   forget(uid: string, object: Pick<Reference, 'kind' | 'name'>): void {
     this.#recent.forget(workKey(uid, object))
-    if (object.kind === 'Secret') this.#recent.forget(`${uid} certificates`)
+    if (object.kind !== 'Secret') return
+    for (const work of ['certificates', 'REST certificate']) this.#recent.forget(`${uid} ${work}`)
   }
 
   /** @returns when to look again, in milliseconds; `null`: when something changes */
@@ -121,6 +123,7 @@ interface Foundation {
   readonly store: Store
   readonly pods: readonly JsonObject[]
   readonly set: StatefulSetState
+  readonly connections: Connections
   readonly stoppedWith: number
   /** By user. */
   readonly known: ReadonlyMap<string, string>
@@ -156,8 +159,14 @@ async function keepFoundation(look: Look, store: Store, lastVersion: string): Pr
     ...services(manifest, settings),
   ])
   if (trouble !== undefined) return trouble
+  const found = await findStatefulSet(look)
+  if (typeof found === 'string') return found
+  const before = templateOf(found, pods.items)
+  const connections = await keepConnections(look, { before, pods: pods.items, hasData: store.system !== '' })
+  if (typeof connections === 'string') return connections
   const set = await keepStatefulSet(
-    { ...look, manifest: withVersionOfData(manifest, store, lastVersion) },
+    { ...look, manifest: withVersionOfData(connections.manifest, store, lastVersion) },
+    found,
     pods.items,
     {
       size,
@@ -172,7 +181,7 @@ async function keepFoundation(look: Look, store: Store, lastVersion: string): Pr
     pooler: known.get(spec.pooler?.user ?? '') ?? '',
     exporter: (spec.monitoring.exporter && known.get(EXPORTER_USER)) ?? '',
   }
-  return { store, pods: pods.items, set, stoppedWith, known, system, applied }
+  return { store, pods: pods.items, set, connections, stoppedWith, known, system, applied }
 }
 
 /**
@@ -191,7 +200,7 @@ async function make(given: Look, report: Report): Promise<number | null | string
   const lastVersion = textAt(report.status, 'majorVersion')
   const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, lastVersion)
   if (typeof foundation === 'string') return foundation
-  const look = withTime({ ...given, manifest }, LOOK_MS)
+  const look = withTime({ ...given, manifest: foundation.connections.manifest }, LOOK_MS)
   const { set, pods, system } = foundation
   // A major upgrade needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
@@ -209,7 +218,7 @@ async function advance(
 ): Promise<number | null | string> {
   const { manifest, settings, clock } = look
   const { spec, generation } = manifest
-  const { store, set, seen, known, applied, stoppedWith } = state
+  const { store, set, seen, known, applied, stoppedWith, connections } = state
   const members = {
     ...seen,
     isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
@@ -226,7 +235,7 @@ async function advance(
   const [volumes, { poolers, failures: ofPoolers }, optional] = await Promise.all([
     growVolumes(rest, seen.pods),
     keepPoolers(rest, applied?.poolerChanges ?? 0),
-    keepOptionalObjects(rest),
+    keepOptionalObjects(rest, connections.hasRestTls),
   ])
   const isSpreading = typeof configured === 'string' || configured.isSpreading
   const refused = isSpreading ? [] : refusedFields(manifest, seen.problems)
@@ -239,6 +248,7 @@ async function advance(
           wanted: spec.instances,
           replicas: set.replicas,
           stoppedWith,
+          hold: connections.hold,
           restarts: judged.restarts,
           isSpreading: isSpreading || judged.isSettling,
         })
@@ -246,6 +256,7 @@ async function advance(
   const upgrade = await keepVersion(last, { store, seen, step: usual, passwords: known })
   const { step, majorVersion, previousMajorVersion } = upgrade
   const failures = [
+    seen.distrust,
     configured,
     hasNewPassword,
     volumes.failure,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
+import { agentAt } from '../../src/operator/observation.ts'
 import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import { CLUSTERS, ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
@@ -80,8 +81,18 @@ story('a member can change neither its image nor objects of others, and its agen
     kubectl(place.lab.api, ['auth', 'can-i', '--as=system:serviceaccount:default:orders-postgres-pod', 'patch', what])
   await may('configmaps/orders-leader')
   for (const other of ['configmaps/billing-leader', 'pods/billing-0']) await assert.rejects(may(other))
-  const [address] = await orders.addresses('orders')
-  assert.equal((await fetch(`http://${address}:8008/config`, { method: 'PATCH', body: '{"ttl":99}' })).status, 401)
+  const [address = ''] = await orders.addresses('orders')
+  const tls = { ca: await orders.secret('orders.rest', 'ca.crt'), servername: 'orders-pods' }
+  await assert.rejects(agentAt(address, 'guessed', tls).configure({ ttl: 99 }), { status: 401 })
+})
+
+story('a new cluster has no plain REST API, and its replica verifies the primary', async () => {
+  const replica = (await orders.settled()) === 'orders-0' ? 'orders-1' : 'orders-0'
+  const [address = ''] = await orders.addresses('orders')
+  await assert.rejects(agentAt(address, '', null).status(), { name: 'UnreachableError' })
+  assert.match((await orders.ask(replica, 'SELECT conninfo FROM pg_stat_wal_receiver')) ?? '', /sslmode=verify-ca/)
+  const said = await place.lab.container(replica).run(['matriarchctl', 'reload', 'orders', '--force'], 60_000)
+  assert.equal(said?.match(/Reload request received/g)?.length, 2, said ?? 'matriarchctl has failed')
 })
 
 story('one pooler leads to the primary, the other to the replica', async () => {

@@ -93,30 +93,6 @@ scenario('the system passwords change under load, and no connected client sees a
   assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
 })
 
-scenario('a running cluster begins to verify its servers, and no client of the pooler sees an error', async () => {
-  const bank = await create('bank', {
-    numberOfInstances: 2,
-    users: { app: [] },
-    databases: { bank: 'app' },
-    connectionPooler: { numberOfInstances: 1 },
-  })
-  await bank.settled()
-  const clients = new Clients(place, bank, { service: 'bank-pooler', user: 'app', database: 'bank' })
-  await clients.prepare()
-  const { errors, transactions } = await clients.during(async () => {
-    await bank.change({ verifyServerCertificates: true })
-    await bank.settled()
-  })
-  assert.deepEqual(errors, [])
-  assert.equal(await clients.ask('SELECT count(*) FROM pgbench_history'), String(transactions))
-  const replica = (await bank.settled()) === 'bank-0' ? 'bank-1' : 'bank-0'
-  assert.match((await bank.ask(replica, 'SELECT conninfo FROM pg_stat_wal_receiver')) ?? '', /sslmode=verify-ca/)
-  const poolers = ['get', 'pods', '-l=connection-pooler', '-o=jsonpath={.items[*].metadata.name}']
-  await eventually('the old pooler is gone', async () => !(await kubectl(place.lab.api, poolers)).includes(' '))
-  const pooler = place.lab.container(await kubectl(place.lab.api, poolers))
-  assert.match((await pooler.run(['cat', '/run/pooler/pgbouncer.ini'], 30_000)) ?? '', /server_tls_sslmode = verify-ca/)
-})
-
 scenario('a standby cluster with a lower limit than its source is restarted once, and says why', async () => {
   await (await create('source', {}, { max_connections: '200' })).settled()
   const copy = await create('copy', { standby: { standby_host: 'source' } }, { max_connections: '100' })

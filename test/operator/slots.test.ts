@@ -19,8 +19,10 @@ story('a drain that waits for a logical slot says so, and goes on with the comma
   await answers(leader, 'ALTER FUNCTION pg_read_binary_file(text) RENAME TO hidden', 'ALTER FUNCTION')
   await change({ patroni: { slots: { cdc: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } } } })
   const ip = await run(`kubectl get pod ${leader} -o jsonpath={.status.podIP}`)
+  const ca = await run("kubectl get secret orders.rest -o jsonpath='{.data.ca\\.crt}' | base64 -d")
+  const agent = agentAt(ip, '', { ca, servername: 'orders-pods' })
   await until('the slot is recorded', 120_000, async () =>
-    (await agentAt(ip, '').cluster()).members.some(({ unready_slots: slots }) => slots?.includes('cdc')),
+    (await agent.cluster()).members.some(({ unready_slots: slots }) => slots?.includes('cdc')),
   )
   await run(`kubectl cordon $(kubectl get pod ${leader} -o jsonpath={.spec.nodeName})`)
   const reason = textAt(await statusSays('orders', 'reason', /ready for logical slot cdc/), 'status', 'reason')

@@ -12,7 +12,7 @@ export const FILES = {
 } as const
 
 export type PoolerConfiguration =
-  | { readonly kind: 'files'; readonly files: readonly WrittenFile[]; readonly certificate: string }
+  | { readonly kind: 'files'; readonly files: readonly WrittenFile[]; readonly tlsFiles: readonly string[] }
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
 
 /** From this minor version on PgBouncer carries prepared statements from one server connection to the next. */
@@ -69,8 +69,10 @@ export function poolerConfiguration(
     query_wait_timeout: 120,
     tcp_keepalive: 1,
   }
+  const restAuthority = variables.word('POOLER_MEMBERS_CA_FILE')
   const route = {
     discover: text('POOLER_MEMBERS'),
+    ...(restAuthority === null ? {} : { tls: { ca: restAuthority } }),
     credentials: { username: 'router', password: text('RESTAPI_ROUTER_PASSWORD') },
     pgbouncer: {
       sockets: [`${FOLDER}/.s.PGSQL.${PORT}`],
@@ -86,7 +88,8 @@ export function poolerConfiguration(
     { path: FILES.router, text: JSON.stringify({ name: hostName, clusters: { [text('SCOPE')]: route } }) },
   ]
   const { problems } = variables
-  return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'files', files, certificate }
+  const tlsFiles = authority === null ? [certificate] : [certificate, authority]
+  return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'files', files, tlsFiles }
 }
 
 function quoted(text: string): string {

@@ -33,7 +33,7 @@ async function pool(): Promise<number> {
   await rm(FOLDER, { recursive: true, force: true })
   await mkdir(FOLDER, { mode: 0o700 })
   for (const { path, text } of made.files) await putFile(path, text, 0o600)
-  return Promise.race([keepRouter(), serve(made.certificate, end.signal)])
+  return Promise.race([keepRouter(), serve(made.tlsFiles, end.signal)])
 }
 
 /** Clients keep their connections when the router dies. */
@@ -45,20 +45,21 @@ async function keepRouter(): Promise<never> {
   }
 }
 
-async function serve(certificate: string, end: AbortSignal): Promise<number> {
+async function serve(tlsFiles: readonly string[], end: AbortSignal): Promise<number> {
   say('PgBouncer starts when the router has found the primary')
   while (!existsSync(FILES.databases) && !end.aborted) await clock.sleep(LOOK_MS, end)
   if (end.aborted) return 0
   const pgbouncer = start('pgbouncer', [FILES.pgbouncer])
-  const served = followCertificate(certificate, pgbouncer, end).then(waitForClients)
+  const served = followCertificates(tlsFiles, pgbouncer, end).then(waitForClients)
   return Promise.race([once(pgbouncer, 'exit').then(() => 1), served.then(() => 0)])
 }
 
-async function followCertificate(path: string, pgbouncer: ChildProcess, end: AbortSignal): Promise<void> {
-  let known = await readFile(path, 'utf8')
+async function followCertificates(paths: readonly string[], pgbouncer: ChildProcess, end: AbortSignal): Promise<void> {
+  const read = async (): Promise<string> => (await Promise.all(paths.map((path) => readFile(path, 'utf8')))).join()
+  let known = await read()
   while (!end.aborted) {
     await clock.sleep(CERTIFICATE_MS, end)
-    const now = await readFile(path, 'utf8').catch(() => known)
+    const now = await read().catch(() => known)
     if (now !== known) pgbouncer.kill('SIGHUP')
     known = now
   }

@@ -3,9 +3,10 @@ import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { parseReport, type ReportOutcome } from '../core/backups/report.ts'
 import { mapAt, textAt, valueAt } from '../core/fields.ts'
 import { agentsSecret } from '../core/names.ts'
+import { hasRestTls } from '../core/objects/connections.ts'
 import { hasAddress } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
-import { agentAt } from '../observation.ts'
+import { agentAt, restTrust } from '../observation.ts'
 import { readData, readObject, readPlace, type Scope } from '../origin/variables.ts'
 
 export interface Leader {
@@ -26,7 +27,8 @@ export async function findLeader(scope: Scope, cluster: JsonObject, settings: Se
     textAt(pod, 'metadata', 'labels', settings.cluster_name_label) === textAt(cluster, 'metadata', 'name')
   if (!pod || !isMember || ip === '') return null
   const { password = '' } = await readData(scope, 'Secret', agentsSecret(textAt(cluster, 'metadata', 'name')))
-  return { pod, agent: agentAt(ip, password) }
+  const tls = hasRestTls(pod) ? await restTrust(scope, textAt(cluster, 'metadata', 'name')) : null
+  return { pod, agent: agentAt(ip, password, tls) }
 }
 
 /** @throws when the API server does not answer */

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { newAuthority, newServerCertificate } from '../../system/x509.ts'
-import { isFit } from './certificates.ts'
+import type { SecretData } from '../secrets.ts'
+import { isFit, renewal } from './renewal.ts'
 
 const until = (day: string) => ({ fromMs: Date.parse('2030-01-01'), untilMs: Date.parse(day) })
 const authority = newAuthority('orders CA', until('2060-01-01'))
@@ -22,4 +23,31 @@ test('a certificate is renewed near its end, for a new name, for a new authority
   assert(!isFit(certificate, { ...wanted, hosts: [...hosts, 'orders-repl'] }))
   assert(!isFit(certificate, { ...wanted, authority: newAuthority('orders CA', until('2060-01-01')).certificate }))
   assert(!isFit('rubbish', wanted))
+})
+
+const issuedBy = (issuer: typeof authority) => (): SecretData => ({
+  'tls.crt': newServerCertificate(issuer, hosts, until('2032-01-01')).certificate,
+})
+
+test('a certificate near its end is renewed at once, by the CA that clients trust', () => {
+  const files = { 'tls.crt': certificate, 'ca.crt': authority.certificate }
+  const wanted = { authority: authority.certificate, hosts, nowMs: Date.parse('2030-10-01') }
+  const renewed = { ...files, ...renewal(files, wanted, issuedBy(authority)) }
+  assert(isFit(renewed['tls.crt'], wanted))
+  assert.equal(renewed['ca.crt'], authority.certificate)
+  assert.equal(renewal(renewed, wanted, issuedBy(authority)), null)
+})
+
+test('a new CA is trusted for 15 minutes before it signs, and the old one for 15 minutes after', () => {
+  const next = newAuthority('orders CA', until('2060-01-01'))
+  let files: SecretData = { 'tls.crt': certificate, 'ca.crt': authority.certificate }
+  const names = { old: authority.certificate, new: next.certificate }
+  const states = [0, 14, 15, 29, 30, 60].map((minute) => {
+    const wanted = { authority: next.certificate, hosts, nowMs: Date.parse('2030-02-01') + minute * 60_000 }
+    files = { ...files, ...renewal(files, wanted, issuedBy(next)) }
+    const trusted = Object.entries(names).flatMap(([name, pem]) => (files['ca.crt']?.includes(pem) ? [name] : []))
+    return `${isFit(files['tls.crt'] ?? '', wanted) ? 'new' : 'old'} of ${trusted.join('+')}`
+  })
+  const [before, after] = ['old of old+new', 'new of old+new']
+  assert.deepEqual(states, [before, before, after, after, 'new of new', 'new of new'])
 })

@@ -1,24 +1,42 @@
-import { X509Certificate } from 'node:crypto'
 import { type KeyPair, newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
 import { troubleOf } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
-import { authoritySecret, certificateSecret, hostNames } from '../core/names.ts'
+import { authoritySecret, certificateSecret, hostNames, podsService, restSecret } from '../core/names.ts'
 import { type Look, messageOf } from '../parts/look.ts'
+import { obstacleAt } from '../parts/objects.ts'
 import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
+import { DAY_MS, renewal } from './renewal.ts'
 
-const DAY_MS = 86_400_000
 /** Clients keep a copy of the authority, so it is made to outlast the cluster. */
 const AUTHORITY_DAYS = 30 * 365
 const SERVER_DAYS = 365
-/** The operator may be away for this long before a certificate expires. */
-const RENEW_DAYS = 120
+/** Only the cluster's own parts trust it, and a failover must not depend on the operator having renewed it. */
+const REST_DAYS = 10 * 365
 
 /** Sees to it that the pods have a certificate to mount. @returns what went wrong */
 export function keepCertificates(look: Look): Promise<string | null> {
-  const { tls } = look.manifest.spec.pod
-  return look.recent.unlessDone(`${look.manifest.uid} certificates`, tls, () =>
-    tls ? checkGiven(look, tls) : keepOwn(look).catch((error: unknown) => `certificates: ${messageOf(error)}`),
+  const { manifest, settings, recent } = look
+  const { tls } = manifest.spec.pod
+  const own = { name: certificateSecret(manifest.name), hosts: hostNames(manifest, settings), days: SERVER_DAYS }
+  return recent.unlessDone(`${manifest.uid} certificates`, tls, () =>
+    tls ? checkGiven(look, tls) : keepOwn(look, own).catch(troubleWith(own.name)),
   )
+}
+
+/** The same for the REST API. @returns what went wrong */
+export function keepRestCertificate(look: Look): Promise<string | null> {
+  const { manifest, recent } = look
+  const own = { name: restSecret(manifest.name), hosts: [podsService(manifest.name)], days: REST_DAYS }
+  return recent.unlessDone(
+    `${manifest.uid} REST certificate`,
+    null,
+    async () =>
+      (await obstacleAt(look, secretReference(manifest, own.name))) ?? keepOwn(look, own).catch(troubleWith(own.name)),
+  )
+}
+
+function troubleWith(secret: string): (error: unknown) => string {
+  return (error) => `certificates: Secret ${secret}: ${messageOf(error)}`
 }
 
 /** A pod whose Secret is missing would not start. */
@@ -39,44 +57,26 @@ async function checkGiven({ api, manifest, budget }: Look, tls: TlsSpec): Promis
   return null
 }
 
-async function keepOwn(look: Look): Promise<string | null> {
-  const { manifest, settings, clock, log } = look
+async function keepOwn(
+  look: Look,
+  { name, hosts, days }: { readonly name: string; readonly hosts: readonly string[]; readonly days: number },
+): Promise<string | null> {
+  const { manifest, clock, log } = look
   const nowMs = clock.wallMs()
   // The clocks of clients may be behind ours.
-  const lasting = (days: number): Validity => ({ fromMs: nowMs - DAY_MS, untilMs: nowMs + days * DAY_MS })
+  const lasting = (count: number): Validity => ({ fromMs: nowMs - DAY_MS, untilMs: nowMs + count * DAY_MS })
   const kept = await ensureSecret(look, authoritySecret(manifest.name), () =>
     filesOf(newAuthority(`${manifest.name} CA`, lasting(AUTHORITY_DAYS))),
   )
   if (typeof kept === 'string') return kept
   const authority = { certificate: kept['tls.crt'] ?? '', key: kept['tls.key'] ?? '' }
-  const hosts = hostNames(manifest, settings)
-  const fresh = (): SecretData => ({
-    ...filesOf(newServerCertificate(authority, hosts, lasting(SERVER_DAYS))),
-    'ca.crt': authority.certificate,
-  })
-  const name = certificateSecret(manifest.name)
-  const server = await ensureSecret(look, name, fresh)
+  const issue = (): SecretData => filesOf(newServerCertificate(authority, hosts, lasting(days)))
+  const server = await ensureSecret(look, name, () => ({ ...issue(), 'ca.crt': authority.certificate }))
   if (typeof server === 'string') return server
-  if (isFit(server['tls.crt'] ?? '', { authority: authority.certificate, hosts, nowMs })) return null
-  log.info(`${manifest.namespace}/${manifest.name}: the certificate is renewed`)
-  return updateSecret(look, name, fresh())
-}
-
-/** Whether a certificate can stay: it is of this authority, names all hosts, and is far from its end. */
-export function isFit(
-  pem: string,
-  wanted: { readonly authority: string; readonly hosts: readonly string[]; readonly nowMs: number },
-): boolean {
-  try {
-    const certificate = new X509Certificate(pem)
-    return (
-      certificate.verify(new X509Certificate(wanted.authority).publicKey) &&
-      wanted.hosts.every((host) => certificate.checkHost(host) !== undefined) &&
-      Date.parse(certificate.validTo) - wanted.nowMs > RENEW_DAYS * DAY_MS
-    )
-  } catch {
-    return false
-  }
+  const changes = renewal(server, { authority: authority.certificate, hosts, nowMs }, issue)
+  if (changes === null) return null
+  log.info(`${manifest.namespace}/${manifest.name}: Secret ${name} is renewed: ${Object.keys(changes).join(', ')}`)
+  return updateSecret(look, name, changes)
 }
 
 function filesOf({ certificate, key }: KeyPair): SecretData {

@@ -62,6 +62,7 @@ export const AGENT_USER = 'operator'
 export const agentsSecret = (name: string): string => `${name}.agents`
 export const authoritySecret = (name: string): string => `${name}.ca`
 export const certificateSecret = (name: string): string => `${name}.tls`
+export const restSecret = (name: string): string => `${name}.rest`
 export const claimOf = (name: string, ordinal: number): string => `pgdata-${name}-${ordinal}`
 
 /** The number at the end of a pod's name; -1 where it is none of the cluster's. */

@@ -136,6 +136,7 @@ const DEFAULTS = {
   logical_backup_cpu_limit: '',
   logical_backup_memory_limit: '',
   postgres_exporter_image: '',
+  enable_secure_new_clusters: true,
   enable_network_policy: false,
   network_policy_namespaces: '',
   operator_namespace: '',

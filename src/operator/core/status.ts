@@ -52,6 +52,8 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     reason,
     ...memberFields(facts, wanted),
     poolers: facts.poolers.length > 0 ? facts.poolers : null,
+    secureConnections: manifest.spec.pod.secureConnections === true,
+    verifyServerCertificates: manifest.spec.pod.verifiesServers === true,
     majorVersion: facts.majorVersion ?? previous['majorVersion'] ?? null,
     volumeSize: facts.volumeSize ?? previous['volumeSize'] ?? null,
     conditions: [

@@ -68,7 +68,7 @@ export function takenName(scope: Scope): Promise<string | null> {
   })
 }
 
-async function obstacleAt(scope: Scope, reference: Reference): Promise<string | null> {
+export async function obstacleAt(scope: Scope, reference: Reference): Promise<string | null> {
   const found = await scope.api.get(reference, scope.budget)
   if ('reason' in found) return troubleOf(reference, found)
   return found.kind === 'done' && !isOwn(scope, found.object) ? foreign(scope, reference) : null

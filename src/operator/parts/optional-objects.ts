@@ -12,7 +12,7 @@ import type { Look } from './look.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
 
 /** Applies or deletes the logical backup, the PodMonitor and the NetworkPolicy. @returns what went wrong */
-export async function keepOptionalObjects(look: Look): Promise<readonly string[]> {
+export async function keepOptionalObjects(look: Look, hasRestTls: boolean): Promise<readonly string[]> {
   const { manifest, settings } = look
   const { namespace, name } = manifest
   const keep = (wanted: readonly (JsonObject | null)[], all: readonly Reference[]): Promise<readonly string[]> => {
@@ -26,7 +26,7 @@ export async function keepOptionalObjects(look: Look): Promise<readonly string[]
   const failures = await Promise.all([
     // Without an image, a CronJob that Zalando's operator has made goes on as it is.
     settings.logical_backup_docker_image === '' ? [] : keep(logicalBackupObjects(manifest, settings), backup),
-    keep([podMonitor(manifest, settings)], [{ ...POD_MONITOR, namespace, name }]),
+    keep([podMonitor(manifest, settings, hasRestTls)], [{ ...POD_MONITOR, namespace, name }]),
     keep([networkPolicy(manifest, settings)], [{ ...NETWORK_POLICY, namespace, name }]),
   ])
   return failures.flat()

@@ -23,26 +23,37 @@ export interface StatefulSetState {
 
 const UNPROCESSABLE = 422
 
+/** @returns `null`: there is none; as text: what went wrong */
+export async function findStatefulSet(scope: Scope): Promise<JsonObject | null | string> {
+  const reference = statefulSetOf(scope.manifest)
+  const existing = await scope.api.get(reference, scope.budget)
+  if ('reason' in existing) return troubleOf(reference, existing)
+  if (existing.kind !== 'done') return null
+  return isOwn(scope, existing.object) ? existing.object : foreign(scope, reference)
+}
+
+/** Where the StatefulSet is gone, its pods tell what it was like. */
+export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]): JsonObject | undefined {
+  return set ? mapAt(set, 'spec', 'template') : pods[0]
+}
+
 /**
  * Gives the StatefulSet the template of the manifest, and leaves its number of pods as it is.
- * @param pods of the cluster: where the StatefulSet is gone, they tell what it was like
+ * @param before from `findStatefulSet`
  * @param size of a new StatefulSet, unless there are more pods
  * @returns what went wrong, as text
  */
 export async function keepStatefulSet(
   scope: Scope,
+  before: JsonObject | null,
   pods: readonly JsonObject[],
   { size, passwordChanges }: { readonly size: number; readonly passwordChanges: number },
 ): Promise<StatefulSetState | string> {
   const { api, log, manifest, settings, budget } = scope
   const reference = statefulSetOf(manifest)
-  const existing = await api.get(reference, budget)
-  if ('reason' in existing) return troubleOf(reference, existing)
-  const before = existing.kind === 'done' ? existing.object : null
-  if (before && !isOwn(scope, before)) return foreign(scope, reference)
   const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
   if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return { replicas, revision: null }
-  const template = before ? mapAt(before, 'spec', 'template') : pods[0]
+  const template = templateOf(before, pods)
   const bare = statefulSet(manifest, settings, {
     replicas,
     firstConfiguration: firstConfiguration(template, applianceConfiguration(manifest, settings)),

@@ -6,7 +6,13 @@ import type { Members } from './members.ts'
 const HEARD_MS = 10_000
 const UNHEARD_MS = 500
 
-/** Until the signal aborts, the router hears every address that the host name of `url` stands for. */
+/** Rounds without any member, after which the members may have moved to TLS. */
+const TLS_AFTER = 4
+
+/**
+ * Until the signal aborts, the router hears every address that the host name of `url` stands for. A single member that comes back with
+ * TLS has no other to name it, so an `http` address is also tried with `https`; never the other way round.
+ */
 export async function discover(
   url: string,
   members: Pick<Members, 'seen' | 'found'>,
@@ -14,12 +20,14 @@ export async function discover(
   signal: AbortSignal,
 ): Promise<void> {
   const { protocol, hostname, port } = new URL(url)
+  let unheard = 0
   while (!signal.aborted) {
     const addresses = await lookup(hostname, { all: true }).catch(() => [])
     if (signal.aborted) return
-    members.found(
-      addresses.map(({ address, family }) => `${protocol}//${family === 6 ? `[${address}]` : address}:${port}`),
-    )
-    await clock.sleep(members.seen.some(({ isHeard }) => isHeard) ? HEARD_MS : UNHEARD_MS, signal)
+    const schemes = unheard >= TLS_AFTER && port !== '' ? [protocol, 'https:'] : [protocol]
+    const hosts = addresses.map(({ address, family }) => (family === 6 ? `[${address}]` : address))
+    members.found(schemes.flatMap((scheme) => hosts.map((host) => `${scheme}//${host}:${port}`)))
+    unheard = members.seen.some(({ isHeard }) => isHeard) ? 0 : unheard + 1
+    await clock.sleep(unheard === 0 ? HEARD_MS : UNHEARD_MS, signal)
   }
 }

@@ -68,8 +68,9 @@ export class Members {
   }
 
   #listenerOf(member: string): MemberListener | undefined {
-    const found = [...this.#listeners.values()].find(({ listener }) => listener.seen.picture?.member === member)
-    return found?.listener
+    const found = [...this.#listeners.values()].filter(({ listener }) => listener.seen.picture?.member === member)
+    // A member that has moved to TLS was heard at another origin before.
+    return (found.find(({ listener }) => listener.seen.isHeard) ?? found[0])?.listener
   }
 
   #listen(origin: string): void {

@@ -81,6 +81,7 @@ const SPEC = map(
     podAnnotations: textMap,
     serviceAnnotations: textMap,
     deletionProtection: flag,
+    secureConnections: flag,
     verifyServerCertificates: flag,
     enableLogicalBackup: flag,
     logicalBackupSchedule: text,

@@ -131,8 +131,10 @@ export interface PodSpec {
   readonly livenessProbe: Json | null
   readonly sharedMemory: boolean
   readonly tls: TlsSpec | null
-  /** Replicas and poolers check the server's certificate. */
-  readonly verifiesServers: boolean
+  /** Replicas and poolers check the server's certificate. `null`: `withConnections` decides. */
+  readonly verifiesServers: boolean | null
+  /** The REST API has TLS, and servers are verified where that is safe. `null`: `withConnections` decides. */
+  readonly secureConnections: boolean | null
 }
 
 export interface TlsSpec {

@@ -291,7 +291,8 @@ function readPod(spec: FieldReader): PodSpec {
     livenessProbe: spec.any('livenessProbe') ?? null,
     sharedMemory: spec.flag('enableShmVolume') ?? true,
     tls: readTls(spec),
-    verifiesServers: spec.flag('verifyServerCertificates') ?? false,
+    verifiesServers: spec.flag('verifyServerCertificates') ?? null,
+    secureConnections: spec.flag('secureConnections') ?? null,
   }
 }
 

@@ -3,6 +3,7 @@ import { rightsOf, usersOf } from '../databases/roles.ts'
 import { rotationWay } from '../databases/rotation.ts'
 import { mapAt, textAt } from '../fields.ts'
 import { EXPORTER_USER, secretOf } from '../names.ts'
+import { whyUnverified } from '../objects/connections.ts'
 import { listOf, type Settings } from '../settings.ts'
 import type { ClusterSpec, Manifest, ManifestOutcome } from './manifest.ts'
 import { amountOf } from './quantity.ts'
@@ -120,7 +121,11 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
   const isUnfiltered = sources.length > 0 && services.some((service) => service?.type === 'NodePort')
   const elsewhere = settings.enable_cross_namespace_secret ? [] : spec.prepared.filter((one) => one.secretNamespace)
   const lacksImage = spec.logicalBackup !== null && settings.logical_backup_docker_image === ''
+  const unverified = spec.pod.secureConnections && spec.pod.verifiesServers === null ? whyUnverified(spec) : null
   return [
+    ...(unverified
+      ? [`spec.secureConnections for PostgreSQL (with ${unverified}, set spec.verifyServerCertificates)`]
+      : []),
     ...(isUnfiltered ? ['spec.allowedSourceRanges (Kubernetes does not filter the clients of a NodePort)'] : []),
     ...(lacksImage ? ['spec.enableLogicalBackup (logical_backup_docker_image is not set)'] : []),
     ...elsewhere.map(

@@ -2,6 +2,7 @@ import type { JsonObject } from '../../../cluster/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { EXPORTER_USER, labelsOf, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
+import { restScraping } from './rest-tls.ts'
 import { containerSecurity } from './security.ts'
 
 export const EXPORTER_PORT = 9187
@@ -28,8 +29,8 @@ export function exporterContainer(manifest: Manifest, settings: Settings): reado
   ]
 }
 
-/** Makes the Prometheus Operator scrape the agents, and the exporters if there are any. */
-export function podMonitor(manifest: Manifest, settings: Settings): JsonObject | null {
+/** Makes the Prometheus Operator scrape the agents, and the exporters if there are any. @param hasRestTls any of the members */
+export function podMonitor(manifest: Manifest, settings: Settings, hasRestTls = false): JsonObject | null {
   const { name, namespace, spec } = manifest
   if (spec.monitoring.podMonitor === null) return null
   const matchLabels = labelsOf(manifest, settings)
@@ -40,7 +41,11 @@ export function podMonitor(manifest: Manifest, settings: Settings): JsonObject |
     spec: {
       selector: { matchLabels },
       podTargetLabels: [settings.cluster_name_label],
-      podMetricsEndpoints: ports.map((port) => ({ port, path: '/metrics' })),
+      podMetricsEndpoints: ports.map((port) => ({
+        port,
+        path: '/metrics',
+        ...(hasRestTls && port === 'restapi' ? restScraping(name) : {}),
+      })),
     },
   }
 }

@@ -3,6 +3,7 @@ import { textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest, type StandbySpec } from '../manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
+import { memberRestTls } from './rest-tls.ts'
 import { tlsFiles } from './tls.ts'
 
 /**
@@ -140,6 +141,7 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
     ...tlsFiles(manifest).variables,
     ...standbyVariables(spec.standby),
     ...verificationVariables(tlsFiles(manifest).verifyWith),
+    ...memberRestTls(manifest).variables,
   ]
   const fixed = entries.map(([name, value]) => (isObject(value) ? { name, ...value } : { name, value }))
   const taken = new Set(entries.map(([name]) => name.toUpperCase()))

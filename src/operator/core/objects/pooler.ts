@@ -6,6 +6,7 @@ import { agentsSecret, labelsOf, podsService, poolerName, RESTARTED_AT, type Rol
 import { durationMs, type Settings } from '../settings.ts'
 import { affinity } from './placement.ts'
 import { withDefaultResources } from './resources.ts'
+import { poolerRestTls } from './rest-tls.ts'
 import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
 import { clientService } from './services.ts'
 import { tlsFiles } from './tls.ts'
@@ -60,7 +61,7 @@ export function poolerObjects(
       ...affinity(manifest, settings, own),
       tolerations: pod.tolerations,
       containers: [container(manifest, settings, pooler, role)],
-      volumes: [...SCRATCH.volumes, ...tlsFiles(manifest).volumes],
+      volumes: [...SCRATCH.volumes, ...tlsFiles(manifest).volumes, ...poolerRestTls(manifest).volumes],
     },
   }
   const strategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
@@ -85,10 +86,11 @@ export function poolerObjects(
 
 function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, role: Role): JsonObject {
   const tls = tlsFiles(manifest)
+  const rest = poolerRestTls(manifest)
   const secret = (name: string, key: string): JsonObject => ({ secretKeyRef: { name, key } })
   const values = Object.entries({
     SCOPE: manifest.name,
-    POOLER_MEMBERS: `http://${podsService(manifest.name)}:8008`,
+    POOLER_MEMBERS: `${rest.scheme}://${podsService(manifest.name)}:8008`,
     POOLER_ROLE: role,
     POOLER_MODE: pooler.mode,
     POOLER_USER: pooler.user,
@@ -103,12 +105,12 @@ function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, r
     command: ['/usr/lib/matriarch/node/node', '/usr/lib/matriarch-image/pooler.cjs'],
     ports: [{ containerPort: 5432, protocol: 'TCP' }],
     env: [
-      ...[...values, ...tls.variables].map(([name, value]) => ({ name, value })),
+      ...[...values, ...tls.variables, ...rest.variables].map(([name, value]) => ({ name, value })),
       { name: 'POOLER_PASSWORD', valueFrom: secret(secretOf(manifest, pooler.user, settings), 'password') },
       { name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(manifest.name), 'router-password') },
     ],
     resources: withDefaultResources(pooler.resources, settings, 'connection_pooler_default'),
-    volumeMounts: [...SCRATCH.mounts, ...tls.mounts],
+    volumeMounts: [...SCRATCH.mounts, ...tls.mounts, ...rest.mounts],
     // PgBouncer starts when the router knows where its clients go.
     readinessProbe: { tcpSocket: { port: 5432 }, periodSeconds: 2 },
     securityContext: containerSecurity(null),

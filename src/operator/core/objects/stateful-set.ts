@@ -11,6 +11,7 @@ import { exporterContainer } from './monitoring.ts'
 import { affinity } from './placement.ts'
 import { podEnvironment } from './pod-environment.ts'
 import { withDefaultResources } from './resources.ts'
+import { memberRestTls, withRestProbes } from './rest-tls.ts'
 import { containerSecurity, podSecurity, SCRATCH, withSecurity } from './security.ts'
 import { tlsFiles } from './tls.ts'
 
@@ -125,6 +126,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
         ...cloudIdentity(settings).podAnnotations,
         ...pod.annotations,
         ...(isCurrent ? CURRENT_DEFAULTS : {}),
+        ...memberRestTls(manifest).annotations,
         ...passwordAnnotation(facts.passwordChanges ?? 0),
       },
     },
@@ -139,7 +141,9 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
         labelsOf(manifest, settings),
         !settings.pod_antiaffinity_preferred_during_scheduling,
       ),
-      containers: [postgres, ...sidecars.map(completed), ...exporterContainer(manifest, settings)],
+      containers: [postgres, ...sidecars.map(completed), ...exporterContainer(manifest, settings)].map((one) =>
+        withRestProbes(one, manifest),
+      ),
       ...(pod.initContainers.length > 0 ? { initContainers: pod.initContainers.map(completed) } : {}),
       volumes,
       ...(pod.tolerations.length > 0 ? { tolerations: pod.tolerations } : {}),
@@ -184,6 +188,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
     ...(volume.subPath === null ? {} : { [volume.isSubPathExpr ? 'subPathExpr' : 'subPath']: volume.subPath }),
   }
   const tls = tlsFiles(manifest)
+  const rest = memberRestTls(manifest)
   const identity = cloudIdentity(settings)
   const targets = (added: JsonObject): readonly string[] => {
     const named = Array.isArray(added['targetContainers']) ? (added['targetContainers'] as readonly string[]) : []
@@ -204,6 +209,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
       ({ mountPath }) => !mountsFor('postgres').some((own) => textAt(own, 'mountPath') === mountPath),
     ),
     ...tls.mounts,
+    ...rest.mounts,
     ...identity.mounts,
     ...mountsFor('postgres'),
   ]
@@ -213,6 +219,7 @@ function additions(manifest: Manifest, settings: Settings): Additions {
       ...(pod.sharedMemory ? [{ name: 'dshm', emptyDir: { medium: 'Memory' } }] : []),
       ...SCRATCH.volumes,
       ...tls.volumes,
+      ...rest.volumes,
       ...identity.volumes,
       ...pod.volumes.map(({ name, volumeSource }) => ({
         name: name as Json,

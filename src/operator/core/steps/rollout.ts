@@ -53,6 +53,8 @@ export interface RolloutFacts {
   readonly isPaused: boolean
   /** Outside of the windows for maintenance the leader stays on a node that is drained. */
   readonly isInWindow: boolean
+  /** Why no healthy pod may get the new template yet. */
+  readonly hold?: string | null
 }
 
 /** The next thing to do to the pods. One at a time: after it everything is looked at again. */
@@ -130,6 +132,7 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const obstacle = missing(facts, pods)
   if (obstacle !== null) return { kind: 'wait', reason: obstacle }
   if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader' }
+  if (facts.hold) return { kind: 'wait', reason: facts.hold }
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
   if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)

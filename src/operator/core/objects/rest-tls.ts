@@ -1,0 +1,87 @@
+import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import type { Manifest } from '../manifest/manifest.ts'
+import { podsService, restSecret } from '../names.ts'
+
+const FOLDER = '/tls-rest'
+export const REST_FILES = {
+  certificate: `${FOLDER}/tls.crt`,
+  key: `${FOLDER}/tls.key`,
+  authority: `${FOLDER}/ca.crt`,
+} as const
+
+/** On a member whose REST API has TLS. Prometheus takes the scheme from it, so it scrapes both kinds of pods in a rolling update. */
+const SCHEME = 'operator.matriarch/rest-scheme'
+
+interface RestTls {
+  readonly scheme: 'http' | 'https'
+  readonly volumes: readonly JsonObject[]
+  readonly mounts: readonly JsonObject[]
+  readonly variables: readonly (readonly [name: string, value: string])[]
+  readonly annotations: Readonly<Record<string, string>>
+}
+
+const PLAIN: RestTls = { scheme: 'http', volumes: [], mounts: [], variables: [], annotations: {} }
+const MOUNT = { name: 'tls-rest', mountPath: FOLDER, readOnly: true }
+
+/** What gives a member TLS on its REST API. The certificate is always of the cluster's own CA, whatever PostgreSQL has. */
+export function memberRestTls({ name, spec }: Manifest): RestTls {
+  if (!spec.pod.secureConnections) return PLAIN
+  return {
+    scheme: 'https',
+    volumes: [{ name: MOUNT.name, secret: { secretName: restSecret(name), defaultMode: 0o640 } }],
+    mounts: [MOUNT],
+    variables: [
+      ['SSL_RESTAPI_CERTIFICATE_FILE', REST_FILES.certificate],
+      ['SSL_RESTAPI_PRIVATE_KEY_FILE', REST_FILES.key],
+      // Members are called by IP address, which no certificate names. With a client certificate, `insecure` waives the host name
+      // alone: agents and matriarchctl still verify the chain.
+      ['PATRONI_CTL_CACERT', REST_FILES.authority],
+      ['PATRONI_CTL_CERTFILE', REST_FILES.certificate],
+      ['PATRONI_CTL_KEYFILE', REST_FILES.key],
+      ['PATRONI_CTL_INSECURE', 'true'],
+    ],
+    annotations: { [SCHEME]: 'https' },
+  }
+}
+
+/** What lets a pooler verify the members' REST API. It gets no key. */
+export function poolerRestTls({ name, spec }: Manifest): RestTls {
+  if (!spec.pod.secureConnections) return PLAIN
+  const items = [{ key: 'ca.crt', path: 'ca.crt' }]
+  return {
+    scheme: 'https',
+    volumes: [{ name: MOUNT.name, secret: { secretName: restSecret(name), defaultMode: 0o640, items } }],
+    mounts: [MOUNT],
+    variables: [['POOLER_MEMBERS_CA_FILE', REST_FILES.authority]],
+    annotations: {},
+  }
+}
+
+/** A probe of the REST API follows its scheme: otherwise the kubelet would restart the container without end. */
+export function withRestProbes(container: JsonObject, { spec }: Manifest): JsonObject {
+  if (!spec.pod.secureConnections) return container
+  const secured = ([key, probe]: [string, Json]): [string, Json] => {
+    if (!key.endsWith('Probe') || !isObject(probe) || !isObject(probe['httpGet'])) return [key, probe]
+    const { port } = probe['httpGet']
+    const isRest = port === 8008 || port === 'restapi'
+    return [key, isRest ? { ...probe, httpGet: { ...probe['httpGet'], scheme: 'HTTPS' } } : probe]
+  }
+  return Object.fromEntries(Object.entries(container).map(secured))
+}
+
+/** The fields of a PodMonitor's endpoint that make Prometheus use TLS with those pods that have it. */
+export function restScraping(name: string): JsonObject {
+  const annotation = `__meta_kubernetes_pod_annotation_${SCHEME.replace(/\W/g, '_')}`
+  return {
+    tlsConfig: { ca: { secret: { name: restSecret(name), key: 'ca.crt' } }, serverName: podsService(name) },
+    relabelings: [
+      {
+        action: 'replace',
+        sourceLabels: [annotation],
+        regex: 'https',
+        targetLabel: '__scheme__',
+        replacement: 'https',
+      },
+    ],
+  }
+}
