@@ -344,3 +344,28 @@ test('BACKUP_SCHEDULE is due when cron would run it', () => {
     assert.equal(plan && nextDueMs(plan.full, Date.parse('2026-12-25T07:00Z')), Date.parse(next), schedule)
   }
 })
+
+const PAM = { HUMAN_ROLE: 'people', PAM_MODULE: 'pam_oauth2.so', PAM_OAUTH2: 'https://id.example/?token= uid' }
+const OAUTH = { HUMAN_ROLE: 'people', OAUTH_VALIDATOR: 'validator', OAUTH_ISSUER: 'https://id.example' }
+
+test('people log in by an OAuth validator from PostgreSQL 18 on, and by PAM before', () => {
+  const login = (env: Environment, major: string): readonly unknown[] => {
+    const { document } = made(env, { majors: [major] })
+    const rules = at(document, 'postgresql.pg_hba')
+    return [Array.isArray(rules) && rules[0], at(document, 'postgresql.parameters.oauth_validator_libraries')]
+  }
+  const both = { ...PAM, ...OAUTH }
+  const rule = 'hostssl all +people all'
+  assert.deepEqual(login(both, '18'), [`${rule} oauth issuer="https://id.example" scope="openid"`, 'validator'])
+  assert.deepEqual(login(both, '17'), [`${rule} pam`, undefined])
+  assert.deepEqual(login(OAUTH, '17'), ['local all all trust', undefined])
+  assert.deepEqual(login({ ...PAM, PAM_MODULE: '' }, '17'), ['local all all trust', undefined])
+  assert.match(made(PAM).files.get('/run/pam-postgresql') ?? '', /^auth required pam_oauth2.so https:\S+ uid\n/)
+})
+
+test('a variable of the login cannot add a line to the configuration of PAM or to pg_hba.conf', () => {
+  assert.match(problems({ ...PAM, PAM_OAUTH2: 'x\nauth sufficient pam_permit.so' }).join(), /^PAM_OAUTH2: expected one/)
+  assert.match(problems({ ...OAUTH, OAUTH_SCOPE: 'x" map="y' }).join(), /^OAUTH_SCOPE: expected one line/)
+  assert.match(problems({ ...PAM, HUMAN_ROLE: 'a,all' }).join(), /^HUMAN_ROLE: expected the name of a role/)
+  assert.match(problems({ ...OAUTH, OAUTH_ISSUER: '' }).join(), /^OAUTH_ISSUER: expected an https URL/)
+})

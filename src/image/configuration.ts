@@ -8,6 +8,7 @@ import { firstSettings, initdbOptions } from './cluster.ts'
 import { withImageDefaults, withoutSpiloLibraries } from './completed.ts'
 import type { ImageFacts, Places } from './facts.ts'
 import { firstStatements } from './first-database.ts'
+import { readHumanLogin } from './human-login.ts'
 import { readOrigin } from './origin.ts'
 import { chosenMajor, serverSection } from './server.ts'
 import { storeSection } from './store.ts'
@@ -48,6 +49,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const backups = backupSettings(variables, { facts, places, major }, scope)
   const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
   const humans = variables.text('HUMAN_ROLE')
+  const login = readHumanLogin(variables, places, major)
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
   const statements = `${places.run}/first-database.sql`
   const apiPort = variables.integer('APIPORT', [1, 65535]) ?? 8008
@@ -81,6 +83,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
         major,
         users,
         certificates,
+        login,
         archiveCommand: backups?.archiveCommand ?? null,
       }),
       ...(backups ? { recovery_conf: { restore_command: backups.restoreCommand } } : {}),
@@ -98,6 +101,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     { path: statements, text: firstStatements(users, humans, hasCron) },
     ...certificates.files,
     ...rest.files,
+    ...login.files,
     ...pooler,
     ...(backups?.files ?? []),
     ...origin.files,

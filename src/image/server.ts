@@ -1,6 +1,7 @@
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import type { ImageFacts, Places } from './facts.ts'
+import type { HumanLogin } from './human-login.ts'
 import type { Users } from './users.ts'
 import type { Variables } from './variables.ts'
 
@@ -46,6 +47,7 @@ export interface ServerRequest {
   readonly major: string
   readonly users: Users
   readonly certificates: Certificates
+  readonly login: HumanLogin
   readonly archiveCommand: string | null
 }
 
@@ -54,7 +56,7 @@ export function serverSection(
   variables: Variables,
   facts: ImageFacts,
   places: Places,
-  { major, users, certificates, archiveCommand }: ServerRequest,
+  { major, users, certificates, login, archiveCommand }: ServerRequest,
 ): JsonObject {
   const port = variables.integer('PGPORT', [1, 65535]) ?? 5432
   const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
@@ -96,8 +98,10 @@ export function serverSection(
       ...(plugins.length > 0 ? { output_plugin_libraries: [...OWN_PLUGINS, ...plugins].join(',') } : {}),
       'pg_stat_statements.track_utility': 'off',
       ...(libraries.includes('pg_cron') ? { 'cron.database_name': 'postgres' } : {}),
+      ...login.parameters,
     },
-    pg_hba: accessRules(users.replication.username, variables.text('ALLOW_NOSSL') !== null),
+    // Before the rules for localhost, where `kubectl port-forward` comes from.
+    pg_hba: [...login.rules, ...accessRules(users.replication.username, variables.text('ALLOW_NOSSL') !== null)],
   }
 }
 

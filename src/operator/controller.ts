@@ -8,6 +8,7 @@ import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { durationMs, type Settings } from './core/settings.ts'
 import { isDrained } from './core/steps/drained-node.ts'
+import { POSTGRES_TEAM } from './core/teams/mappings.ts'
 import { UPDATE_REQUIRED } from './observation.ts'
 import { OWNED_KINDS, type OwnedObject, OwnedObjects } from './owned-objects.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -75,6 +76,9 @@ export class Controller {
       ...namespaces.flatMap((namespace) => [
         this.#follow(CLUSTERS, namespace, {}, (object, isGone) => this.#manifest(object, isGone), signal),
         this.#follow(PODS, namespace, settings.cluster_labels, (object, isGone) => this.#pod(object, isGone), signal),
+        ...(settings.enable_postgres_team_crd
+          ? [this.#follow(POSTGRES_TEAM, namespace, {}, (object, isGone) => this.#team(object, isGone), signal)]
+          : []),
         ...OWNED_KINDS.map((kind) => {
           const objects = new OwnedObjects(kind.kind, settings.cluster_name_label, (object) => this.#owned(object))
           return this.#follow(
@@ -126,7 +130,8 @@ export class Controller {
       if (typeof listed === 'string') {
         if (listed !== complaint && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${listed}`)
         complaint = listed
-        await clock.sleep(PAUSE_MS, signal)
+        // An installation may have no right to nodes at all.
+        await clock.sleep(kind === NODES && /forbidden/.test(listed) ? ROUND_MAX_MS : PAUSE_MS, signal)
         continue
       }
       complaint = ''
@@ -168,6 +173,16 @@ export class Controller {
     log.warning(
       `${keyOf(reference)} is deleted. As enable_finalizers is false, its ${left} remain, with the label ${settings.cluster_name_label}=${reference.name}`,
     )
+  }
+
+  /** Mappings are transitive, so any cluster may be concerned. */
+  #team(object: JsonObject, isGone: boolean): void {
+    const name = `team ${keyOf(referenceOf(object))}`
+    const { uid, generation } = mapAt(object, 'metadata')
+    if (isGone) this.#seen.delete(name)
+    else if (!this.#isNew(name, JSON.stringify([uid, generation]))) return
+    this.#deps.reconciler.teams.forget()
+    for (const [key, cluster] of this.#clusters) this.#queue.add(key, cluster, 'routine')
   }
 
   #owned(object: OwnedObject): void {

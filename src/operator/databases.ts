@@ -51,7 +51,7 @@ export async function keepDatabases(
 const FAILURES_MAX = 3
 
 /** One role or database that fails does not stop the others. */
-class Provisioning {
+export class Provisioning {
   changes = 0
   readonly failures: string[] = []
 
@@ -136,7 +136,7 @@ async function furnishDatabases(
 }
 
 /** @returns how many were missing */
-async function provide(client: Client, provisions: readonly Provision[]): Promise<number> {
+export async function provide(client: Client, provisions: readonly Provision[]): Promise<number> {
   let made = 0
   for (const { isThere, make } of provisions) {
     if ((await client.query(isThere)).rows.length > 0) continue

@@ -87,7 +87,8 @@ async function perform(args: readonly string[]): Promise<number> {
   const share = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
   const lease = new Lease({ ...common, identity: hostname() }, { namespace: own, name: `postgres-operator-${share}` })
   await lease.whileHeld(
-    (held) => new Controller({ ...common, namespaces, controllerId, reconciler: new Reconciler(common) }).run(held),
+    (held) =>
+      new Controller({ ...common, namespaces, controllerId, reconciler: new Reconciler(common, namespaces) }).run(held),
     end.signal,
   )
   await logging.flush()

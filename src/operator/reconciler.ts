@@ -41,6 +41,8 @@ import { applySystemPasswords, readApplied } from './parts/system-passwords.ts'
 import { keepFinalizer, remove } from './removal.ts'
 import { agentPassword, passwords } from './secrets.ts'
 import { readStore, type Store } from './store.ts'
+import { TEAMS_VALID_MS, TeamDirectory } from './teams/directory.ts'
+import { keepTeamRoles } from './teams/team-roles.ts'
 import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
 import { growVolumes } from './volumes.ts'
 
@@ -61,9 +63,12 @@ const RETRY_MS = 9000
 export class Reconciler {
   readonly #deps: Deps
   readonly #recent: RecentWork
+  readonly teams: TeamDirectory
 
-  constructor(deps: Deps) {
+  /** @param namespaces that the operator watches; an empty name stands for all */
+  constructor(deps: Deps, namespaces: readonly string[] = ['']) {
     this.#deps = deps
+    this.teams = new TeamDirectory({ ...deps, namespaces })
     this.#recent = new RecentWork(deps.clock)
   }
 
@@ -102,7 +107,7 @@ export class Reconciler {
     }
     const outcome =
       (await keepFinalizer(withTime(scope, OBJECTS_MS), object)) ??
-      (await make({ ...scope, manifest: parsed.manifest }, report).catch((error: unknown) => {
+      (await make({ ...scope, manifest: parsed.manifest }, report, this.teams).catch((error: unknown) => {
         log.debug(error instanceof Error ? (error.stack ?? '') : '')
         return messageOf(error)
       }))
@@ -188,7 +193,7 @@ async function keepFoundation(look: Look, store: Store, lastVersion: string): Pr
  * Everything that the cluster consists of, and then the next step for its members.
  * @returns when to reconcile again; as text: why this reconcile has ended early
  */
-async function make(given: Look, report: Report): Promise<number | null | string> {
+async function make(given: Look, report: Report, directory: TeamDirectory): Promise<number | null | string> {
   const { settings } = given
   if (settings.docker_image === '' && given.manifest.spec.image === null) return NO_IMAGE
   const first = withTime(given, OBJECTS_MS)
@@ -207,14 +212,18 @@ async function make(given: Look, report: Report): Promise<number | null | string
   const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
   const seen = await observe(look, { pods, revisions, password: system.agent })
   if (await answerSwitchover(look.api, manifest, seen, look.budget)) return SOON_MS
-  return advance(look, report, { ...foundation, seen, failures })
+  return advance(look, report, { ...foundation, seen, failures, directory })
 }
 
 /** The parts that need the members, the status, and at most one step. No failure of a part stops another. */
 async function advance(
   look: Look,
   report: Report,
-  state: Foundation & { readonly seen: Observation; readonly failures: readonly string[] },
+  state: Foundation & {
+    readonly seen: Observation
+    readonly failures: readonly string[]
+    readonly directory: TeamDirectory
+  },
 ): Promise<number | null | string> {
   const { manifest, settings, clock } = look
   const { spec, generation } = manifest
@@ -231,6 +240,9 @@ async function advance(
   const hasNewPassword = isDraining ? false : await applySystemPasswords(look, seen, applied, state.system)
   if (hasNewPassword === true) return 0
   const databases = isDraining || hasNewPassword ? null : await keepDatabases(look, seen, known)
+  // Without a leader it only says whether the cluster has team roles.
+  const forTeams = isDraining || hasNewPassword ? { leader: null, members: null } : seen
+  const teams = await keepTeamRoles(withTime(look, OBJECTS_MS), state.directory, forTeams, known)
   const rest = withTime(look, OBJECTS_MS)
   const [volumes, { poolers, failures: ofPoolers }, optional] = await Promise.all([
     growVolumes(rest, seen.pods),
@@ -270,7 +282,7 @@ async function advance(
     ...optional,
     ...state.failures,
   ].filter((one) => typeof one === 'string')
-  const facts = { ...seen, majorVersion, manifest, step, failures, poolers, volumeSize: volumes.size }
+  const facts = { ...seen, majorVersion, manifest, step, failures, poolers, teams, volumeSize: volumes.size }
   // Without an answer from the agents, nothing is known about pending restarts.
   const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
   // Before the step: a switchover is answered when it is over.
@@ -292,5 +304,6 @@ async function advance(
   if (waitsFor(facts) !== null) return SOON_MS
   // Only in a cluster that is well, so that a new password works at once.
   const rotated = await rotatePasswords(last)
-  return typeof rotated === 'string' ? rotated : rotated ? 0 : null
+  if (rotated) return typeof rotated === 'string' ? rotated : 0
+  return teams && teams !== 'unknown' && !teams.isSynced ? 2 * TEAMS_VALID_MS : null
 }

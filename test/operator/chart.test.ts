@@ -41,6 +41,14 @@ test('a list in the settings reaches the ConfigMap as JSON', { skip }, () => {
   assert.match(render('image=x', 'settings.sidecars[0].name=logs'), /sidecars: "\[\{\\"name\\":\\"logs\\"\}\]"/)
 })
 
+test('with watchedNamespaces only nodes are read cluster-wide, and with watchNodes false nothing is', { skip }, () => {
+  const rights = (...values: readonly string[]): Readonly<Record<string, unknown>> =>
+    byName(render('image=x', 'watchedNamespaces={shop}', ...values))
+  const rules = [{ apiGroups: [''], resources: ['nodes'], verbs: ['get', 'list', 'watch'] }]
+  assert.deepEqual((rights()['ClusterRole postgres-operator'] as { rules: unknown }).rules, rules)
+  assert.doesNotMatch(JSON.stringify(rights('watchNodes=false')), /ClusterRole|"nodes"/)
+})
+
 test('the chart refuses a missing image and a misspelt value', { skip }, () => {
   assert.throws(() => render(), /image is not set/)
   assert.throws(() => render('image=x', 'controllerID=x'), /controllerID/)

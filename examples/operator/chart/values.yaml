@@ -4,6 +4,8 @@ imagePullSecrets: []
 
 # The operator looks after clusters in these namespaces, and has rights only there. Empty: in all.
 watchedNamespaces: []
+# With watchedNamespaces, one ClusterRole remains: to read nodes. false: none, and a drain waits until you move the leader.
+watchNodes: true
 # Only clusters whose annotation acid.zalan.do/controller has this value. Empty: those without the annotation.
 controllerId: ''
 

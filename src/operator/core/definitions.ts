@@ -2,10 +2,11 @@ import type { JsonObject } from '../../cluster/json.ts'
 import { backupDefinitions } from './backups/kinds.ts'
 import { clusterDefinition } from './manifest/definition.ts'
 import { API_GROUP } from './manifest/manifest.ts'
+import { teamDefinition } from './teams/mappings.ts'
 
 /** Of all kinds that the operator reads. */
 export function definitions(): readonly JsonObject[] {
-  return [clusterDefinition(), ...backupDefinitions(), settingsDefinition()]
+  return [clusterDefinition(), ...backupDefinitions(), teamDefinition(), settingsDefinition()]
 }
 
 /** The operator checks the values when it starts, and names in its log those that it cannot use. */

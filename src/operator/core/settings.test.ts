@@ -13,9 +13,9 @@ test('a ConfigMap of texts and an object with groups say the same', () => {
 })
 
 test('a value that cannot be read is named and has its default, unknown keys are named', () => {
-  const { settings, problems, unknown } = parseSettings({ resync_period: 'often', teams_api_url: 'http://x' })
+  const { settings, problems, unknown } = parseSettings({ resync_period: 'often', api_port: '8080' })
   assert.deepEqual(problems, [{ key: 'resync_period', message: 'is often: expected a duration such as 5m' }])
-  assert.deepEqual(unknown, ['teams_api_url'])
+  assert.deepEqual(unknown, ['api_port'])
   assert.deepEqual(settings, DEFAULT_SETTINGS)
 })
 

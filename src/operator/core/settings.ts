@@ -112,6 +112,23 @@ const DEFAULTS = {
   enable_cross_namespace_secret: false,
   additional_owner_roles: '',
   protected_role_names: '',
+  enable_teams_api: false,
+  teams_api_url: '',
+  oauth_token_secret_name: 'postgresql-operator',
+  team_admin_role: 'admin',
+  team_api_role_configuration: { log_statement: 'all' },
+  enable_team_superuser: false,
+  postgres_superuser_teams: '',
+  enable_team_member_deprecation: false,
+  role_deletion_suffix: '_deleted',
+  enable_postgres_team_crd: false,
+  enable_postgres_team_crd_superusers: false,
+  pam_role_name: 'zalandos',
+  pam_module: '',
+  pam_configuration: '',
+  oauth_validator_library: '',
+  oauth_issuer: '',
+  oauth_scope: '',
   infrastructure_roles_secret_name: '',
   infrastructure_roles_secrets: NO_OBJECTS,
   logical_backup_docker_image: '',
@@ -207,6 +224,7 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
   const read = Object.entries(DEFAULTS).map(([key, value]) => {
     const given = flat.get(key)
     flat.delete(key)
+    if (given === '' && key === 'team_admin_role') return [key, given] as const
     if (given === undefined || given === null || given === '') return [key, value] as const
     const structure = typeof given === 'string' && /^\s*[[{]|\n/.test(given) ? parse(given) : undefined
     const isStructured = Array.isArray(structure) || (isObject(structure) && typeof value === 'object')
@@ -249,15 +267,33 @@ function like(value: Value, given: Json, key: string): Value | Expected {
   if (typeof value === 'object')
     return mapOf(given) ?? new Expected('a map, or a text such as application:spilo,team:a')
   if (typeof given === 'object' && !(Array.isArray(given) && LISTS.test(key))) return new Expected('a text')
-  const text = Array.isArray(given) ? given.map(plainText).join(',') : plainText(given)
+  const written = Array.isArray(given) ? given.map(plainText).join(',') : plainText(given)
+  // A block of YAML ends with a line break.
+  const text = FORMS.has(key) ? written.trim() : written
   if (key === 'maintenance_windows' && !listOf(text).every((window) => WINDOW.test(window)))
     return new Expected('windows such as 01:00-06:00,Sat:22:00-04:00')
   if (key === 'node_readiness_label_merge' && text !== 'AND' && text !== 'OR') return new Expected('AND or OR')
+  const [form, expected = ''] = FORMS.get(key) ?? []
+  if (form && !form.test(text)) return new Expected(expected)
   const isDuration = durationMs(value) !== null && !key.includes('name')
   return isDuration && durationMs(text) === null ? new Expected('a duration such as 5m') : text
 }
 
-const LISTS = /_(labels|annotations|taints|windows|capabilities|roles|names|namespaces)$/
+const WORD = [/^[^\s"'\\#]+$/, 'one word'] as const
+const LINE = [/^[^\p{Cc}"\\#]+$/u, 'one line without ", \\ and #'] as const
+/** A pod with another value would not start. */
+const FORMS = new Map<string, readonly [RegExp, string]>([
+  ['teams_api_url', [/^https?:\/\/[^\s?#]+$/, 'an http or https URL without a query']],
+  ['role_deletion_suffix', [/^[\w.-]{1,32}$/, 'at most 32 letters, digits and _.-']],
+  ['pam_role_name', [/^[\w.-]{1,63}$/, 'the name of a role']],
+  ['pam_module', WORD],
+  ['pam_configuration', LINE],
+  ['oauth_validator_library', WORD],
+  ['oauth_issuer', [/^https:\/\/[^\s"\\#]+$/, 'an https URL']],
+  ['oauth_scope', LINE],
+])
+
+const LISTS = /_(labels|annotations|taints|windows|capabilities|roles|names|namespaces|teams)$/
 
 function retentionPolicy(given: Json): Value | Expected {
   const policy = mapOf(given)
@@ -270,7 +306,8 @@ function retentionPolicy(given: Json): Value | Expected {
 function mapOf(given: Json): Readonly<Record<string, string>> | undefined {
   if (isObject(given)) return Object.fromEntries(Object.entries(given).map(([key, value]) => [key, plainText(value)]))
   if (typeof given !== 'string') return undefined
-  const pairs = given.split(',').map((pair) => pair.split(':').map((part) => part.trim()))
+  // As in search_path:'data,public'.
+  const pairs = given.split(/,(?=(?:[^']*'[^']*')*[^']*$)/).map((pair) => pair.split(':').map((part) => part.trim()))
   return pairs.every((pair) => pair.length === 2) ? Object.fromEntries(pairs as [string, string][]) : undefined
 }
 

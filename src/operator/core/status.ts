@@ -17,12 +17,16 @@ export type ClusterWord =
 
 export type PoolerState = { readonly name: string; readonly readyInstances: number }
 
+/** Whether the roles of team members follow the teams. `unknown`: this reconcile has not looked. */
+export type TeamsState = { readonly isSynced: boolean; readonly message: string } | 'unknown'
+
 export interface StatusFacts {
   readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted' | 'deletionAwaits'>
   readonly members: readonly Member[] | null
   readonly step: RolloutStep
   readonly restarts: readonly WaitingMember[]
   readonly poolers: readonly PoolerState[]
+  readonly teams?: TeamsState | null
   /** What the cluster really has; `null`: not known now. */
   readonly majorVersion: string | null
   readonly volumeSize: string | null
@@ -43,7 +47,9 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const waiting = waitsFor(facts)
   const isWhole = waiting === null
   const ignored = manifest.ignored.length === 0 ? '' : `; ${ignoredText(manifest.ignored)}`
-  const state = failures[0] ?? waiting ?? `${healthy} of ${wanted} members run${ignored}`
+  const teams = teamsCondition(facts)
+  const unsynced = teams?.status === 'False' ? `; ${teams.message}` : ''
+  const state = failures[0] ?? waiting ?? `${healthy} of ${wanted} members run${ignored}${unsynced}`
   const reason = manifest.isDeleted ? `${PROTECTED} ${manifest.deletionAwaits.join(' and ')}; ${state}` : state
   const word = wordOf(failures.length > 0, isWhole, previous)
   return {
@@ -61,8 +67,15 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
       condition('Ready', word === 'Running', reason),
       condition('Reconciled', failures.length === 0, failures.join('; ') || 'nothing has failed'),
       condition('FieldsUnderstood', manifest.ignored.length === 0, ignoredText(manifest.ignored)),
+      ...(teams ? [teams] : []),
     ].map((now) => withTime(now, previous['conditions'], nowIso)),
   }
+}
+
+function teamsCondition({ teams, previous }: StatusFacts): Condition | null {
+  if (teams !== 'unknown') return teams ? condition('TeamsSynced', teams.isSynced, teams.message) : null
+  const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === 'TeamsSynced')
+  return last ? condition('TeamsSynced', textAt(last, 'status') === 'True', textAt(last, 'message')) : null
 }
 
 type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts'>

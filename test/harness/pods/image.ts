@@ -29,6 +29,7 @@ export function memberImage({ agent, node, postgresBin }: Programs): Image {
       ln -s ${node} /usr/lib/matriarch/node/node
       echo ${postgresBin.split('/').at(-2)} > ${image}/majors
       mkdir -p /home/postgres/pgdata
+      ln -sf /run/pam-postgresql /etc/pam.d/postgresql
       ln -sf /run/pgpass /home/postgres/.pgpass
       ln -sf /run/pgbackrest.conf /etc/pgbackrest.conf
       mkdir -p /etc/matriarch

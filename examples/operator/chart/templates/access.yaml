@@ -6,6 +6,8 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
+{{- /* helm upgrade --reuse-values has no watchNodes. */}}
+{{- if or (not .Values.watchedNamespaces) (ne (toString .Values.watchNodes) "false") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -24,14 +26,27 @@ metadata:
   name: {{ $name }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
 subjects: {{ $subjects }}
+{{- end }}
 
+{{- /* Kubernetes lets an installer grant only the rights that it has itself. */}}
+{{- $namespaced := list }}
+{{- range $rules.ClusterRole }}
+  {{- if not (has "nodes" .resources) }}
+    {{- $namespaced = append $namespaced . }}
+  {{- end }}
+{{- end }}
 {{- $roles := list (dict "name" (print $name "-lease") "namespace" .Release.Namespace "rules" $rules.Role) }}
 {{- range .Values.watchedNamespaces }}
-  {{- $roles = append $roles (dict "name" $name "namespace" . "rules" $rules.ClusterRole) }}
+  {{- $roles = append $roles (dict "name" $name "namespace" . "rules" $namespaced) }}
 {{- end }}
 {{- if .Values.watchedNamespaces }}
   {{- $read := dict "apiGroups" (list "") "resources" (list "configmaps") "resourceNames" (list $name) "verbs" (list "get") }}
-  {{- $roles = append $roles (dict "name" (print $name "-settings") "namespace" .Release.Namespace "rules" (list $read)) }}
+  {{- $reads := list $read }}
+  {{- $token := toString (.Values.settings.oauth_token_secret_name | default "postgresql-operator") }}
+  {{- if and .Values.settings.teams_api_url (not (contains "/" $token)) }}
+    {{- $reads = append $reads (dict "apiGroups" (list "") "resources" (list "secrets") "resourceNames" (list $token) "verbs" (list "get")) }}
+  {{- end }}
+  {{- $roles = append $roles (dict "name" (print $name "-settings") "namespace" .Release.Namespace "rules" $reads) }}
 {{- end }}
 {{- range $roles }}
 ---

@@ -34,7 +34,7 @@ function membership(role: string, group: string): readonly Provision[] {
   ]
 }
 
-function parameter(role: string, name: string, value: string): Provision {
+export function parameter(role: string, name: string, value: string): Provision {
   // As one literal, a search path would name a single schema.
   const items = name === 'search_path' ? listOf(value.replace(/['"]/g, '')) : [value]
   return {

@@ -3,6 +3,7 @@ import { textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest, type StandbySpec } from '../manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
+import { loginVariables } from '../teams/login.ts'
 import { memberRestTls } from './rest-tls.ts'
 import { tlsFiles } from './tls.ts'
 
@@ -149,6 +150,7 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
   const credentials = Object.entries({
     GOOGLE_APPLICATION_CREDENTIALS: settings.gcp_credentials,
     AZURE_STORAGE_ACCOUNT: settings.wal_az_storage_account,
+    ...Object.fromEntries(loginVariables(settings)),
   }).flatMap(([name, value]) => (value === '' ? [] : [{ name, value }]))
   const bucket = [...bucketEntries(manifest, settings), ...credentials].filter(
     ({ name }) => !own.some((entry) => textAt(entry, 'name') === name),

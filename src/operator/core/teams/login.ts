@@ -1,0 +1,29 @@
+import type { Settings } from '../settings.ts'
+
+export function hasTeams(settings: Settings): boolean {
+  return settings.enable_teams_api || settings.enable_postgres_team_crd
+}
+
+/** What tells the image how team members log in. Nothing without a module: the image has none, and settings copied from Zalando replace no pod. */
+export function loginVariables(settings: Settings): readonly (readonly [string, string])[] {
+  const pam = { PAM_MODULE: settings.pam_module, PAM_OAUTH2: settings.pam_configuration }
+  const oauth = {
+    OAUTH_VALIDATOR: settings.oauth_validator_library,
+    OAUTH_ISSUER: settings.oauth_issuer,
+    OAUTH_SCOPE: settings.oauth_scope,
+  }
+  const named = Object.entries({ ...(pam.PAM_MODULE ? pam : {}), ...(hasValidator(settings) ? oauth : {}) })
+  if (named.length === 0) return []
+  return [['HUMAN_ROLE', settings.pam_role_name], ...named.filter(([, value]) => value !== '')]
+}
+
+/** @returns why the members of a cluster of this major version cannot log in */
+export function whyNoLogin(settings: Settings, version: string): string | null {
+  return (hasValidator(settings) && Number(version) >= 18) || settings.pam_module !== ''
+    ? null
+    : 'no login by OAuth: set pam_module, or for PostgreSQL 18 oauth_validator_library and oauth_issuer'
+}
+
+function hasValidator(settings: Settings): boolean {
+  return settings.oauth_validator_library !== '' && settings.oauth_issuer !== ''
+}

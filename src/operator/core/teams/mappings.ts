@@ -1,0 +1,71 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { listAt, mapAt } from '../fields.ts'
+import { API_GROUP, API_VERSION } from '../manifest/manifest.ts'
+import { listOf, type Settings } from '../settings.ts'
+
+export const POSTGRES_TEAM = { apiVersion: API_VERSION, kind: 'PostgresTeam' } as const
+
+const FIELDS = ['additionalTeams', 'additionalSuperuserTeams', 'additionalMembers'] as const
+
+/** All `PostgresTeam` objects together: names by team. */
+export type TeamMappings = Readonly<Record<(typeof FIELDS)[number], ReadonlyMap<string, readonly string[]>>>
+
+export function teamMappings(objects: readonly JsonObject[]): TeamMappings {
+  const merged = (field: string): ReadonlyMap<string, readonly string[]> => {
+    const byTeam = new Map<string, readonly string[]>()
+    for (const [team, names] of objects.flatMap((object) => Object.entries(mapAt(object, 'spec', field))))
+      byTeam.set(team, [...(byTeam.get(team) ?? []), ...listAt(names).filter((name) => typeof name === 'string')])
+    return byTeam
+  }
+  return {
+    additionalTeams: merged('additionalTeams'),
+    additionalSuperuserTeams: merged('additionalSuperuserTeams'),
+    additionalMembers: merged('additionalMembers'),
+  }
+}
+
+export interface Team {
+  readonly name: string
+  readonly isSuperuser: boolean
+  /** A `PostgresTeam` defines it, so the Teams API need not know it. */
+  readonly isMapped: boolean
+  readonly additionalMembers: readonly string[]
+}
+
+/** The teams whose members get a role in the clusters of `owner`, which may be empty. Mappings are transitive. */
+export function teamsOf(owner: string, mappings: TeamMappings, settings: Settings): readonly Team[] {
+  const reached = (edges: ReadonlyMap<string, readonly string[]>): readonly string[] => {
+    const found = new Set([owner])
+    for (const team of found) for (const next of edges.get(team) ?? []) found.add(next)
+    return owner === '' ? [] : [...found].slice(1)
+  }
+  const superusers = new Set([
+    ...listOf(settings.postgres_superuser_teams),
+    ...(settings.enable_postgres_team_crd_superusers ? reached(mappings.additionalSuperuserTeams) : []),
+    ...(settings.enable_team_superuser ? [owner] : []),
+  ])
+  return [...new Set([owner, ...superusers, ...reached(mappings.additionalTeams)])].filter(Boolean).map((name) => ({
+    name,
+    isSuperuser: superusers.has(name),
+    isMapped: FIELDS.some((field) => mappings[field].has(name)),
+    additionalMembers: mappings.additionalMembers.get(name) ?? [],
+  }))
+}
+
+export function teamDefinition(): JsonObject {
+  const plural = 'postgresteams'
+  const byTeam = { type: 'object', additionalProperties: { type: 'array', items: { type: 'string' } } }
+  const spec = { type: 'object', properties: Object.fromEntries(FIELDS.map((field) => [field, byTeam])) }
+  const schema = { openAPIV3Schema: { type: 'object', required: ['spec'], properties: { spec } } }
+  return {
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: `${plural}.${API_GROUP}` },
+    spec: {
+      group: API_GROUP,
+      scope: 'Namespaced',
+      names: { kind: POSTGRES_TEAM.kind, plural, singular: 'postgresteam', shortNames: ['pgteam'] },
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  }
+}

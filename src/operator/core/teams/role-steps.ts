@@ -1,0 +1,91 @@
+import { quoteIdentifier as quoted } from '../../../cluster/sql.ts'
+import { isReserved } from '../databases/infrastructure-roles.ts'
+import { usersOf } from '../databases/roles.ts'
+import { isLoginOf } from '../databases/rotation.ts'
+import type { Manifest } from '../manifest/manifest.ts'
+import type { Settings } from '../settings.ts'
+import type { Roster } from './roster.ts'
+
+/** A group without rights. Only its members ever lose anything, so a role that a DBA has made is safe. */
+export const MANAGED_GROUP = 'matriarch_team_members'
+
+export interface ServerRole {
+  readonly canLogIn: boolean
+  readonly isSuperuser: boolean
+  /** Of which it is a direct member. */
+  readonly groups: readonly string[]
+}
+
+export interface TeamPlan {
+  /** Each is one transaction. */
+  readonly steps: readonly { readonly role: string; readonly sql: string }[]
+  /** The members that have a role after the steps. */
+  readonly members: readonly string[]
+  readonly conflicts: readonly string[]
+}
+
+const NAME_MAX = 63
+
+/** Gives each member a role. With `enable_team_member_deprecation` and a roster without gaps, rights also end as they end in the teams. */
+export function teamPlan(
+  roster: Roster,
+  roles: ReadonlyMap<string, ServerRole>,
+  { manifest, settings }: { readonly manifest: Manifest; readonly settings: Settings },
+): TeamPlan {
+  const { pam_role_name: login, team_admin_role: admin, role_deletion_suffix: suffix } = settings
+  const groups = [MANAGED_GROUP, login, admin].filter(Boolean)
+  const users = [...usersOf(manifest.spec).keys()]
+  const isExempt = (name: string): boolean =>
+    groups.includes(name) ||
+    isReserved(name, manifest, settings) ||
+    users.some((user) => user === name || isLoginOf(user, name))
+  // Zalando's operator leaves its members in the group for the login.
+  const isMember = (name: string): boolean =>
+    [MANAGED_GROUP, login].some((group) => roles.get(name)?.groups.includes(group))
+  const mayRevoke = settings.enable_team_member_deprecation && roster.gaps.length === 0
+  const named = [...roster.members.keys()].filter((name) => !isExempt(name))
+  const members = named.filter((name) => !roles.has(name) || isMember(name))
+  const returning = new Set(
+    members.map((name) => name + suffix).filter((old) => isMember(old) && !roster.members.has(old)),
+  )
+
+  const admit = (name: string): readonly string[] => {
+    const isBack = !roles.has(name) && returning.has(name + suffix)
+    const role = roles.get(isBack ? name + suffix : name)
+    const isSuperuser = roster.members.get(name) === true
+    const lacking = groups.filter((group) => !role?.groups.includes(group) && !(isSuperuser && group === admin))
+    return [
+      ...(isBack ? [`ALTER ROLE ${quoted(name + suffix)} RENAME TO ${quoted(name)}`] : []),
+      ...(role ? [] : [`CREATE ROLE ${quoted(name)}`]),
+      ...(role?.canLogIn ? [] : [`ALTER ROLE ${quoted(name)} LOGIN`]),
+      ...(isSuperuser && !role?.isSuperuser ? [`ALTER ROLE ${quoted(name)} SUPERUSER`] : []),
+      // A role that Zalando's operator has renamed may still have the right.
+      ...(!isSuperuser && role?.isSuperuser && (mayRevoke || isBack) ? [`ALTER ROLE ${quoted(name)} NOSUPERUSER`] : []),
+      ...lacking.map((group) => `GRANT ${quoted(group)} TO ${quoted(name)}`),
+    ]
+  }
+  const deprecate = (name: string): readonly string[] => {
+    const canRename = (name + suffix).length <= NAME_MAX && !roles.has(name + suffix)
+    return [
+      `ALTER ROLE ${quoted(name)} NOLOGIN NOSUPERUSER`,
+      ...(canRename ? [`ALTER ROLE ${quoted(name)} RENAME TO ${quoted(name + suffix)}`] : []),
+    ]
+  }
+  const former = [...roles]
+    .filter(([name, role]) => role.canLogIn && role.groups.includes(MANAGED_GROUP) && !roster.members.has(name))
+    .map(([name]) => name)
+    .filter((name) => mayRevoke && !isExempt(name))
+  const missingGroups = members.length === 0 ? [] : [...new Set(groups)].filter((group) => !roles.has(group))
+  const steps = [
+    ...missingGroups.map((role) => ({ role, sql: `CREATE ROLE ${quoted(role)} NOLOGIN` })),
+    ...members.map((role) => ({ role, sql: admit(role).join('; ') })),
+    ...former.map((role) => ({ role, sql: deprecate(role).join('; ') })),
+  ]
+  const conflicts = named
+    .filter((name) => roles.has(name) && !isMember(name))
+    .map(
+      (name) =>
+        `the role ${name} exists and is no team member's: if it is theirs, GRANT ${quoted(login)} TO ${quoted(name)}`,
+    )
+  return { steps: steps.filter(({ sql }) => sql !== ''), members, conflicts }
+}

@@ -1,0 +1,115 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../../cluster/json.ts'
+import { parseManifest } from '../manifest/parse-manifest.ts'
+import { parseSettings } from '../settings.ts'
+import { loginVariables } from './login.ts'
+import { teamMappings, teamsOf } from './mappings.ts'
+import { MANAGED_GROUP, type ServerRole, teamPlan } from './role-steps.ts'
+import { rosterOf, type TeamAnswer } from './roster.ts'
+
+const settingsOf = (given: JsonObject) => parseSettings(given).settings
+
+const MAPPINGS = teamMappings([
+  { spec: { additionalTeams: { a: ['virtual'], virtual: ['b', 'a'] }, additionalMembers: { virtual: ['tia'] } } },
+  { spec: { additionalTeams: { a: ['c'], other: ['x'] }, additionalSuperuserTeams: { a: ['dba'], dba: ['oncall'] } } },
+])
+
+test('mappings of all objects add up and are transitive, also in a circle; superusers need their setting', () => {
+  const teams = (given: JsonObject, owner = 'a'): string =>
+    teamsOf(owner, MAPPINGS, settingsOf(given))
+      .map(({ name, isSuperuser }) => (isSuperuser ? name.toUpperCase() : name))
+      .join(' ')
+  assert.equal(teams({}), 'a virtual c b')
+  assert.equal(teams({ enable_postgres_team_crd_superusers: true }), 'a DBA ONCALL virtual c b')
+  assert.equal(teams({ enable_team_superuser: true, postgres_superuser_teams: ['b'] }), 'A B virtual c')
+  assert.equal(teams({ enable_team_superuser: true, postgres_superuser_teams: 'dba' }, ''), 'DBA')
+})
+
+test('only a mapped team may be unknown to the Teams API, and only if that knows another', () => {
+  const teams = teamsOf('a', MAPPINGS, settingsOf({}))
+  const gaps = (absent: readonly string[]): readonly string[] => {
+    const answer = (name: string): TeamAnswer =>
+      absent.includes(name) ? { kind: 'absent' } : { kind: 'members', names: [] }
+    return rosterOf(teams, new Map(teams.map(({ name }) => [name, answer(name)]))).gaps
+  }
+  assert.deepEqual(gaps(['a', 'virtual']), [])
+  assert.deepEqual(gaps(['b']), ['Teams API, team b: status 404'])
+  assert.equal(gaps(['a', 'virtual', 'b', 'c']).length, 4)
+})
+
+test('a name that no role can have is left out and named', () => {
+  const names = ['ann@example.org', 'pg_monitor', 'public', 'x"; DROP ROLE app; --', 'a'.repeat(64), '']
+  const answers = new Map([['t', { kind: 'members', names } as const]])
+  const { members, gaps } = rosterOf(teamsOf('t', MAPPINGS, settingsOf({})), answers)
+  assert.deepEqual([[...members.keys()], gaps.length], [['ann@example.org'], 5])
+})
+
+const MEMBER: ServerRole = { canLogIn: true, isSuperuser: false, groups: [MANAGED_GROUP, 'zalandos', 'admin'] }
+const OTHER: ServerRole = { ...MEMBER, groups: [] }
+
+function plan(
+  members: Record<string, boolean>,
+  roles: Record<string, ServerRole>,
+  given: JsonObject = {},
+  gaps: string[] = [],
+) {
+  const spec = { numberOfInstances: 1, postgresql: { version: '17' }, volume: { size: '1Gi' }, users: { app: [] } }
+  const read = parseManifest({ metadata: { name: 'shop' }, spec })
+  assert.ok(read.kind === 'manifest')
+  const all = new Map(Object.entries({ [MANAGED_GROUP]: OTHER, zalandos: OTHER, admin: OTHER, ...roles }))
+  const settings = settingsOf({ enable_team_member_deprecation: true, protected_role_names: 'cron_admin', ...given })
+  const roster = { members: new Map(Object.entries(members)), gaps }
+  const { steps, conflicts } = teamPlan(roster, all, { manifest: read.manifest, settings })
+  return { sql: steps.map(({ sql }) => sql.replaceAll('"', '')).join('\n'), conflicts }
+}
+
+test('a member never gets a system, protected, manifest or hand-made role', () => {
+  const names = ['postgres', 'standby', 'cron_admin', 'admin', 'zalandos', 'app', 'app270131', 'reports']
+  const { sql, conflicts } = plan(Object.fromEntries(names.map((name) => [name, true])), { reports: OTHER })
+  assert.equal(sql, '')
+  assert.match(conflicts.join(), /^the role reports exists[^,]*, GRANT "zalandos" TO "reports"$/)
+})
+
+test('rights end only with deprecation on, a roster without gaps, and for roles of the operator', () => {
+  const roles = { gone: MEMBER, demoted: { ...MEMBER, isSuperuser: true }, byHand: { ...OTHER, groups: ['zalandos'] } }
+  assert.equal(
+    plan({ demoted: false }, roles).sql,
+    'ALTER ROLE demoted NOSUPERUSER\nALTER ROLE gone NOLOGIN NOSUPERUSER; ALTER ROLE gone RENAME TO gone_deleted',
+  )
+  assert.equal(plan({ demoted: false }, roles, {}, ['down']).sql, '')
+  assert.equal(plan({ demoted: false }, roles, { enable_team_member_deprecation: false }).sql, '')
+})
+
+test('a former member whose new name is taken or too long still loses the login', () => {
+  const long = 'a'.repeat(60)
+  assert.equal(
+    plan({}, { [long]: MEMBER, ann: MEMBER, ann_deleted: OTHER }).sql,
+    `ALTER ROLE ${long} NOLOGIN NOSUPERUSER\nALTER ROLE ann NOLOGIN NOSUPERUSER`,
+  )
+})
+
+test("a role that Zalando's operator has renamed returns with the rights of its present team", () => {
+  const renamed = { canLogIn: false, isSuperuser: true, groups: ['zalandos'] }
+  assert.equal(
+    plan({ ann: false }, { ann_deleted: renamed }, { team_admin_role: '' }).sql,
+    `ALTER ROLE ann_deleted RENAME TO ann; ALTER ROLE ann LOGIN; ALTER ROLE ann NOSUPERUSER; GRANT ${MANAGED_GROUP} TO ann`,
+  )
+})
+
+test("Zalando's settings are read, and change no pod until a module is named", () => {
+  const given = {
+    enable_teams_api: 'true',
+    pam_configuration: 'https://id.example/?access_token= uid realm=/employees\n',
+    team_api_role_configuration: "log_statement:all,search_path:'data,public'",
+  }
+  const { settings, problems, unknown } = parseSettings({ teams_api: given })
+  assert.deepEqual([problems, unknown, loginVariables(settings)], [[], [], []])
+  assert.deepEqual(settings.team_api_role_configuration, { log_statement: 'all', search_path: "'data,public'" })
+  assert.deepEqual(Object.fromEntries(loginVariables({ ...settings, pam_module: 'pam_oauth2.so' })), {
+    HUMAN_ROLE: 'zalandos',
+    PAM_MODULE: 'pam_oauth2.so',
+    PAM_OAUTH2: given.pam_configuration.trim(),
+  })
+  assert.match(parseSettings({ pam_configuration: 'a\nb' }).problems[0]?.message ?? '', /expected one line/)
+})

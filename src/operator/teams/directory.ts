@@ -1,0 +1,137 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { VERSION } from '../../cluster/version.ts'
+import { createHttpClient, type HttpClient } from '../../http/client.ts'
+import { loadTls, NO_TLS_FILES } from '../../http/tls.ts'
+import { type Budget, budgetOf } from '../../ports/clock.ts'
+import { POSTGRES_TEAM, type TeamMappings, teamMappings, teamsOf } from '../core/teams/mappings.ts'
+import { type Roster, readTeamAnswer, rosterOf, type TeamAnswer } from '../core/teams/roster.ts'
+import { readData } from '../origin/variables.ts'
+import { type Look, messageOf } from '../parts/look.ts'
+
+type Deps = Pick<Look, 'api' | 'clock' | 'settings'> & {
+  /** Whose `PostgresTeam` objects count. An empty name stands for all. */
+  readonly namespaces: readonly string[]
+}
+
+/** How long an answer serves all clusters. A failure too: a Teams API in trouble is not asked by each of them. */
+export const TEAMS_VALID_MS = 30_000
+const REQUEST_MS = 5000
+const BODY_MAX = 1024 * 1024
+const TEAMS_MAX = 100
+const TOKEN_KEY = 'read-only-token-secret'
+
+/** Knows who is in which team, from the Teams API and the `PostgresTeam` objects. */
+export class TeamDirectory {
+  readonly #deps: Deps
+  readonly #http: HttpClient
+  readonly #answers: Remembered<TeamAnswer>
+  readonly #mappings: Remembered<TeamMappings | string>
+  readonly #token: Remembered<string>
+
+  constructor(deps: Deps) {
+    this.#deps = deps
+    const options = { tls: () => loadTls(NO_TLS_FILES, 'full'), userAgent: `Matriarch-operator/${VERSION}` }
+    this.#http = createHttpClient(options, deps.clock)
+    this.#answers = new Remembered(deps.clock)
+    this.#mappings = new Remembered(deps.clock)
+    this.#token = new Remembered(deps.clock)
+  }
+
+  /** A `PostgresTeam` has changed. */
+  forget(): void {
+    this.#mappings.clear()
+    this.#answers.clear()
+  }
+
+  /** @param owner the `teamId` of a cluster */
+  async roster(owner: string): Promise<Roster> {
+    const { settings } = this.#deps
+    const mappings = settings.enable_postgres_team_crd ? await this.#mappings.get('', () => this.#list()) : null
+    const known = mappings === null || typeof mappings === 'string' ? teamMappings([]) : mappings
+    const all = teamsOf(owner, known, settings)
+    const teams = all.slice(0, TEAMS_MAX)
+    const asked = (settings.enable_teams_api ? teams : []).map(
+      async ({ name }) => [name, await this.#answers.get(name, () => this.#ask(name))] as const,
+    )
+    const { members, gaps } = rosterOf(teams, new Map(await Promise.all(asked)))
+    const own = [
+      ...(typeof mappings === 'string' ? [mappings] : []),
+      ...(all.length > TEAMS_MAX ? [`the cluster has ${all.length} teams: expected at most ${TEAMS_MAX}`] : []),
+    ]
+    return { members, gaps: [...own, ...gaps] }
+  }
+
+  /** Not that of a reconcile: others wait for the same answer. */
+  #budget(): Budget {
+    return budgetOf(this.#deps.clock, REQUEST_MS, new AbortController().signal)
+  }
+
+  async #list(): Promise<TeamMappings | string> {
+    const { api, namespaces } = this.#deps
+    const objects: JsonObject[] = []
+    for (const listed of await Promise.all(namespaces.map((one) => api.list(POSTGRES_TEAM, one, {}, this.#budget())))) {
+      if (typeof listed === 'string') return `PostgresTeams cannot be listed: ${listed}`
+      objects.push(...listed.items)
+    }
+    return teamMappings(objects)
+  }
+
+  async #ask(team: string): Promise<TeamAnswer> {
+    const base = this.#deps.settings.teams_api_url.replace(/\/+$/, '')
+    try {
+      if (base === '') throw new Error('teams_api_url is not set')
+      // A URL would take these for steps in its path.
+      if (/^\.\.?$/.test(team)) throw new Error('this is no name of a team')
+      const token = await this.#token.get('', () => this.#readToken())
+      const headers = { accept: 'application/json', ...(token === '' ? {} : { authorization: `Bearer ${token}` }) }
+      const request = { method: 'GET', url: `${base}/teams/${encodeURIComponent(team)}`, headers } as const
+      const limits = { ...this.#budget(), maxBodyBytes: BODY_MAX }
+      const first = await this.#http.request(request, limits)
+      const answer = first.kind === 'failed' && first.stale ? await this.#http.request(request, limits) : first
+      if (answer.kind === 'failed') throw new Error(answer.reason)
+      // The status quotes it.
+      return readTeamAnswer(answer.status, token.length < 8 ? answer.body : answer.body.replaceAll(token, '***'))
+    } catch (error) {
+      return { kind: 'failed', reason: messageOf(error) }
+    }
+  }
+
+  /** @returns empty: there is no such Secret */
+  async #readToken(): Promise<string> {
+    const { api, settings } = this.#deps
+    const [name = '', namespace = settings.operator_namespace] = settings.oauth_token_secret_name
+      .split('/')
+      .toReversed()
+    const data = await readData({ api, namespace, budget: this.#budget() }, 'Secret', name)
+    const token = data[TOKEN_KEY]?.trim() ?? ''
+    if (Object.keys(data).length > 0 && !/^[!-~]+$/.test(token))
+      throw new Error(`Secret ${namespace}/${name}: expected a token in ${TOKEN_KEY}`)
+    return token
+  }
+}
+
+/** Results by key, also while they are awaited. */
+class Remembered<T> {
+  readonly #clock: Look['clock']
+  readonly #entries = new Map<string, { readonly at: Instant; readonly value: Promise<T> }>()
+
+  constructor(clock: Look['clock']) {
+    this.#clock = clock
+  }
+
+  get(key: string, find: () => Promise<T>): Promise<T> {
+    const now = this.#clock.now()
+    for (const [old, { at }] of this.#entries) {
+      if (elapsedMs(at, now) < TEAMS_VALID_MS) break
+      this.#entries.delete(old)
+    }
+    const entry = this.#entries.get(key) ?? { at: now, value: find() }
+    this.#entries.set(key, entry)
+    return entry.value
+  }
+
+  clear(): void {
+    this.#entries.clear()
+  }
+}

@@ -1,0 +1,62 @@
+import type { Client } from 'pg'
+import { parameter } from '../core/databases/memberships.ts'
+import type { TeamsState } from '../core/status.ts'
+import { hasTeams, whyNoLogin } from '../core/teams/login.ts'
+import { type ServerRole, teamPlan } from '../core/teams/role-steps.ts'
+import type { Roster } from '../core/teams/roster.ts'
+import { Provisioning, provide } from '../databases.ts'
+import type { Observation } from '../observation.ts'
+import { inDatabase, withLeader } from '../parts/leader-access.ts'
+import type { Look } from '../parts/look.ts'
+import type { TeamDirectory } from './directory.ts'
+
+const PROBLEMS_MAX = 3
+
+/**
+ * The roles of team members follow the teams. Trouble here is no failure of the cluster: its clients do not depend on the Teams API.
+ * @returns `null`: the operator manages no team roles in this cluster
+ */
+export async function keepTeamRoles(
+  look: Look,
+  directory: TeamDirectory,
+  { leader, members }: Pick<Observation, 'leader' | 'members'>,
+  passwords: ReadonlyMap<string, string>,
+): Promise<TeamsState | null> {
+  const { manifest, settings, log, recent } = look
+  if (!hasTeams(settings) || manifest.spec.standby || !settings.enable_database_access) return null
+  if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return 'unknown'
+  const roster = await directory.roster(manifest.spec.team)
+  const input = [manifest.generation, leader.ip, roster.gaps.length > 0, ...roster.members]
+  const failure = await recent.unlessDone(`${manifest.uid} teams`, input, async () => {
+    const work = new Provisioning()
+    await work.attempt('', () =>
+      withLeader(look, leader, passwords, (access) =>
+        inDatabase(access, 'postgres', (client) => syncTeamRoles(look, client, roster, work)),
+      ),
+    )
+    if (work.changes > 0) log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to team roles`)
+    return work.failures.slice(0, PROBLEMS_MAX).join('; ') || null
+  })
+  const gaps = roster.gaps.slice(0, PROBLEMS_MAX).join('; ')
+  const problems = [gaps && `no team role is removed or renamed: ${gaps}`, failure].filter(Boolean)
+  const summary = [`${roster.members.size} team members`, whyNoLogin(settings, manifest.spec.version)]
+  return {
+    isSynced: problems.length === 0,
+    message: (problems.length > 0 ? problems : summary.filter(Boolean)).join('; '),
+  }
+}
+
+const ROLES = `SELECT rolname AS name, rolcanlogin AS "canLogIn", rolsuper AS "isSuperuser",
+  ARRAY(SELECT pg_get_userbyid(roleid)::text FROM pg_auth_members WHERE member = r.oid) AS groups FROM pg_roles r`
+
+async function syncTeamRoles(look: Look, client: Client, roster: Roster, work: Provisioning): Promise<undefined> {
+  const { rows } = await client.query<ServerRole & { readonly name: string }>(ROLES)
+  const { steps, members, conflicts } = teamPlan(roster, new Map(rows.map((row) => [row.name, row])), look)
+  work.failures.push(...conflicts)
+  for (const { role, sql } of steps) await work.attempt(`role ${role}`, () => client.query(sql).then(() => 1))
+  const parameters = Object.entries(look.settings.team_api_role_configuration)
+  for (const role of members) {
+    const provisions = parameters.map(([name, value]) => parameter(role, name, value))
+    await work.attempt(`role ${role}`, () => provide(client, provisions))
+  }
+}

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { textAt } from '../../src/operator/core/fields.ts'
+import { answers, applyCluster, run, running, statusSays, story, useKubernetes, WITH_BACKUPS } from './site.ts'
+
+useKubernetes()
+
+story('an administrator of two namespaces installs an operator that has no right beyond them', async () => {
+  await run('kubectl apply -f examples/operator/chart/crds/definitions.yaml && kubectl create namespace ops')
+  for (const namespace of ['ops', 'default'])
+    await run(`kubectl create rolebinding owner -n ${namespace} --clusterrole=cluster-admin --user=owner`)
+  const values = 'image=lab,watchNodes=false,settings.enable_network_policy=true,settings.enable_postgres_team_crd=true'
+  await run(
+    `helm install ours examples/operator/chart -n ops --kube-as-user=owner --skip-crds --set ${values} --set 'watchedNamespaces={default}' --wait`,
+  )
+  const may = (what: string): Promise<string> =>
+    run(`kubectl auth can-i --as=system:serviceaccount:ops:ours ${what} || true`)
+  const beyond = ['list secrets -A', 'list pods -A', 'get secrets -n kube-system', 'get secrets -n ops', 'get nodes']
+  assert.deepEqual(await Promise.all(['get secrets', ...beyond].map(may)), ['yes\n', ...beyond.map(() => 'no\n')])
+})
+
+story('with these rights a cluster gets its pooler, team roles, a backup and a rolling update', async () => {
+  const team = { metadata: { name: 'more' }, spec: { additionalMembers: { shop: ['tia'] } } }
+  await run('kubectl apply -f -', JSON.stringify({ apiVersion: 'acid.zalan.do/v1', kind: 'PostgresTeam', ...team }))
+  const spec = { ...WITH_BACKUPS, teamId: 'shop', numberOfInstances: 2, connectionPooler: { numberOfInstances: 1 } }
+  await applyCluster('orders', spec)
+  const leader = await running('orders')
+  await answers(leader, "SELECT rolcanlogin FROM pg_roles WHERE rolname = 'tia'", 't')
+  await statusSays('orders', 'backup.lastFinishedAt', /./)
+  await applyCluster('orders', { ...spec, podAnnotations: { changed: 'yes' } })
+  assert.notEqual(await running('orders'), leader)
+})
+
+story('without the right to nodes, a drain ends once the leader is moved by command', async () => {
+  const leader = await running('orders')
+  const other = leader === 'orders-0' ? 'orders-1' : 'orders-0'
+  const node = await run(`kubectl get pod ${leader} -o jsonpath={.spec.nodeName}`)
+  await Promise.all([
+    run(`kubectl drain ${node} --delete-emptydir-data --pod-selector=cluster-name=orders`),
+    run(`kubectl matriarch promote orders ${other}`),
+  ])
+  assert.equal(textAt(await statusSays('orders', 'phase', /Healthy/), 'status', 'currentPrimary'), other)
+})
+
+story('a deletion leaves nothing behind', async () => {
+  await run('kubectl delete pg orders')
+  const kinds = 'statefulsets,deployments,services,secrets,configmaps,roles,rolebindings,pdb,networkpolicies'
+  assert.equal(await run(`kubectl get ${kinds} -l cluster-name=orders -o name`), '')
+})
