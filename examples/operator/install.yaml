@@ -312,6 +312,8 @@ spec:
                     type: string
                 deletionProtection:
                   type: boolean
+                secureConnections:
+                  type: boolean
                 verifyServerCertificates:
                   type: boolean
                 enableLogicalBackup:
@@ -545,6 +547,51 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: postgresteams.acid.zalan.do
+spec:
+  group: acid.zalan.do
+  scope: Namespaced
+  names:
+    kind: PostgresTeam
+    plural: postgresteams
+    singular: postgresteam
+    shortNames:
+      - pgteam
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      schema:
+        openAPIV3Schema:
+          type: object
+          required:
+            - spec
+          properties:
+            spec:
+              type: object
+              properties:
+                additionalTeams:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string
+                additionalSuperuserTeams:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string
+                additionalMembers:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: operatorconfigurations.acid.zalan.do
 spec:
   group: acid.zalan.do
@@ -585,6 +632,9 @@ rules:
   - apiGroups: [acid.zalan.do]
     resources: [operatorconfigurations]
     verbs: [get]
+  - apiGroups: [acid.zalan.do]
+    resources: [postgresteams]
+    verbs: [list, watch]
   - apiGroups: [operator.matriarch]
     resources: [backups]
     verbs: [get, list, watch, create, delete]

@@ -116,8 +116,7 @@ story('members of the own team and of superuser teams get roles, and log in thro
   await shop.settled()
   await rolesAre('ann bob dan:superuser')
   await conditionIs(/^True/)
-  const rights =
-    "SELECT pg_has_role('admin', 'member'), current_setting('log_statement'), current_setting('search_path')"
+  const rights = "SELECT pg_has_role('app', 'member'), current_setting('log_statement'), current_setting('search_path')"
   await eventually('the Service has a pod', async () => (await shop.addresses('shop')).length > 0)
   assert.equal(await logIn('ann', 'valid-token', rights), 't|all|data, public')
   await assert.rejects(logIn('ann', 'other-token'), /PAM authentication failed/)

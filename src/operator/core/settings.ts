@@ -116,6 +116,7 @@ const DEFAULTS = {
   teams_api_url: '',
   oauth_token_secret_name: 'postgresql-operator',
   team_admin_role: 'admin',
+  enable_admin_role_for_users: true,
   team_api_role_configuration: { log_statement: 'all' },
   enable_team_superuser: false,
   postgres_superuser_teams: '',

@@ -44,7 +44,9 @@ async function verifyingPooler({ api, manifest, budget }: Look): Promise<string 
     const selector = { 'connection-pooler': poolerName(manifest.name, role) }
     const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, selector, budget)
     if (typeof pods === 'string') return `the poolers cannot be listed: ${pods}`
-    const pod = pods.items.find((one) => poolerVerifies(one) && textAt(one, 'status', 'phase') === 'Running')
+    const pod = pods.items.find(
+      (one) => poolerVerifies(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')),
+    )
     if (pod) return `pod ${textAt(pod, 'metadata', 'name')} would refuse the new certificate, and has to end first`
   }
   return null

@@ -311,6 +311,8 @@ spec:
                     type: string
                 deletionProtection:
                   type: boolean
+                secureConnections:
+                  type: boolean
                 verifyServerCertificates:
                   type: boolean
                 enableLogicalBackup:
@@ -540,3 +542,48 @@ spec:
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: postgresteams.acid.zalan.do
+spec:
+  group: acid.zalan.do
+  scope: Namespaced
+  names:
+    kind: PostgresTeam
+    plural: postgresteams
+    singular: postgresteam
+    shortNames:
+      - pgteam
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      schema:
+        openAPIV3Schema:
+          type: object
+          required:
+            - spec
+          properties:
+            spec:
+              type: object
+              properties:
+                additionalTeams:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string
+                additionalSuperuserTeams:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string
+                additionalMembers:
+                  type: object
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string

@@ -17,6 +17,13 @@ ClusterRole:
     verbs:
       - get
   - apiGroups:
+      - acid.zalan.do
+    resources:
+      - postgresteams
+    verbs:
+      - list
+      - watch
+  - apiGroups:
       - operator.matriarch
     resources:
       - backups

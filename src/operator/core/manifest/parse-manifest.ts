@@ -6,6 +6,7 @@ import { deletionAwaits, isGuarded } from '../deletion-guard.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
 import { DEFAULT_SETTINGS, listOf, type Settings } from '../settings.ts'
+import { hasTeams } from '../teams/login.ts'
 import { contradictions } from './contradictions.ts'
 import {
   CLUSTER_NAME,
@@ -79,8 +80,11 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
     ...Object.keys(users),
     ...prepared.flatMap(preparedRoles).map((role) => role.name),
   ]
-  // Infrastructure roles are known only at run time.
-  const hasOthers = settings.infrastructure_roles_secret_name !== '' || settings.infrastructure_roles_secrets.length > 0
+  // Infrastructure and team roles are known only at run time.
+  const hasOthers =
+    hasTeams(settings) ||
+    settings.infrastructure_roles_secret_name !== '' ||
+    settings.infrastructure_roles_secrets.length > 0
   const logicalBackup = {
     schedule: spec.text('logicalBackupSchedule') || settings.logical_backup_schedule,
     retention: spec.text('logicalBackupRetention') || settings.logical_backup_s3_retention_time,

@@ -77,7 +77,10 @@ export function teamPlan(
     .filter((name) => mayRevoke && !isExempt(name))
   const missingGroups = members.length === 0 ? [] : [...new Set(groups)].filter((group) => !roles.has(group))
   const steps = [
-    ...missingGroups.map((role) => ({ role, sql: `CREATE ROLE ${quoted(role)} NOLOGIN` })),
+    ...missingGroups.map((role) => ({ role, sql: `CREATE ROLE ${quoted(role)}${role === admin ? ' CREATEDB' : ''}` })),
+    ...(members.length > 0 && admin !== '' && settings.enable_admin_role_for_users
+      ? adminGrants(manifest, roles, admin)
+      : []),
     ...members.map((role) => ({ role, sql: admit(role).join('; ') })),
     ...former.map((role) => ({ role, sql: deprecate(role).join('; ') })),
   ]
@@ -88,4 +91,17 @@ export function teamPlan(
         `the role ${name} exists and is no team member's: if it is theirs, GRANT ${quoted(login)} TO ${quoted(name)}`,
     )
   return { steps: steps.filter(({ sql }) => sql !== ''), members, conflicts }
+}
+
+/** Lets the team act as the users of the manifest and the owners of its prepared databases, but never as a superuser. */
+function adminGrants({ spec }: Manifest, roles: ReadonlyMap<string, ServerRole>, admin: string): TeamPlan['steps'] {
+  const names = new Set([...spec.users.keys(), ...spec.prepared.map(({ name }) => `${name}_owner`)])
+  return [...names].flatMap((name) => {
+    const role = roles.get(name)
+    // Infrastructure roles are the same in all clusters, and a member of the group cannot be granted to it.
+    if (!role || name === admin || spec.grants.has(name) || role.groups.includes(admin)) return []
+    const isGranted = roles.get(admin)?.groups.includes(name) ?? false
+    if (role.isSuperuser) return isGranted ? [{ role: name, sql: `REVOKE ${quoted(name)} FROM ${quoted(admin)}` }] : []
+    return isGranted ? [] : [{ role: name, sql: `GRANT ${quoted(name)} TO ${quoted(admin)} WITH ADMIN OPTION` }]
+  })
 }

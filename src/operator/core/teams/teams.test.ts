@@ -71,6 +71,16 @@ test('a member never gets a system, protected, manifest or hand-made role', () =
   assert.match(conflicts.join(), /^the role reports exists[^,]*, GRANT "zalandos" TO "reports"$/)
 })
 
+test('the admin role gets the users of the manifest, unless they are superusers', () => {
+  const sql = (roles: Record<string, ServerRole>, given: JsonObject = {}): string =>
+    plan({ ann: false }, { ann: MEMBER, ...roles }, given).sql
+  assert.equal(sql({ app: OTHER }), 'GRANT app TO admin WITH ADMIN OPTION')
+  assert.equal(sql({ app: OTHER }, { enable_admin_role_for_users: false }), '')
+  const admin = { ...OTHER, groups: ['app'] }
+  assert.equal(sql({ app: OTHER, admin }), '')
+  assert.equal(sql({ app: { ...OTHER, isSuperuser: true }, admin }), 'REVOKE app FROM admin')
+})
+
 test('rights end only with deprecation on, a roster without gaps, and for roles of the operator', () => {
   const roles = { gone: MEMBER, demoted: { ...MEMBER, isSuperuser: true }, byHand: { ...OTHER, groups: ['zalandos'] } }
   assert.equal(
