@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Clock } from '../../ports/clock.ts'
+import { discover } from './discovery.ts'
+
+/** @returns the schemes that are tried in each of six rounds */
+async function rounds(url: string, isHeard: boolean): Promise<readonly string[]> {
+  const tried: string[] = []
+  const end = new AbortController()
+  const members = {
+    seen: [{ picture: null, isHeard, isTried: true, refuses: false }],
+    found: (urls: readonly string[]): void => {
+      if (tried.push([...new Set(urls.map((one) => new URL(one).protocol))].join('')) === 6) end.abort()
+    },
+  }
+  await discover(url, members, { sleep: async () => undefined } as unknown as Clock, end.signal)
+  return tried
+}
+
+test('members that no longer answer HTTP are tried with TLS, but none is ever tried without it', async () => {
+  assert.deepEqual((await rounds('http://127.0.0.1:8008', false)).slice(3), ['http:', 'http:https:', 'http:https:'])
+  assert.deepEqual(await rounds('http://127.0.0.1:8008', true), Array(6).fill('http:'))
+  assert.deepEqual(await rounds('https://127.0.0.1:8008', false), Array(6).fill('https:'))
+})
