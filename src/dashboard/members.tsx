@@ -1,5 +1,6 @@
 import { bytesText, spanText } from '../cluster/quantities.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
+import { takeoverCell } from '../diagnostics/status/takeover-cell.ts'
 import { type Placed, treesOf } from '../diagnostics/status/trees.ts'
 import { MemberActions } from './actions.tsx'
 import type { Model } from './model.ts'
@@ -82,7 +83,7 @@ function Row({
       <td class="wide">{upstream ?? ''}</td>
       <td>{behindText(member, rateOf(model, name), leaderRate(model, state))}</td>
       <td class="wide">{rateText(rateOf(model, name))}</td>
-      <td>{takeover === null ? '' : takeover.can ? 'yes' : `no: ${takeover.words}`}</td>
+      <td>{takeoverCell(takeover)}</td>
     </tr>
   )
 }

@@ -5,6 +5,7 @@ import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
 import { withVerdict } from '../../diagnostics/status/problems.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
+import { takeoverCell } from '../../diagnostics/status/takeover-cell.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict.ts'
 import { displayWidth } from '../../terminal/width.ts'
 
@@ -70,7 +71,7 @@ function memberCells(member: MemberState): string[] {
     timeline === null ? '' : String(timeline),
     behind(member.receivedBehind),
     behind(member.replayedBehind),
-    takeover === null ? '' : takeover.can ? 'yes' : `no: ${takeover.words}`,
+    takeoverCell(takeover),
   ]
 }
 

@@ -9,6 +9,7 @@ import type { ClusterFacts, SeenMember } from './facts.ts'
 import { readState } from './read-state.ts'
 import { readReport } from './report.ts'
 import { stateOf } from './state.ts'
+import { takeoverCell } from './takeover-cell.ts'
 import { VERDICT_RULES } from './verdict.ts'
 
 const NOW = Date.UTC(2030, 4, 1, 3, 14)
@@ -460,6 +461,10 @@ describe('the diagnosis of a sick cluster', () => {
     }
     const state = stateOf(factsOf({ keys }))
     assert.deepEqual(state.members[1]?.takeover, { can: true, words: 'could take over, but lacks logical slot cdc' })
+    assert.deepEqual(
+      state.members.map(({ takeover }) => takeoverCell(takeover)),
+      ['', 'yes, but lacks logical slot cdc', 'yes'],
+    )
     assert.deepEqual(
       state.problems.map(({ member, text }) => [member, text]),
       [['n2', 'it lacks logical slot cdc']],

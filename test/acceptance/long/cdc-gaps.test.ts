@@ -90,7 +90,7 @@ told('a switchover that would lose a slot is refused; if it is forced, switching
   const right = 'EXECUTE ON FUNCTION pg_read_binary_file(text)'
   await n1.sql(`REVOKE ${right} FROM rewind_user`)
   await until('the copy is dropped', CDC_LIMIT_MS, () => n2.sql("SELECT pg_drop_replication_slot('cdc')"))
-  await statusSays(/n2.*lacks logical slot cdc/)
+  await statusSays(/n2: it lacks logical slot cdc.*yes, but lacks logical slot cdc/)
   assert.match(await switchover(n2), /n2 lacks logical slot cdc.*--allow-slot-loss/)
 
   assert.match(await switchover(n2, '--allow-slot-loss'), /Successfully switched over/)
