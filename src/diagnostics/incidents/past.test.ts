@@ -108,6 +108,12 @@ test('an earlier switchover is another story, even where the journal of the lead
   )
 })
 
+test('the demotion of a whole cluster has its reason', () => {
+  const demoted = step(0, 'did', 'demote', { mode: 'demote-cluster' })
+  const [story] = told({ member: 'n1', records: [cycle(0, 'not-primary-in-standby-cluster', 'cannot', demoted)] })
+  assert.match(storyText(story as Story), /Why: The cluster was configured as a standby cluster/)
+})
+
 test('a demotion without a successor, a restart and a refusal are stories of their own', () => {
   const n1: MemberJournal = {
     member: 'n1',

@@ -93,6 +93,8 @@ function onPurpose(own: readonly JournalEvent[]): string | null {
   for (const event of own) {
     if (isStep(event, 'did', 'accept request'))
       return `${event.member} ${stepWords(event)}, and began to stop PostgreSQL.`
+    if (isStep(event, 'did', 'demote') && event.detail.mode === 'demote-cluster')
+      return 'The cluster was configured as a standby cluster, as by demote-cluster or swap-clusters.'
     if (event.kind === 'result' && event.what === 'stopped-idle-primary')
       return `${event.member} gave up the leader lock because its PostgreSQL took no writes.`
   }
