@@ -248,7 +248,7 @@ export class Cluster {
     for (const member of first) await member.start()
     await until('the first member can be written to', limitMs, async () => {
       const ended = first.find(({ isRunning }) => !isRunning)
-      if (ended) throw new Error(`the agent of ${ended.name} has ended`)
+      if (ended) throw new Error(`the agent of ${ended.name} has ended: ${ended.logSince().slice(-2000)}`)
       return ((await (await this.leader())?.sql('SELECT 1')) ?? []).length === 1
     })
     const writableMs = performance.now() - startedAt
