@@ -4,6 +4,7 @@ import { CDC_LIMIT_MS, configure, decodingCluster, hasFailoverSlots, statusMatch
 import type { Cluster } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
+import { signalAll } from '../../harness/processes.ts'
 import { until } from '../../harness/wait.ts'
 import { testStore } from '../../support/store.ts'
 import { withLogs } from '../../support/story.ts'
@@ -67,6 +68,37 @@ told('a permanent slot that never reached the DCS is a gap; a faulty one is not'
   await configure(cluster, { slots: null })
   await old.start()
 })
+
+told(
+  'a former primary that has not diverged reports its failover slot, and closes the gap',
+  '17',
+  async (old, next) => {
+    old.signalAgent('SIGSTOP')
+    await old.sql(CREATE_FOR_FAILOVER, ['kept'])
+    await old.sql('CREATE TABLE t (id int); INSERT INTO t VALUES (1)')
+    // A clean shutdown hands all WAL to the standby.
+    signalAll([old.postmasterPid() as number], 'SIGINT')
+    await until('the primary has stopped', CDC_LIMIT_MS, () => old.postmasterPid() === null)
+    await failOver(old)
+    await cluster.writable(CDC_LIMIT_MS)
+    await next.sql('INSERT INTO t VALUES (2)')
+    await old.start()
+    await cluster.healthy(CDC_LIMIT_MS)
+    await statusMatches(cluster, /Logical slot kept has a gap.*has a copy of logical slot kept from before the gap/)
+    assert.match((await ctl(cluster, ['switchover', '--force'])).stdout, /Successfully switched over/)
+    await cluster.healthy(CDC_LIMIT_MS)
+    await statusMatches(cluster, /gap at/, false)
+    const changes = await old.sql(
+      "SELECT data FROM pg_logical_slot_get_changes('kept', NULL, NULL) WHERE data ~ 'INSERT'",
+    )
+    assert.deepEqual(
+      changes.map(({ data }) => data),
+      [1, 2].map((id) => `table public.t: INSERT: id[integer]:${id}`),
+    )
+    await old.sql("SELECT pg_drop_replication_slot('kept')")
+    await until('its record is gone', CDC_LIMIT_MS, async () => (await stored('status')).logical_slots === undefined)
+  },
+)
 
 told(
   'a failover slot that never reached the DCS is a gap, despite a rewind and a namesake',
