@@ -117,7 +117,7 @@ export function runDcs(run: Run, dcs: 'consul' | 'kubernetes' | 'zookeeper'): Pr
 /** What the chart makes; asked for by name, the tests with clusters too. */
 export function runOperator(run: Run): Promise<Counts> {
   const files = run.selected('operator', (file) => file.endsWith('/chart.test.js'))
-  return withDcs(run, 'kubernetes', files, (env) => run.tests(files, { minutes: 60, atOnce: 1, env }))
+  return withDcs(run, 'kubernetes', files, (env) => run.tests(files, { minutes: 100, atOnce: 1, env }))
 }
 
 /** The migration there and back; asked for by name, everything that members of both kinds do together. */

@@ -10,12 +10,12 @@ export async function sh(cwd: string, script: string, ...args: readonly string[]
   return (await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', script, 'bash', ...args], options)).stdout
 }
 
-/** Builds the agent and matriarchctl of an earlier commit. */
-export async function buildRelease(commit: string, into: string): Promise<void> {
+/** Builds the agent and matriarchctl of an earlier commit. @param more other files below `dist/` */
+export async function buildRelease(commit: string, into: string, more: readonly string[] = []): Promise<void> {
   mkdirSync(into)
   await sh('.', 'git archive "$1" | tar -x -C "$2"', commit, into)
   symlinkSync(resolve('node_modules'), join(into, 'node_modules'))
-  await sh(into, 'node scripts/build.mjs dist/matriarch.cjs dist/matriarchctl.cjs')
+  await sh(into, 'node scripts/build.mjs dist/matriarch.cjs dist/matriarchctl.cjs "$@"', ...more)
 }
 
 /** A repository with the sources as they are now, uncommitted changes included, and nothing installed or built. */

@@ -12,7 +12,7 @@ import { until } from './wait.ts'
 
 /** The path of what `scripts/kubernetes.mjs` has installed; `null`: it is not there, and tests that need it say so. */
 export function kubernetesProgram(
-  name: 'kube-apiserver' | 'kube-controller-manager' | 'kubectl' | 'helm',
+  name: 'kube-apiserver' | 'kube-controller-manager' | 'kube-scheduler' | 'kubectl' | 'helm',
 ): string | null {
   const path = resolve(process.env['KUBERNETES_BIN'] ?? join(homedir(), '.cache/matriarch/kubernetes/bin'), name)
   return existsSync(path) ? path : null

@@ -5,6 +5,8 @@ import { type Exit, type Program, signalAll, startProgram } from '../processes.t
 
 /** What a container finds beside the system of this machine. */
 export interface Image {
+  /** The file system of a real image, in place of this machine's. */
+  readonly root?: string
   readonly env: Readonly<Record<string, string>>
   /** Folders of this machine, by their place in the container. */
   readonly folders: Readonly<Record<string, string>>
@@ -37,12 +39,13 @@ export interface ContainerOptions {
  * that this machine keeps for running programs (sockets, temporary files, processes) is hidden.
  */
 const INSIDE = `set -e
-  folder=$1 hostname=$2 user=$3 group=$4 access=$5
+  trap 'exit 143' TERM
+  folder=$1 hostname=$2 user=$3 group=$4 access=$5 lower=$6
   mount --make-rprivate /
   mount -t tmpfs -o mode=755 container "$folder/root"
   cd "$folder/root"
   mkdir changes work all
-  mount -t overlay -o "lowerdir=/,upperdir=$PWD/changes,workdir=$PWD/work" container all
+  mount -t overlay -o "lowerdir=$lower,upperdir=$PWD/changes,workdir=$PWD/work" container all
   cd all
   hostname "$hostname"
   mount --rbind /dev dev
@@ -96,6 +99,7 @@ export class Container {
       String(user),
       String(group),
       options.isReadOnly ? 'ro' : 'rw',
+      image.root ?? '/',
     ]
     const argv = ['nsenter', `--net=/run/netns/${namespace}`, ...separate, ...inside]
     const env0 = { PATH: process.env['PATH'] ?? '' }

@@ -40,6 +40,7 @@ export class Nodes {
   readonly #lives = new Set<Promise<void>>()
   #work: Promise<unknown> = Promise.resolve()
   #nextHost = 0
+  #isBinding = true
 
   constructor(names: readonly string[], network: Network, surroundings: PodSurroundings) {
     this.#api = surroundings.api
@@ -61,6 +62,11 @@ export class Nodes {
       this.#repeat(LOOK_EVERY_MS, () => this.#look()),
       this.#repeat(NAMES_EVERY_MS, () => writeServiceNames(this.#api, folder)),
     ])
+  }
+
+  /** From now on a real scheduler chooses the nodes. */
+  stopBinding(): void {
+    this.#isBinding = false
   }
 
   /** @returns `null`: no pod of this name runs anywhere */
@@ -119,7 +125,7 @@ export class Nodes {
     const names = items.flatMap(({ spec }) => spec.nodeName ?? [])
     for (const object of items) {
       if (object.spec.nodeName !== undefined) await this.#tell(object)
-      else if (!object.metadata.deletionTimestamp) names.push(...(await this.#bind(object, names)))
+      else if (this.#isBinding && !object.metadata.deletionTimestamp) names.push(...(await this.#bind(object, names)))
     }
     const there = new Set(items.map(({ metadata }) => metadata.uid))
     for (const { pods, isUp } of this.#nodes) {

@@ -88,6 +88,7 @@ export interface PodObject {
     readonly nodeName?: string
     readonly serviceAccountName?: string
     readonly hostname?: string
+    readonly restartPolicy?: string
     readonly containers: readonly ContainerSpec[]
     readonly volumes?: readonly Volume[]
     readonly securityContext?: { readonly runAsUser?: number; readonly runAsGroup?: number; readonly fsGroup?: number }

@@ -116,6 +116,7 @@ export class Pod {
     const running = this.#running.get(spec.name)
     if (!running) return this.#start(spec, 0)
     if (running.container.exit !== null) {
+      if (this.#object.spec.restartPolicy === 'Never') return
       running.endedAt ??= performance.now()
       const pauseMs = Math.min(LONGEST_PAUSE_MS, 1000 * 2 ** running.restarts)
       if (performance.now() - running.endedAt > pauseMs) await this.#start(spec, running.restarts + 1)
@@ -181,6 +182,7 @@ export class Pod {
     const statuses = this.#object.spec.containers.map((spec) => {
       const running = this.#running.get(spec.name)
       const isUp = running !== undefined && running.container.exit === null
+      const exitCode = this.#finalExitCode(spec)
       const reason = running ? 'CrashLoopBackOff' : 'ContainerCreating'
       return {
         name: spec.name,
@@ -189,8 +191,12 @@ export class Pod {
         ready: isUp && running.isReady,
         started: isUp,
         restartCount: running?.restarts ?? 0,
-        state: isUp ? { running: { startedAt: running.since } } : { waiting: { reason } },
-        lastState: running && !isUp ? this.#lastState(spec) : {},
+        state: isUp
+          ? { running: { startedAt: running.since } }
+          : exitCode === null
+            ? { waiting: { reason } }
+            : { terminated: { exitCode } },
+        lastState: running && !isUp && exitCode === null ? this.#lastState(spec) : {},
       }
     })
     const isReady = statuses.every(({ ready }) => ready)
@@ -204,7 +210,7 @@ export class Pod {
     }
     const { address } = this.host
     const status = {
-      phase: this.#running.size > 0 ? 'Running' : 'Pending',
+      phase: this.#phase(),
       hostIP: this.#with.nodeAddress,
       podIP: address,
       podIPs: [{ ip: address }],
@@ -221,6 +227,18 @@ export class Pod {
     const body = { metadata: { uid: metadata.uid }, status }
     if ((await this.#with.api.ask('PATCH', `${pathOf('pods', metadata)}/status`, body))?.status === 200)
       this.#reported = text
+  }
+
+  /** @returns `null`: it runs, or will run again */
+  #finalExitCode({ name }: ContainerSpec): number | null {
+    const exit = this.container(name)?.exit
+    return exit && this.#object.spec.restartPolicy === 'Never' ? (exit.code ?? 137) : null
+  }
+
+  #phase(): string {
+    const codes = this.#object.spec.containers.map((spec) => this.#finalExitCode(spec))
+    if (!codes.includes(null)) return codes.every((code) => code === 0) ? 'Succeeded' : 'Failed'
+    return this.#running.size > 0 ? 'Running' : 'Pending'
   }
 
   /** Under `FallbackToLogsOnError` a kubelet reports the end of the log. */

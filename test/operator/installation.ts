@@ -1,0 +1,121 @@
+// One Kubernetes with an installed operator for all tests of a file. A test may change the operator's settings.
+import { readFileSync } from 'node:fs'
+import { after, before, test } from 'node:test'
+import { parseAllDocuments } from 'yaml'
+import { controllersBinary } from '../harness/kubernetes.ts'
+import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
+import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { whyNoPods } from '../harness/pods/permission.ts'
+import { startScheduler } from '../harness/pods/scheduler.ts'
+import { sleep, until } from '../harness/wait.ts'
+
+type Settings = Readonly<Record<string, string>>
+
+let skip: string | false =
+  controllersBinary() === null
+    ? 'there is no control plane: node scripts/kubernetes.mjs installs it or says why'
+    : await whyNoPods()
+
+export let place: OperatorLab
+
+interface Options {
+  /** Default: `examples/operator` with the image of this checkout. */
+  readonly start?: () => Promise<OperatorLab>
+  readonly hasScheduler?: boolean
+  /** Why the tests of this file cannot run. */
+  readonly lacks?: string | false
+  /** Runs before the first test. */
+  readonly prepare?: () => Promise<unknown>
+}
+
+export function useOperator({
+  start = startOperatorLab,
+  hasScheduler = false,
+  lacks = false,
+  prepare,
+}: Options = {}): void {
+  skip ||= lacks
+  let stopScheduler: (() => Promise<unknown>) | undefined
+  before(async () => {
+    if (skip) return
+    place = await start()
+    if (hasScheduler) stopScheduler = await startScheduler(place.lab)
+    await prepare?.().catch(explained)
+  })
+  after(async () => {
+    await stopScheduler?.()
+    await place?.close()
+  })
+}
+
+export function behaviour(title: string, work: () => Promise<void>): void {
+  test(title, { skip, timeout: 3 * SETTLE_MS }, () => work().catch(explained))
+}
+
+async function explained(error: unknown): Promise<never> {
+  const objects = await run('get pg,pods -A -o=wide').catch(String)
+  throw new Error(`${String(error)}\n${objects}\n${place.lab.logTails(25)}`, { cause: error })
+}
+
+/** @param line arguments of kubectl, without blanks in them */
+export function run(line: string): Promise<string> {
+  return kubectl(place.lab.api, line.split(' '))
+}
+
+export function field(object: string, path: string): Promise<string> {
+  return run(`get ${object} -o=jsonpath={${path}}`)
+}
+
+export function eventually(what: string, holds: () => Promise<boolean>): Promise<unknown> {
+  return until(what, SETTLE_MS, () => sleep(500).then(holds))
+}
+
+/** Waits until `read` gives this text. */
+export function becomes(what: string, read: () => Promise<string | null>, wanted: string | RegExp): Promise<unknown> {
+  return eventually(`${what} is ${wanted}`, async () => {
+    const found = await read()
+    if (typeof wanted === 'string' ? found === wanted : wanted.test(found ?? '')) return true
+    throw new Error(String(found))
+  })
+}
+
+export function shows(object: string, path: string, wanted: string | RegExp): Promise<unknown> {
+  return becomes(`${path} of ${object}`, () => field(object, path), wanted)
+}
+
+/** Restarts the operator with these settings beside those of the example. The old one has ended when this returns. */
+export async function reconfigure(settings: Settings): Promise<void> {
+  const objects = parseAllDocuments(readFileSync('examples/operator/operator.yaml', 'utf8'))
+  const map = objects
+    .map((one) => one.toJS() as { kind: string; data: Settings })
+    .find(({ kind }) => kind === 'ConfigMap')
+  await kubectl(place.lab.api, ['replace', '-f', '-'], JSON.stringify({ ...map, data: { ...map?.data, ...settings } }))
+  await run('delete pods --all -n postgres-operator')
+}
+
+export async function create(name: string, spec: object, metadata: object = {}): Promise<ManagedCluster> {
+  const least = {
+    numberOfInstances: 1,
+    postgresql: { version: place.major, parameters: { shared_buffers: '16MB' } },
+    volume: { size: '1Gi' },
+    // A busy machine must not cause a failover.
+    patroni: { loop_wait: 2, ttl: 120, retry_timeout: 40 },
+  }
+  const manifest = { kind: 'postgresql', metadata: { name, ...metadata }, spec: { ...least, ...spec } }
+  await place.lab.apply(JSON.stringify({ apiVersion: 'acid.zalan.do/v1', ...manifest }))
+  return new ManagedCluster(place.lab, name)
+}
+
+export async function uids(cluster: ManagedCluster): Promise<readonly string[]> {
+  return (await cluster.pods()).map(({ metadata }) => metadata.uid)
+}
+
+/** Waits until all these pods are gone and the cluster is whole. @returns the leader */
+export async function replaced(cluster: ManagedCluster, old: readonly string[]): Promise<string> {
+  await eventually('the pods are replaced', async () => !(await uids(cluster)).some((uid) => old.includes(uid)))
+  await shows(`sts/${cluster.name}`, '.status.readyReplicas', String((await cluster.read()).spec.numberOfInstances))
+  return cluster.settled()
+}
+
+/** Of a cluster with two members. */
+export const otherThan = (member: string): string => member.replace(/\d$/, (last) => (last === '0' ? '1' : '0'))
