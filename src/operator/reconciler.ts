@@ -24,11 +24,13 @@ import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { configure } from './parts/configuration.ts'
 import { type Connections, keepConnections } from './parts/connections.ts'
+import { withUnknownDynamicKeys } from './parts/dynamic-fields.ts'
 import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
 import { type Look, messageOf } from './parts/look.ts'
 import { applyObjects, takenName, workKey } from './parts/objects.ts'
 import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
+import { observeWithEither } from './parts/previous-password.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Report } from './parts/report.ts'
 import { answerSwitchover } from './parts/requested-switchover.ts'
@@ -99,7 +101,7 @@ export class Reconciler {
       return SOON_MS
     }
     const read = parseManifest(object, settings)
-    const parsed = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+    const parsed = read.kind === 'manifest' ? withinPolicy(withUnknownDynamicKeys(read.manifest), settings) : read
     const generation = Number(valueAt(object, 'metadata', 'generation'))
     if (parsed.kind === 'invalid') {
       await report.tell((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
@@ -206,11 +208,15 @@ async function make(given: Look, report: Report, directory: TeamDirectory): Prom
   const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, lastVersion)
   if (typeof foundation === 'string') return foundation
   const look = withTime({ ...given, manifest: foundation.connections.manifest }, LOOK_MS)
-  const { set, pods, system } = foundation
+  const { set, pods, system, applied } = foundation
   // A major upgrade needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
   const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
-  const seen = await observe(look, { pods, revisions, password: system.agent })
+  const seen = await observeWithEither(
+    (password) => observe(look, { pods, revisions, password }),
+    { password: system.agent, previous: applied?.previousAgent || applied?.agent || '' },
+    look.budget.signal,
+  )
   if (await answerSwitchover(look.api, manifest, seen, look.budget)) return SOON_MS
   return advance(look, report, { ...foundation, seen, failures, directory })
 }
@@ -237,7 +243,8 @@ async function advance(
   const configured = await configure(withTime(look, OBJECTS_MS), seen)
   // SQL can hang for minutes, and a drain waits.
   const isDraining = drainStep(members).kind === 'switchover'
-  const hasNewPassword = isDraining ? false : await applySystemPasswords(look, seen, applied, state.system)
+  const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
+  const hasNewPassword = isDraining ? false : await applySystemPasswords(look, seen, applied, state.system, areCurrent)
   if (hasNewPassword === true) return 0
   const databases = isDraining || hasNewPassword ? null : await keepDatabases(look, seen, known)
   // Without a leader it only says whether the cluster has team roles.

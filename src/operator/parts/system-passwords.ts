@@ -32,9 +32,10 @@ export async function applySystemPasswords(
   { leader, members, isPaused }: Pick<Observation, 'leader' | 'members' | 'isPaused'>,
   before: AppliedPasswords | null,
   wanted: SystemPasswords,
+  areMembersCurrent: boolean,
 ): Promise<boolean | string> {
   const { manifest, settings, recent, log } = look
-  const after = appliedAfter(before, wanted)
+  const after = appliedAfter(before, wanted, areMembersCurrent)
   const changes = after.memberChanges + after.poolerChanges
   const isChange = before !== null && changes > before.memberChanges + before.poolerChanges
   // No pod is replaced in a pause, and the replicas would be left with the old password.

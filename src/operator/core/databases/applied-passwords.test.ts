@@ -18,3 +18,13 @@ test('only a changed password replaces pods, and only those that hold it', () =>
   for (const key of ['superuser', 'replication', 'exporter'])
     assert.deepEqual(counters({ [key]: 'old' }, { [key]: 'new' }), [1, 0])
 })
+
+test('new REST passwords replace the members first, and the poolers once all members have them', () => {
+  const wanted = { ...first, agent: 'new-a', router: 'new-o' }
+  const begun = appliedAfter(appliedAfter(null, first), wanted, true)
+  assert.deepEqual([begun.memberChanges, begun.poolerChanges, begun.previousAgent], [1, 0, 'a'])
+  assert.deepEqual(appliedAfter(begun, wanted, false), begun)
+  const ended = appliedAfter(begun, wanted, true)
+  assert.deepEqual([ended.memberChanges, ended.poolerChanges, ended.previousAgent], [1, 1, ''])
+  assert.deepEqual(appliedAfter(ended, wanted, true), ended)
+})

@@ -9,20 +9,37 @@ export type SystemPasswords = Readonly<
 export interface AppliedPasswords extends SystemPasswords {
   /** A failover may undo a change that was not replicated yet, and the operator must still get in. */
   readonly previousSuperuser: string
+  /** Of pods that a change of `agent` has not replaced yet; empty: there are none. */
+  readonly previousAgent: string
+  /** Poolers get a new `router` last: they need the old one for the switchover away from the old leader. */
+  readonly routerOfPoolers: string
   /** Each change replaces the pods that hold the password. */
   readonly memberChanges: number
   readonly poolerChanges: number
 }
 
-/** The record once the server has the wanted passwords. */
-export function appliedAfter(before: AppliedPasswords | null, wanted: SystemPasswords): AppliedPasswords {
-  if (before === null) return { ...wanted, previousSuperuser: '', memberChanges: 0, poolerChanges: 0 }
+/**
+ * The record once the server has the wanted passwords.
+ * @param areMembersCurrent all their pods have the passwords of `before`
+ */
+export function appliedAfter(
+  before: AppliedPasswords | null,
+  wanted: SystemPasswords,
+  areMembersCurrent = false,
+): AppliedPasswords {
+  const nothingEarlier = { previousSuperuser: '', previousAgent: '', routerOfPoolers: wanted.router }
+  if (before === null) return { ...wanted, ...nothingEarlier, memberChanges: 0, poolerChanges: 0 }
   const isNew = (key: keyof SystemPasswords): boolean => ![wanted[key], ''].includes(before[key]) && wanted[key] !== ''
+  const ofMembers = ['superuser', 'replication', 'exporter', 'agent', 'router'] as const
+  const isRouterDue = areMembersCurrent && !isNew('router') && ![wanted.router, ''].includes(before.routerOfPoolers)
+  const stillInUse = areMembersCurrent ? '' : before.previousAgent
   return {
     ...wanted,
     previousSuperuser: isNew('superuser') ? before.superuser : before.previousSuperuser,
-    memberChanges: before.memberChanges + Number(isNew('superuser') || isNew('replication') || isNew('exporter')),
-    poolerChanges: before.poolerChanges + Number(isNew('pooler')),
+    previousAgent: stillInUse || (isNew('agent') ? before.agent : ''),
+    routerOfPoolers: isRouterDue ? wanted.router : before.routerOfPoolers || wanted.router,
+    memberChanges: before.memberChanges + Number(ofMembers.some(isNew)),
+    poolerChanges: before.poolerChanges + Number(isNew('pooler') || isRouterDue),
   }
 }
 
@@ -30,7 +47,9 @@ export function parseApplied(data: Readonly<Record<string, string>>): AppliedPas
   const { superuser, replication, pooler = '', exporter = '', agent = '', router = '', previousSuperuser = '' } = data
   if (!superuser || !replication) return null
   const [memberChanges, poolerChanges] = [Number(data['memberChanges']) || 0, Number(data['poolerChanges']) || 0]
-  return { superuser, replication, pooler, exporter, agent, router, previousSuperuser, memberChanges, poolerChanges }
+  const { previousAgent = '', routerOfPoolers = router } = data
+  const earlier = { previousSuperuser, previousAgent, routerOfPoolers }
+  return { superuser, replication, pooler, exporter, agent, router, ...earlier, memberChanges, poolerChanges }
 }
 
 /** For a pod template. A counter, since a digest would let readers of pods guess the password. */

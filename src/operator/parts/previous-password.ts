@@ -1,0 +1,20 @@
+import { RefusedError } from '../../client/client.ts'
+import type { Observation } from '../observation.ts'
+
+const UNAUTHORIZED = 401
+
+/**
+ * After a change of the REST password, the leader has the previous one until its pod is replaced. Only the leader gets orders until then.
+ * @param previous empty: no change is under way
+ */
+export async function observeWithEither(
+  observe: (password: string) => Promise<Observation>,
+  { password, previous }: { readonly password: string; readonly previous: string },
+  signal: AbortSignal,
+): Promise<Observation> {
+  const seen = await observe(password)
+  if (previous === '' || previous === password || !seen.agent) return seen
+  // Reads need no password. An empty patch changes nothing.
+  const answer: unknown = await seen.agent.configure({}, { signal }).catch((error: unknown) => error)
+  return answer instanceof RefusedError && answer.status === UNAUTHORIZED ? observe(previous) : seen
+}
