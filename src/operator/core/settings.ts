@@ -73,6 +73,7 @@ const DEFAULTS = {
   min_memory_limit: '',
   max_cpu_request: '',
   max_memory_request: '',
+  set_memory_request_to_limit: false,
   min_instances: -1,
   max_instances: -1,
   default_cpu_request: '',

@@ -1,4 +1,6 @@
-import { valueAt } from '../core/fields.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import { referenceOf, troubleOf } from '../api.ts'
+import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { poolerName } from '../core/names.ts'
 import { poolerObjects, poolerReferences } from '../core/objects/pooler.ts'
 import type { PoolerState } from '../core/status.ts'
@@ -24,9 +26,35 @@ export async function keepPoolers(scope: Omit<Look, 'clock' | 'log'>, passwordCh
     }
     const found = await api.get(references.deployment, budget)
     const before = found.kind === 'done' ? found.object : undefined
-    failures.push(...(await applyObjects(scope, poolerObjects(manifest, settings, role, before, passwordChanges))))
+    const objects = poolerObjects(manifest, settings, role, before, passwordChanges)
+    const trouble = before && objects[0] ? await takeOver(scope, before, objects[0]) : null
+    failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
     const ready = valueAt(before, 'status', 'readyReplicas')
     poolers.push({ name: poolerName(manifest.name, role), readyInstances: typeof ready === 'number' ? ready : 0 })
   }
   return { poolers, failures }
+}
+
+/**
+ * A Deployment that is labelled as this pooler, but by no cluster, becomes the cluster's. Its containers and account are removed first,
+ * since an apply would keep them. With the probe, no pod of this intermediate template takes the place of one that works.
+ * @returns what went wrong
+ */
+async function takeOver(
+  { api, settings, budget }: Pick<Look, 'api' | 'settings' | 'budget'>,
+  found: JsonObject,
+  wanted: JsonObject,
+): Promise<string | null> {
+  const reference = referenceOf(wanted)
+  const label = (key: string): string => textAt(found, 'metadata', 'labels', key)
+  if (label(settings.cluster_name_label) !== '' || label('connection-pooler') !== reference.name) return null
+  const {
+    name = '',
+    image = '',
+    readinessProbe = {},
+  } = mapAt(listAt(wanted, 'spec', 'template', 'spec', 'containers')[0])
+  const pod = { containers: [{ name, image, readinessProbe }], serviceAccountName: null, serviceAccount: null }
+  const changes = { metadata: { labels: mapAt(wanted, 'metadata', 'labels') }, spec: { template: { spec: pod } } }
+  const outcome = await api.merge(reference, changes, budget)
+  return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
 }

@@ -21,6 +21,7 @@ export function withDefaultResources(
     if (prefix === 'connection_pooler_default' && name === 'memory' && !own.limit) limit = atLeast(limit, POOLER_MEMORY)
     if (own.limit && !own.request && amountOf(limit) > 0 && amountOf(request) > amountOf(limit)) request = limit
     if (!own.limit) limit = atLeast(limit, request)
+    if (name === 'memory' && settings.set_memory_request_to_limit) request = raisedRequest(request, limit, settings)
     if (request !== '') requests[name] = request
     if (amountOf(limit) > 0) limits[name] = limit
     else delete limits[name]
@@ -34,6 +35,11 @@ export function withDefaultResources(
 
 /** Zalando's default of 100Mi is for PgBouncer alone; our pods also run the router. */
 const POOLER_MEMORY = '256Mi'
+
+function raisedRequest(request: string, limit: string, { max_memory_request: most }: Settings): string {
+  const wanted = amountOf(most) > 0 && amountOf(most) < amountOf(limit) ? most : limit
+  return amountOf(wanted) > (amountOf(request) || 0) ? wanted : request
+}
 
 function atLeast(limit: string, least: string): string {
   return amountOf(limit) > 0 && amountOf(limit) < amountOf(least) ? least : limit

@@ -1,0 +1,128 @@
+// Changes to one running cluster of two members.
+import assert from 'node:assert/strict'
+import { Clients } from '../harness/operator/clients.ts'
+import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
+import {
+  becomes,
+  behaviour,
+  create,
+  field,
+  otherThan,
+  place,
+  reconfigure,
+  replaced,
+  run,
+  shows,
+  uids,
+  useOperator,
+} from './installation.ts'
+
+const FLAG = 'zalando-postgres-operator-rolling-update-required=true'
+let shop: ManagedCluster
+
+useOperator({
+  prepare: async () => {
+    shop = await create('shop', { numberOfInstances: 2, users: { app: [] }, databases: { shop: 'app' } })
+    await shop.settled()
+  },
+})
+
+behaviour('timing, synchronous mode and permanent slots follow the manifest, and no pod is replaced', async () => {
+  const [leader, old] = [await shop.settled(), await uids(shop)]
+  const slots =
+    "SELECT string_agg(slot_name || ':' || slot_type, ' ' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_name !~ '^shop'"
+  const patroni = { ttl: 121, retry_timeout: 41, synchronous_mode: true, failsafe_mode: false }
+  await shop.change({ patroni: { ...patroni, slots: { first: { type: 'physical' }, second: { type: 'physical' } } } })
+  await becomes('the list of slots', () => shop.ask(leader, slots), 'first:physical second:physical')
+  await becomes('the standby', () => shop.ask(leader, 'SELECT sync_state FROM pg_stat_replication'), 'sync')
+  const inForce: unknown = JSON.parse(await field('configmap/shop-config', '.metadata.annotations.config'))
+  assert.deepEqual(inForce, { ...(inForce as object), ...patroni })
+  await shop.change({ patroni: { synchronous_mode: false, slots: { first: null } } })
+  await becomes('the list of slots', () => shop.ask(leader, slots), 'second:physical')
+  await shop.change({ patroni: { slots: null } })
+  await becomes('the list of slots', () => shop.ask(leader, slots), '')
+  assert.equal(await shop.settled(), leader)
+  assert.deepEqual(await uids(shop), old)
+})
+
+behaviour('a cluster grows to three members and shrinks again, and keeps the claim of the third', async () => {
+  const leader = await shop.settled()
+  const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+  await shop.change({ numberOfInstances: 3 })
+  await shop.settled()
+  assert.equal(await shop.ask(leader, streaming), '2')
+  await shop.change({ numberOfInstances: 2 })
+  await shop.settled()
+  assert.equal(await shop.ask(leader, streaming), '1')
+  assert.equal(await field('pvc', '.items[*].metadata.name'), 'pgdata-shop-0 pgdata-shop-1 pgdata-shop-2')
+})
+
+behaviour(
+  "the rolling update flag on the leader's pod causes a switchover, and only that pod is replaced",
+  async () => {
+    const leader = await shop.settled()
+    const [old, kept] = [
+      await field(`pod/${leader}`, '.metadata.uid'),
+      await field(`pod/${otherThan(leader)}`, '.metadata.uid'),
+    ]
+    await run(`annotate pod ${leader} ${FLAG}`)
+    assert.equal(await replaced(shop, [old]), otherThan(leader))
+    assert((await uids(shop)).includes(kept))
+    assert.match(await run('events --for=postgresql/shop'), new RegExp(`takes over from ${leader}`))
+  },
+)
+
+behaviour(
+  'a rolling update waits for a replica that does not come back, says so, and is finished by the next operator',
+  async () => {
+    const [leader, old] = [await shop.settled(), await uids(shop)]
+    const replica = otherThan(leader)
+    const uid = await field(`pod/${leader}`, '.metadata.uid')
+    // The replica's next pod cannot start before this Secret exists.
+    await shop.change({ envFrom: [{ secretRef: { name: 'late' } }] })
+    await shows(`pod/${replica}`, '.spec.containers[0].envFrom[*].secretRef.name', /late/)
+    await shows('pg/shop', '.status.reason', new RegExp(`^waits: (member|pod) ${replica} (does not|is not)`))
+    await reconfigure({})
+    assert.equal(await field('pg/shop', '.status.PostgresClusterStatus'), 'Updating')
+    assert.equal(await field(`pod/${leader}`, '.metadata.uid'), uid)
+    assert.equal(await shop.ask(leader, 'SELECT pg_is_in_recovery()'), 'f')
+    await run('create secret generic late')
+    assert.equal(await replaced(shop, old), replica)
+  },
+)
+
+behaviour('a new image in the settings replaces no pod while updates are lazy, and all pods afterwards', async () => {
+  await shop.settled()
+  const [old, docker_image] = [await uids(shop), 'registry.example/matriarch:next']
+  await reconfigure({ docker_image, enable_lazy_spilo_upgrade: 'true' })
+  await shows('sts/shop', '.spec.template.spec.containers[0].image', docker_image)
+  await shop.change({ serviceAnnotations: { reconciled: 'again' } })
+  await shop.settled()
+  assert.deepEqual(await uids(shop), old)
+  await reconfigure({ docker_image })
+  await replaced(shop, old)
+  assert.equal(
+    await field('pods -l=cluster-name=shop', '.items[*].spec.containers[0].image'),
+    `${docker_image} ${docker_image}`,
+  )
+})
+
+behaviour('a pooler Deployment that exists already is taken over, scaled, exposed and removed', async () => {
+  const labels = { application: 'db-connection-pooler', 'connection-pooler': 'shop-pooler' }
+  const matchLabels = { ...labels, 'cluster-name': 'shop' }
+  const containers = [{ name: 'handmade', image: 'other', command: ['false'] }]
+  const template = { metadata: { labels: matchLabels }, spec: { serviceAccountName: 'missing', containers } }
+  const deployment = { metadata: { name: 'shop-pooler', labels }, spec: { selector: { matchLabels }, template } }
+  await place.lab.apply(JSON.stringify({ apiVersion: 'apps/v1', kind: 'Deployment', ...deployment }))
+  await shop.change({ enableConnectionPooler: true, connectionPooler: { numberOfInstances: 1 } })
+  await shows('pg/shop', '.status.observedGeneration', String((await shop.read()).metadata.generation))
+  assert.equal(await field('deploy/shop-pooler', '.spec.template.spec.containers[*].name'), 'connection-pooler')
+  await shows('deploy/shop-pooler', '.status.readyReplicas', '1')
+  const clients = new Clients(place, shop, { service: 'shop-pooler', user: 'app', database: 'shop' })
+  await becomes('the user', () => clients.ask('SELECT current_user'), 'app')
+  await shop.change({ connectionPooler: { numberOfInstances: 2 }, enableMasterPoolerLoadBalancer: true })
+  await shows('deploy/shop-pooler', '.status.readyReplicas', '2')
+  assert.equal(await field('svc/shop-pooler', '.spec.type'), 'LoadBalancer')
+  await shop.change({ enableConnectionPooler: false })
+  await becomes('what is left', () => run('get deploy,pods,svc,pdb -o=name'), /^(?!.*pooler)/s)
+})
