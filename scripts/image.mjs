@@ -49,7 +49,8 @@ export function recipe(packages = 'dist/packages') {
     } else if (name === 'USER') user = rest
     else if (name === 'WORKDIR') folder = rest
     else if (name === 'ENTRYPOINT') entry = JSON.parse(rest)
-    else if (!['FROM', 'EXPOSE', 'VOLUME'].includes(name)) throw new Error(`${CONTAINERFILE}: what does ${name} mean?`)
+    else if (!['FROM', 'EXPOSE', 'LABEL', 'VOLUME'].includes(name))
+      throw new Error(`${CONTAINERFILE}: what does ${name} mean?`)
   }
   const [uid, gid] = user.split(':')
   const own = [...assignments(environment), `PATH=${PATH}`, '"HOSTNAME=$(hostname)"'].join(' ')

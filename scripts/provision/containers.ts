@@ -1,0 +1,25 @@
+// Debian's programs for the tests of the container image.
+import { join } from 'node:path'
+import { debian, tool, unpack } from './apt.ts'
+import { cached } from './cache.ts'
+import { output } from './command.ts'
+
+/** @returns the program that the image has; fetched on first use */
+export function rclone(): string {
+  return join(
+    cached('rclone-bookworm', (making) => unpack(debian('bookworm'), ['rclone'], making)),
+    'usr/bin/rclone',
+  )
+}
+
+/** @returns the directory that holds `usr/bin/buildah` and `etc/containers`; fetched on first use */
+export function buildahRoot(): string {
+  return cached('buildah-bookworm', (making, final) => {
+    const libraries = ['libgpgme11', 'libassuan0', 'libdevmapper1.02.1', 'libseccomp2']
+    unpack(debian('bookworm'), ['buildah', 'golang-github-containers-common', ...libraries], making)
+    // It starts itself again without its environment.
+    const triplet = `${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`
+    const rpath = ['usr/lib', 'lib'].map((part) => join(final, part, triplet)).join(':')
+    output(tool('usr/bin/patchelf'), ['--force-rpath', '--set-rpath', rpath, join(making, 'usr/bin/buildah')])
+  })
+}

@@ -1,0 +1,42 @@
+import { resolve } from 'node:path'
+import { seaweedFs } from '../../../scripts/provision/conda.ts'
+import { rclone } from '../../../scripts/provision/containers.ts'
+import type { Image } from '../pods/container.ts'
+import type { KubernetesLab } from '../pods/kubernetes-lab.ts'
+
+export const S3_ENDPOINT = 'http://s3.default:8333'
+export const S3_KEYS = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'storage-secret' }
+
+/** What adds the programs of the logical backup to the image of a member. */
+export function logicalBackupLayer(): (image: Image) => Image {
+  const setUp = `
+    ln -s ${rclone()} /usr/local/bin/
+    cp /scripts/logical-backup /usr/lib/matriarch-image/
+  `
+  const folders = { '/scripts': resolve('packaging/image') }
+  return (image) => ({ ...image, folders: { ...image.folders, ...folders }, setUp: image.setUp + setUp })
+}
+
+/** SeaweedFS as the pod and Service `s3`, without buckets. */
+export async function startObjectStorage(lab: KubernetesLab): Promise<void> {
+  const options = [
+    '-dir=/tmp',
+    '-ip=127.0.0.1',
+    '-ip.bind=0.0.0.0',
+    '-master.telemetry=false',
+    '-master.volumeSizeLimitMB=100',
+    '-volume.max=30',
+    '-s3',
+  ]
+  const container = {
+    name: 's3',
+    image: 's3',
+    command: [process.env['WEED'] ?? seaweedFs(), 'server', ...options],
+    env: Object.entries(S3_KEYS).map(([name, value]) => ({ name, value })),
+    readinessProbe: { tcpSocket: { port: 8333 }, periodSeconds: 1 },
+  }
+  const metadata = { name: 's3', labels: { app: 's3' } }
+  const service = { selector: metadata.labels, ports: [{ port: 8333 }] }
+  await lab.apply(JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [container] } }))
+  await lab.apply(JSON.stringify({ apiVersion: 'v1', kind: 'Service', metadata, spec: service }))
+}

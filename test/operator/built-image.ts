@@ -1,0 +1,99 @@
+// The Containerfile, built by Debian's buildah. It runs no container: pods get the image's file system from the stand-in kubelet.
+import { execFile } from 'node:child_process'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { makeDebian } from '../../scripts/debian.mjs'
+import { cached } from '../../scripts/provision/cache.ts'
+import { buildahRoot } from '../../scripts/provision/containers.ts'
+import { sh } from '../harness/checkouts.ts'
+import type { Image } from '../harness/pods/container.ts'
+
+const LIMIT_MS = 30 * 60_000
+const BASE = 'localhost/base'
+export const IMAGE = 'localhost/matriarch'
+
+/** Debian has one major version and no pgvector, and WAL-G would come from the internet. */
+export const ARGUMENTS = {
+  SOURCE: 'debian',
+  MAJORS: '15',
+  EXTENSIONS: 'cron pgextwlist pgvector wal2json',
+  WALG: '',
+  VERSION: '1.2.3',
+  REVISION: 'abc',
+}
+
+/** With a store in the cache: a later build repeats only the steps whose input has changed. @returns what it prints */
+export async function buildah(...args: readonly string[]): Promise<string> {
+  const root = buildahRoot()
+  const store = cached('buildah-store', (making, final) => {
+    const places = `graphroot = "${final}/layers"\nrunroot = "${final}/run"`
+    writeFileSync(
+      join(making, 'storage.conf'),
+      `[storage]\ndriver = "overlay"\n${places}\n[storage.options.overlay]\nskip_mount_home = "true"\n`,
+    )
+  })
+  const policy = ['build', 'from', 'commit'].includes(args[0] ?? '')
+    ? [`--signature-policy=${root}/etc/containers/policy.json`]
+    : []
+  const env = { PATH: process.env['PATH'], CONTAINERS_STORAGE_CONF: join(store, 'storage.conf') }
+  const all = [...args.slice(0, 1), ...policy, ...args.slice(1)]
+  const { stdout } = await promisify(execFile)(join(root, 'usr/bin/buildah'), all, {
+    env,
+    timeout: LIMIT_MS,
+    maxBuffer: 1 << 26,
+  })
+  return stdout.trim()
+}
+
+/** In place of debian:bookworm-slim, from the mirror of this machine. */
+async function ensureBase(folder: string): Promise<void> {
+  if ((await buildah('images', '--format={{.Name}}')).split('\n').includes(BASE)) return
+  const archive = join(folder, 'base.tar')
+  const noServices = `printf '#!/bin/sh\\nexit 101\\n' | install -m 755 /dev/stdin "$1"/usr/sbin/policy-rc.d`
+  makeDebian(archive, ['--dpkgopt=force-unsafe-io', `--customize-hook=${noServices}`])
+  const container = await buildah('from', 'scratch')
+  await buildah('add', container, archive, '/')
+  await buildah('config', '--env=PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', container)
+  await buildah('commit', '--rm', container, BASE)
+}
+
+/** What the Containerfile copies, but for the package. @returns the directory */
+export function buildContext(folder: string): string {
+  for (const part of ['packaging/image', 'dist/image']) cpSync(part, join(folder, part), { recursive: true })
+  mkdirSync(join(folder, 'dist/packages'))
+  return folder
+}
+
+export interface Configuration {
+  readonly User: string
+  readonly Env: readonly string[]
+  readonly Entrypoint: readonly string[]
+  readonly Labels: Readonly<Record<string, string>>
+}
+
+export interface BuiltImage {
+  readonly image: Image & { readonly root: string }
+  readonly configuration: Configuration
+  readonly close: () => Promise<unknown>
+}
+
+/** @param folder an empty one */
+export async function buildImage(folder: string): Promise<BuiltImage> {
+  await ensureBase(folder)
+  const context = buildContext(join(folder, 'context'))
+  const packaging = '"$1" packaging/build.mjs --only deb --fast --arch "$2" --out "$3/dist/packages"'
+  await sh('.', packaging, process.execPath, process.arch, context)
+  const values = Object.entries(ARGUMENTS).map(([name, value]) => `--build-arg=${name}=${value}`)
+  const options = ['--isolation=chroot', '--pull-never', '--layers', `--from=${BASE}`, `--tag=${IMAGE}`]
+  await buildah('build', ...options, ...values, `--file=${context}/packaging/image/Containerfile`, context)
+  await buildah('rmi', '--prune')
+  const { OCIv1 } = JSON.parse(await buildah('inspect', '--type=image', IMAGE)) as { OCIv1: { config: Configuration } }
+  const container = await buildah('from', '--pull-never', IMAGE)
+  const env = Object.fromEntries(OCIv1.config.Env.map((one) => [one.split('=', 1)[0], one.slice(one.indexOf('=') + 1)]))
+  return {
+    image: { root: await buildah('mount', container), env, entry: OCIv1.config.Entrypoint, folders: {}, setUp: '' },
+    configuration: OCIv1.config,
+    close: () => buildah('rm', container),
+  }
+}
