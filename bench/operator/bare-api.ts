@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
-import { mkdtempSync } from 'node:fs'
+import { mkdirSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { apiServerBinary, Kubernetes } from '../../test/harness/kubernetes.ts'
@@ -7,11 +7,18 @@ import { defineKinds } from '../../test/harness/operator/operator-lab.ts'
 import { removeTree } from '../../test/harness/remove-tree.ts'
 import { nameImage, startOperator } from './operator-process.ts'
 
-/** An API server and the operator, without controllers and nodes: no pod ever runs. */
-export async function withBareApi(work: (api: Kubernetes, operator: ChildProcess) => Promise<void>): Promise<void> {
+/**
+ * An API server and the operator, without controllers and nodes: no pod ever runs.
+ * @param kept a directory in which the objects outlast the run
+ */
+export async function withBareApi(
+  work: (api: Kubernetes, operator: ChildProcess) => Promise<void>,
+  kept?: string,
+): Promise<void> {
   const binary = apiServerBinary()
   if (binary === null) throw new Error('there is no API server: node scripts/kubernetes.mjs installs it or says why')
-  const folder = mkdtempSync(join(tmpdir(), 'matriarch-fleet-'))
+  const folder = kept ?? mkdtempSync(join(tmpdir(), 'matriarch-fleet-'))
+  mkdirSync(folder, { recursive: true, mode: 0o700 })
   const api = await Kubernetes.create({
     binary,
     etcd: process.env['ETCD'] ?? '/usr/bin/etcd',
@@ -26,6 +33,6 @@ export async function withBareApi(work: (api: Kubernetes, operator: ChildProcess
     await work(api, operator).finally(() => operator.kill('SIGKILL'))
   } finally {
     await api.close()
-    await removeTree(folder)
+    if (kept === undefined) await removeTree(folder)
   }
 }

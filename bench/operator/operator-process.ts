@@ -4,6 +4,7 @@ import { type Kubernetes, NAMESPACE } from '../../test/harness/kubernetes.ts'
 
 /** Writes the settings that `startOperator` reads. */
 export async function nameImage(api: Kubernetes): Promise<void> {
+  if ((await api.ask('GET', `${NAMESPACE}/configmaps/settings`))?.status === 200) return
   await api.call('POST', `${NAMESPACE}/configmaps`, { metadata: { name: 'settings' }, data: { docker_image: 'first' } })
 }
 
@@ -22,4 +23,10 @@ export function costOf({ pid }: ChildProcess): { readonly cpuMs: number; readonl
   const [user, system] = readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ').slice(13, 15)
   const kilobytes = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
   return { cpuMs: (Number(user) + Number(system)) * TICK_MS, megabytes: Math.ceil(kilobytes / 1024) }
+}
+
+/** The most resident memory so far, in MB of a million bytes. */
+export function peakMegabytes({ pid }: ChildProcess): number {
+  const kibibytes = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
+  return Math.ceil((kibibytes * 1024) / 1e6)
 }

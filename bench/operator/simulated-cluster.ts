@@ -1,10 +1,20 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
+import { createServer as createTcpServer } from 'node:net'
 import { json } from 'node:stream/consumers'
 import type { Kubernetes } from '../../test/harness/kubernetes.ts'
 import { type ClusterObject, isSettled, SETTLE_MS } from '../../test/harness/operator/managed-cluster.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
 import { manifestOf } from './campaign.ts'
+
+/** Each with the change of the manifest that it takes. */
+export const FAULTS = {
+  'an agent that never answers': {},
+  'a PostgreSQL that never answers': { users: { app: [] } },
+  'a misspelt pod field': { tolerations: [{ key: 'db', efect: 'NoSchedule' }] },
+  'an invalid manifest': { databases: { shop: 'missing' } },
+} as const
+export type Fault = keyof typeof FAULTS
 
 /** A cluster of one member that is only a pod object and a REST server. This class also stands in for the controllers of Kubernetes. */
 export class SimulatedCluster {
@@ -16,6 +26,7 @@ export class SimulatedCluster {
   #configuration: object = { failsafe_mode: true, synchronous_mode: false, synchronous_mode_strict: false }
   /** When the operator last asked its agent, by `performance.now`. */
   askedAtMs = 0
+  #isHanging = false
 
   constructor(api: Kubernetes, namespace: string, index: number) {
     this.#api = api
@@ -24,15 +35,21 @@ export class SimulatedCluster {
     this.#address = `127.77.${Math.floor(index / 250)}.${1 + (index % 250)}`
   }
 
-  /** Ends when the operator calls it `Running`. */
-  async create(): Promise<void> {
-    const name = this.#name
+  /** Starts its agent. Enough where the objects are left from an earlier run. */
+  async serve(): Promise<void> {
     const server = createServer((request, response) => {
+      if (this.#isHanging) return
       // As a real member without a place for backups.
       if (request.url === '/backups') response.writeHead(404).end()
       else void this.#answer(request).then((body) => response.end(JSON.stringify(body)))
     })
     await once(server.listen(8008, this.#address).unref(), 'listening')
+  }
+
+  /** Ends when the operator calls it `Running`. */
+  async create(): Promise<void> {
+    const name = this.#name
+    await this.serve()
     const pods = `/api/v1/${this.#place}/pods`
     const labels = { application: 'spilo', 'cluster-name': name, 'controller-revision-hash': 'first' }
     await this.#send('POST', pods, {
@@ -60,6 +77,43 @@ export class SimulatedCluster {
     })
     await until('the change arrives', SETTLE_MS, () => JSON.stringify(this.#configuration).includes(`"${value}"`))
     return performance.now() - begun
+  }
+
+  /** `mend` undoes it. */
+  async break(fault: Fault): Promise<void> {
+    if (fault === 'an agent that never answers') {
+      this.#isHanging = true
+      return this.#setReady('False')
+    }
+    if (fault === 'a PostgreSQL that never answers') {
+      const server = createTcpServer((socket) => socket.on('error', () => {}).resume())
+      await once(server.listen(5432, this.#address).unref(), 'listening')
+    }
+    await this.#send('PATCH', `${this.#clusters}/${this.#name}`, { spec: FAULTS[fault] })
+  }
+
+  async mend(): Promise<void> {
+    this.#isHanging = false
+    await this.#setReady('True')
+    const spec = { users: null, tolerations: null, databases: null }
+    await this.#send('PATCH', `${this.#clusters}/${this.#name}`, { spec })
+  }
+
+  async status(): Promise<ClusterObject['status']> {
+    return ((await this.#api.call('GET', `${this.#clusters}/${this.#name}`)) as ClusterObject).status
+  }
+
+  /** Deletes one of its objects. @returns when the operator has created it again */
+  async lose(kind: 'services' | 'secrets'): Promise<void> {
+    const name = kind === 'services' ? this.#name : `standby.${this.#name}.credentials.postgresql.acid.zalan.do`
+    const path = `/api/v1/${this.#place}/${kind}/${name}`
+    await this.#api.call('DELETE', path)
+    await until(`${name} is back`, SETTLE_MS, () => sleep(100).then(() => this.#api.call('GET', path)))
+  }
+
+  #setReady(status: string): Promise<void> {
+    const conditions = [{ type: 'Ready', status }]
+    return this.#send('PATCH', `/api/v1/${this.#place}/pods/${this.#name}-0/status`, { status: { conditions } })
   }
 
   get #clusters(): string {
