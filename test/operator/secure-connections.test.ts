@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
+import pg from 'pg'
 import { agentAt } from '../../src/operator/observation.ts'
 import { newAuthority, newServerCertificate } from '../../src/system/x509.ts'
 import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
@@ -121,9 +122,23 @@ scenario(
 )
 
 scenario(
-  'the pooler holds its clients while a single member moves to TLS',
+  'an idle client of the old pooler goes on after a single member has moved to TLS',
   { secureConnections: false, numberOfInstances: 1 },
-  () => unnoticed({ secureConnections: true }),
+  async () => {
+    const [host] = await bank.addresses('bank-pooler')
+    const login = { user: 'app', password: await bank.credential('app', 'password'), database: 'bank' }
+    const client = new pg.Client({ ...login, host, ssl: { rejectUnauthorized: false } })
+    await client.connect()
+    try {
+      const started = async (): Promise<unknown> => (await client.query('SELECT pg_postmaster_start_time()')).rows
+      const first = await started()
+      await bank.change({ secureConnections: true })
+      await bank.settled()
+      assert.notDeepEqual(await started(), first)
+    } finally {
+      await client.end()
+    }
+  },
 )
 
 const DAY_MS = 86_400_000
