@@ -4,6 +4,7 @@ import type { Log } from '../ports/log.ts'
 import { type KubernetesApi, type Reference, referenceOf, type WatchedKind } from './api.ts'
 import { BackupController } from './backups/controller.ts'
 import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
+import { eventObject, leftoversEvent } from './core/events.ts'
 import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { durationMs, type Settings } from './core/settings.ts'
@@ -151,7 +152,8 @@ export class Controller {
     const isLost = isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId
     this.#backups.noticeCluster(object, isLost)
     if (isLost) {
-      if (isGone && this.#clusters.has(key) && !this.#deps.settings.enable_finalizers) this.#warnOfLeftovers(reference)
+      if (isGone && this.#clusters.has(key) && !this.#deps.settings.enable_finalizers)
+        void this.#warnOfLeftovers(reference, object)
       this.#clusters.delete(key)
       this.#uids.delete(key)
       this.#seen.delete(`manifest ${key}`)
@@ -167,12 +169,14 @@ export class Controller {
     if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
   }
 
-  #warnOfLeftovers(reference: Reference): void {
-    const { log, settings } = this.#deps
-    const left = settings.enable_owner_references ? 'volumes' : 'pods, volumes, Secrets and Services'
-    log.warning(
-      `${keyOf(reference)} is deleted. As enable_finalizers is false, its ${left} remain, with the label ${settings.cluster_name_label}=${reference.name}`,
-    )
+  /** In an event too: the owner of a cluster seldom reads the operator's log. */
+  async #warnOfLeftovers(reference: Reference, object: JsonObject): Promise<void> {
+    const { api, clock, log, settings } = this.#deps
+    const event = leftoversEvent(reference, settings)
+    log.warning(`${keyOf(reference)} is deleted. ${event.message}`)
+    const about = { ...reference, uid: textAt(object, 'metadata', 'uid') }
+    const nowIso = new Date(clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
+    await api.create(eventObject(about, event, nowIso), budgetOf(clock, LIST_MS, new AbortController().signal))
   }
 
   /** Mappings are transitive, so any cluster may be concerned. */

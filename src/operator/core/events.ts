@@ -1,5 +1,7 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { textAt } from './fields.ts'
+import { labelsOf } from './names.ts'
+import type { Settings } from './settings.ts'
 import { type ClusterWord, stepText } from './status.ts'
 import type { RolloutStep } from './steps/rollout.ts'
 
@@ -35,6 +37,23 @@ export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterE
     step !== null && step.message !== before['reason'] && step,
   ]
   return events.filter((event) => event !== false)
+}
+
+/** Pods first: an agent that still runs would create its ConfigMaps again. */
+const DELETIONS = ['cronjob,deploy,sts --cascade=foreground', 'pvc,secret,pdb,svc,ep,cm,rolebinding,role,sa']
+
+/** Of a manifest that is deleted without a finalizer. The operator deletes no data then: a manifest applied again finds them. */
+export function leftoversEvent(
+  { namespace, name }: { readonly namespace: string; readonly name: string },
+  settings: Settings,
+): ClusterEvent {
+  const left = settings.enable_owner_references ? 'volumes' : 'pods, volumes, Secrets and Services'
+  const labels = Object.entries(labelsOf({ name }, settings)).map((label) => label.join('='))
+  const command = DELETIONS.map((kinds) => `kubectl delete -n ${namespace} ${kinds} -l ${labels.join(',')}`).join(
+    ' && ',
+  )
+  const message = `As enable_finalizers is false, its ${left} remain. To delete them with their data: ${command}`
+  return { type: 'Warning', reason: 'Leftovers', message }
 }
 
 /** @param about `apiVersion`, `kind`, `namespace`, `name` and `uid` of the object */

@@ -32,7 +32,7 @@ test('settings that were not copied block an adoption', () => {
 })
 
 test('changes and ignored fields are listed, without the values of variables', () => {
-  const { text, blockers } = report({ kubernetes_use_configmaps: false, wal_s3_bucket: 'b', teams_api_url: 'x' })
+  const { text, blockers } = report({ kubernetes_use_configmaps: false, wal_s3_bucket: 'b', api_port: 8080 })
   assert.equal(blockers, 0)
   for (const line of [
     'spilo -> ours',
@@ -40,8 +40,13 @@ test('changes and ignored fields are listed, without the values of variables', (
     'containers: logs',
     'LoadBalancer -> ClusterIP',
     'ignored  spec.streams',
-    'ignored  teams_api_url',
+    'ignored  api_port',
   ])
     assert.ok(text.includes(line), line)
   assert.doesNotMatch(text, /hidden/)
+})
+
+test('teams without a module for their login are listed as a change', () => {
+  assert.match(report({ enable_teams_api: true }).text, /changes +team members have no login by OAuth: set pam_module/)
+  assert.doesNotMatch(report({ enable_teams_api: true, pam_module: 'pam_oauth2.so' }).text, /team members/)
 })

@@ -4,6 +4,7 @@ import { parseManifest } from '../manifest/parse-manifest.ts'
 import { withinPolicy } from '../manifest/policy.ts'
 import type { Settings, SettingsOutcome } from '../settings.ts'
 import { otherStore } from '../steps/other-store.ts'
+import { hasTeams, whyNoLogin } from '../teams/login.ts'
 import { podChanges, serviceChanges } from './changes.ts'
 
 interface Findings {
@@ -74,6 +75,7 @@ function clusterFindings(
   if (parsed.kind === 'invalid')
     return { blockers: parsed.problems.map(({ key, message }) => `${key} ${message}`), changes: [], ignored: [] }
   const { manifest } = parsed
+  const noLogin = hasTeams(settings) ? whyNoLogin(settings, manifest.spec.version) : null
   const set = find('StatefulSet', manifest.name)
   const template = mapAt(set, 'spec', 'template')
   const store = set ? otherStore([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null
@@ -86,7 +88,11 @@ function clusterFindings(
       ...spiloImage('spec.dockerImage', manifest.spec.image ?? ''),
       ...pods.blockers,
     ],
-    changes: [...pods.changes, ...serviceChanges(manifest, settings, (name) => find('Service', name))],
+    changes: [
+      ...pods.changes,
+      ...serviceChanges(manifest, settings, (name) => find('Service', name)),
+      ...(noLogin === null ? [] : [`team members have ${noLogin}`]),
+    ],
     ignored: manifest.ignored,
   }
 }
