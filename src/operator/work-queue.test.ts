@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Instant } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
 import { type Lane, WorkQueue } from './work-queue.ts'
 
@@ -96,7 +97,7 @@ async function begunOf(...batches: readonly (readonly [Lane, string])[]): Promis
   const end = new AbortController()
   const begun: string[] = []
   const queue = new WorkQueue<string>({
-    clock: systemClock,
+    clock: { ...systemClock, now: () => 0 as Instant },
     workers: 2,
     groupOf: (item) => item.charAt(0),
     restMs: 60_000,
@@ -119,4 +120,25 @@ test('neither a change nor the next step of one waits for the routine', async ()
 
 test('a group whose work hangs does not hold up the others, and the work at once has a limit', async () => {
   assert.equal(await begunOf(['urgent', 'a1 a2 a3 a4 b1 b2 c1 d1']), 'a1 a2 b1 c1')
+})
+
+test('urgent work that hangs for a second makes room for more, up to a limit', async () => {
+  const end = new AbortController()
+  const begunAt: number[] = []
+  let now = 0
+  // Time passes only in a sleep for the next worker; any other ends the test.
+  const sleep = async (ms: number): Promise<void> => {
+    if (ms > 1000) end.abort()
+    now += ms
+  }
+  const queue = new WorkQueue<number>({
+    clock: { ...systemClock, now: () => now as Instant, sleep },
+    workers: 1,
+    groupOf: () => '',
+    restMs: 60_000,
+    work: () => new Promise(() => begunAt.push(now / 1000)),
+  })
+  for (let item = 0; item < 20; item++) queue.add(String(item), item, 'urgent')
+  await queue.run(end.signal)
+  assert.deepEqual(begunAt, [0, 1, 2, 3, 4, 5, 6, 7, 8])
 })

@@ -39,13 +39,17 @@ interface Turn<T> {
   readonly at: Instant
 }
 
+/** Urgent work that takes longer waits for a server that hangs. It no longer counts as a worker, up to `SLOW_FACTOR` times their number. */
+const SLOW_MS = 1000
+const SLOW_FACTOR = 8
+
 const NEVER = Number.POSITIVE_INFINITY as Instant
 
 /** Things that are due at some time. One that is added during its work is due again right after. */
 export class WorkQueue<T> {
   readonly #deps: Deps<T>
   readonly #entries = new Map<string, Entry<T>>()
-  readonly #busy = new Map<string, { readonly lane: Lane; readonly group: string }>()
+  readonly #busy = new Map<string, { readonly lane: Lane; readonly group: string; readonly slowAt: Instant }>()
   #wake: () => void = () => {}
 
   constructor(deps: Deps<T>) {
@@ -71,7 +75,7 @@ export class WorkQueue<T> {
     signal.addEventListener('abort', () => this.#wake(), { once: true })
     while (!signal.aborted) {
       const now = clock.now()
-      const turns = LANES.flatMap((lane) => this.#nextIn(lane) ?? [])
+      const turns = LANES.flatMap((lane) => this.#nextIn(lane, now) ?? [])
       const due = turns.find(({ at }) => at <= now)
       if (due) {
         void this.#work(due, signal)
@@ -79,14 +83,18 @@ export class WorkQueue<T> {
       }
       const woken = new AbortController()
       this.#wake = () => woken.abort()
-      await clock.sleep(Math.min(restMs, ...turns.map(({ at }) => at - now)), woken.signal)
+      const slowAts = [...this.#busy.values()].map(({ slowAt }) => slowAt).filter((at) => at > now)
+      const moments = [...turns.map(({ at }) => at), ...slowAts]
+      await clock.sleep(Math.min(restMs, ...moments.map((at) => at - now)), woken.signal)
     }
   }
 
   /** In the order in which they become due: things that change all the time do not starve the others. @returns `null`: none has a worker */
-  #nextIn(lane: Lane): Turn<T> | null {
+  #nextIn(lane: Lane, now: Instant): Turn<T> | null {
     const { workers } = this.#deps
-    const groups = [...this.#busy.values()].filter((one) => one.lane === lane).map(({ group }) => group)
+    const busy = [...this.#busy.values()].filter((one) => one.lane === lane)
+    const uncounted = new Set(busy.filter(({ slowAt }) => slowAt <= now).slice(0, SLOW_FACTOR * workers))
+    const groups = busy.filter((one) => !uncounted.has(one)).map(({ group }) => group)
     if (groups.length >= 2 * workers) return null
     const served = new Set(groups.length < workers ? [] : groups)
     let first: Turn<T> | null = null
@@ -103,7 +111,7 @@ export class WorkQueue<T> {
   async #work({ key, entry, lane }: Turn<T>, signal: AbortSignal): Promise<void> {
     const { clock, restMs, work } = this.#deps
     const { item, group, dueAt } = entry
-    this.#busy.set(key, { lane, group })
+    this.#busy.set(key, { lane, group, slowAt: lane === 'urgent' ? later(clock.now(), SLOW_MS) : NEVER })
     for (const one of LANES) dueAt[one] = NEVER
     if (entry.againAt <= clock.now()) entry.againAt = NEVER
     const againMs = await work(item, signal)
