@@ -146,5 +146,11 @@ export async function runUpgrade(run: Run): Promise<Counts> {
     return { MATRIARCH_NEWER_PG: postgresBin(major), MATRIARCH_NEWER_MAJOR: major }
   })
   if ('missing' in newer) return run.missing('newer PostgreSQL', newer.missing, files)
-  return run.tests(files, { minutes: 30, atOnce: 1, env: { ...newer.found, MATRIARCH_TEST_DCS: 'etcd3' } })
+  const how = { minutes: 30, atOnce: 1, env: { ...newer.found, MATRIARCH_TEST_DCS: 'etcd3' } }
+  const backups = files.filter((file) => file.endsWith('/backups.test.js'))
+  const others = files.filter((file) => !backups.includes(file))
+  // The machine's pgBackRest may not know the newer PostgreSQL. The older one stays the machine's.
+  const older = process.env['PGBIN'] ?? ''
+  const withBackups = { ...how, env: { ...how.env, PGBIN: older, PG_BIN: older } }
+  return sum(await run.tests(others, how), backups.length > 0 ? await onCurrent(run, backups, withBackups) : NONE)
 }

@@ -12,6 +12,16 @@ export function rclone(): string {
   )
 }
 
+/** @returns the program of the metrics sidecar; fetched on first use */
+export function postgresExporter(): string {
+  const name = 'prometheus-postgres-exporter'
+  return join(
+    cached('postgres-exporter-bookworm', (making) => unpack(debian('bookworm'), [name], making)),
+    'usr/bin',
+    name,
+  )
+}
+
 /** @returns the directory that holds `usr/bin/buildah` and `etc/containers`; fetched on first use */
 export function buildahRoot(): string {
   return cached('buildah-bookworm', (making, final) => {

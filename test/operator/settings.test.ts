@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { existsSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { postgresExporter } from '../../scripts/provision/containers.ts'
 import { controllersBinary } from '../harness/kubernetes.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
@@ -14,10 +15,6 @@ const skip =
   controllersBinary() === null
     ? 'there is no control plane: node scripts/kubernetes.mjs installs it or says why'
     : await whyNoPods()
-const exporter = (process.env['PATH'] ?? '')
-  .split(delimiter)
-  .map((directory) => join(directory, 'prometheus-postgres-exporter'))
-  .find(existsSync)
 
 const SETTINGS = {
   enable_owner_references: 'true',
@@ -47,8 +44,9 @@ const eventually = (what: string, holds: () => Promise<boolean>): Promise<unknow
 
 before(async () => {
   if (skip) return
+  const exporter = postgresExporter()
   place = await startOperatorLab(SETTINGS, (image, name) =>
-    name === 'exporter' ? { ...image, entry: [exporter ?? ''] } : image,
+    name === 'exporter' ? { ...image, entry: [exporter] } : image,
   )
   shop = new ManagedCluster(place.lab, 'shop')
   await run('create namespace billing')
@@ -62,15 +60,15 @@ before(async () => {
     databases: { shop: 'app' },
     enableLogicalBackup: true,
     logicalBackupSchedule: '0 0 29 2 *',
-    monitoring: { logToStdout: true, exporter: exporter !== undefined },
+    monitoring: { logToStdout: true, exporter: true },
   }
   const metadata = { name: 'shop', annotations: { owner: 'x', 'downscaler/uptime': 'y' } }
   await place.lab.apply(JSON.stringify({ apiVersion: 'acid.zalan.do/v1', kind: 'postgresql', metadata, spec }))
 })
 after(() => place?.close())
 
-function scenario(title: string, work: () => Promise<void>, lacks: string | false = false): void {
-  test(title, { skip: skip || lacks, timeout: 2 * SETTLE_MS }, async () => {
+function scenario(title: string, work: () => Promise<void>): void {
+  test(title, { skip, timeout: 2 * SETTLE_MS }, async () => {
     try {
       await shop.settled()
       await work()
@@ -116,18 +114,12 @@ scenario("PostgreSQL's log is that of the container", async () => {
   )
 })
 
-scenario(
-  'postgres_exporter serves the metrics of the databases',
-  async () => {
-    const [address] = await shop.addresses('shop')
-    await eventually('it has them', async () =>
-      /^pg_stat_database_xact_commit.*datname="shop"/m.test(
-        await (await fetch(`http://${address}:9187/metrics`)).text(),
-      ),
-    )
-  },
-  exporter === undefined && 'prometheus-postgres-exporter is not in PATH',
-)
+scenario('postgres_exporter serves the metrics of the databases', async () => {
+  const [address] = await shop.addresses('shop')
+  await eventually('it has them', async () =>
+    /^pg_stat_database_xact_commit.*datname="shop"/m.test(await (await fetch(`http://${address}:9187/metrics`)).text()),
+  )
+})
 
 scenario('the adoption check reads what kubectl prints', async () => {
   const file = join(place.lab.folder, 'settings.json')
