@@ -2,6 +2,7 @@ import type { JsonObject } from '../../../cluster/json.ts'
 import { mapAt, textAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { withinPolicy } from '../manifest/policy.ts'
+import { withConnections } from '../objects/connections.ts'
 import type { Settings, SettingsOutcome } from '../settings.ts'
 import { otherStore } from '../steps/other-store.ts'
 import { hasTeams, whyNoLogin } from '../teams/login.ts'
@@ -79,8 +80,9 @@ function clusterFindings(
   const set = find('StatefulSet', manifest.name)
   const template = mapAt(set, 'spec', 'template')
   const store = set ? otherStore([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null
+  const connections = { before: template, pods: [], hadRestTls: null }
   const pods = set
-    ? podChanges(manifest, settings, set)
+    ? podChanges(withConnections(manifest, settings, connections), settings, set)
     : { blockers: [], changes: ['the input has no StatefulSet of this name: its pods were not compared'] }
   return {
     blockers: [
