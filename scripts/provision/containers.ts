@@ -6,20 +6,18 @@ import { output } from './command.ts'
 
 /** @returns the program that the image has; fetched on first use */
 export function rclone(): string {
-  return join(
-    cached('rclone-bookworm', (making) => unpack(debian('bookworm'), ['rclone'], making)),
-    'usr/bin/rclone',
-  )
+  return program('rclone')
 }
 
 /** @returns the program of the metrics sidecar; fetched on first use */
 export function postgresExporter(): string {
-  const name = 'prometheus-postgres-exporter'
-  return join(
-    cached('postgres-exporter-bookworm', (making) => unpack(debian('bookworm'), [name], making)),
-    'usr/bin',
-    name,
-  )
+  return program('prometheus-postgres-exporter')
+}
+
+/** Of the package with the same name. */
+function program(name: string): string {
+  const root = cached(`${name}-bookworm`, (making) => unpack(debian('bookworm'), [name], making))
+  return join(root, 'usr/bin', name)
 }
 
 /** @returns the directory that holds `usr/bin/buildah` and `etc/containers`; fetched on first use */

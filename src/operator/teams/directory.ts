@@ -21,7 +21,7 @@ const BODY_MAX = 1024 * 1024
 const TEAMS_MAX = 100
 const TOKEN_KEY = 'read-only-token-secret'
 
-/** Knows who is in which team, from the Teams API and the `PostgresTeam` objects. */
+/** The operator reads the members of each team from the Teams API and the `PostgresTeam` objects. */
 export class TeamDirectory {
   readonly #deps: Deps
   readonly #http: HttpClient

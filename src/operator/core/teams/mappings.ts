@@ -1,6 +1,7 @@
 import type { JsonObject } from '../../../cluster/json.ts'
 import { listAt, mapAt } from '../fields.ts'
-import { API_GROUP, API_VERSION } from '../manifest/manifest.ts'
+import { API_VERSION } from '../manifest/manifest.ts'
+import { plainDefinition } from '../plain-definition.ts'
 import { listOf, type Settings } from '../settings.ts'
 
 export const POSTGRES_TEAM = { apiVersion: API_VERSION, kind: 'PostgresTeam' } as const
@@ -53,19 +54,8 @@ export function teamsOf(owner: string, mappings: TeamMappings, settings: Setting
 }
 
 export function teamDefinition(): JsonObject {
-  const plural = 'postgresteams'
   const byTeam = { type: 'object', additionalProperties: { type: 'array', items: { type: 'string' } } }
   const spec = { type: 'object', properties: Object.fromEntries(FIELDS.map((field) => [field, byTeam])) }
-  const schema = { openAPIV3Schema: { type: 'object', required: ['spec'], properties: { spec } } }
-  return {
-    apiVersion: 'apiextensions.k8s.io/v1',
-    kind: 'CustomResourceDefinition',
-    metadata: { name: `${plural}.${API_GROUP}` },
-    spec: {
-      group: API_GROUP,
-      scope: 'Namespaced',
-      names: { kind: POSTGRES_TEAM.kind, plural, singular: 'postgresteam', shortNames: ['pgteam'] },
-      versions: [{ name: 'v1', served: true, storage: true, schema }],
-    },
-  }
+  const names = { kind: POSTGRES_TEAM.kind, plural: 'postgresteams', singular: 'postgresteam', shortNames: ['pgteam'] }
+  return plainDefinition(names, { type: 'object', required: ['spec'], properties: { spec } })
 }
