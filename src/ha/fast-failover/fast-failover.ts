@@ -151,13 +151,10 @@ export class FastFailover implements FastFailoverHooks {
    * starting or promoting another one.
    */
   async #confirmRenewal(budget: Budget): Promise<StoreOutcome> {
-    const { guard, lock } = this.#c
-    if (this.#primary.isBound && (!guard.isWatching() || guard.hasExpired())) {
-      const because = guard.hasExpired() ? 'the peer lease expired' : 'the lease guard or PostgreSQL has exited'
-      if (!(await this.#primary.disarm(because, budget.deadline))) return STILL_BOUND
-    }
+    const { lapse } = this.#primary
+    if (lapse !== null && !(await this.#primary.disarm(lapse, budget.deadline))) return STILL_BOUND
     if (this.#lost !== 'earlier') return this.#lost === null ? DONE : REVOKED
-    const rewritten = await lock.rewriteLock(null, budget)
+    const rewritten = await this.#c.lock.rewriteLock(null, budget)
     if (rewritten.kind !== 'done') return rewritten
     this.#lost = null
     return DONE

@@ -22,6 +22,7 @@ export class PrimarySide {
   readonly #unbound: Wakeup
   /** From before the guard is bound until after it is unbound. */
   #epoch: Epoch | null = null
+  #isGuardStarting = false
   /** Why the epoch, or the attempt to arm one, has to end. */
   #endsBecause: string | null = null
   #state: FastFailoverState = { armed: false, reason: 'the replicas have not been asked yet' }
@@ -40,6 +41,13 @@ export class PrimarySide {
 
   get isBound(): boolean {
     return this.#epoch !== null
+  }
+
+  /** Why the guard no longer covers the bound server. A guard that starts is no lapse: no voter can revoke before a heartbeat. */
+  get lapse(): string | null {
+    if (!this.isBound || this.#isGuardStarting) return null
+    if (this.#c.guard.hasExpired()) return 'the peer lease expired'
+    return this.#c.guard.isWatching() ? null : 'the lease guard or PostgreSQL has exited'
   }
 
   get state(): FastFailoverState {
@@ -111,6 +119,8 @@ export class PrimarySide {
     this.#endsBecause = null
     const epoch = await this.#arm()
     if (typeof epoch === 'string') return this.#publish({ armed: false, reason: epoch })
+    // The guard's start took a moment, in which the cycle may have asked for a disarm.
+    if (this.#endsBecause !== null) return
     this.#publish({ armed: true, voters: epoch.voters.map(({ name }) => name) })
     const { clock, signal } = this.#c
     let invitedAt = clock.now()
@@ -143,8 +153,11 @@ export class PrimarySide {
     if (obstacle !== null) return obstacle
     const epoch = new Epoch(c, voters, timeoutMs, lock.value)
     this.#epoch = epoch
+    this.#isGuardStarting = true
     // No acknowledgement is needed for this first lease: a voter revokes only a whole timeout after it got a heartbeat.
-    const failure = await c.guard.bind(later(c.clock.now(), epoch.timing.leaseMs), ttlMs)
+    const failure = await c.guard.bind(later(c.clock.now(), epoch.timing.leaseMs), ttlMs).finally(() => {
+      this.#isGuardStarting = false
+    })
     if (failure === null) return epoch
     this.#forgetEpoch()
     return `the lease guard does not start: ${failure}`

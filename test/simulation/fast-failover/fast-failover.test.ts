@@ -106,6 +106,24 @@ for (const [name, happen] of Object.entries(HARMLESS)) {
     }))
 }
 
+test('a cycle that runs while the guard starts does not disarm the new epoch', () =>
+  assertClean({
+    async play(stage) {
+      const { leader } = stage
+      const bind = leader.peerGuard.bind.bind(leader.peerGuard)
+      let bindings = 0
+      leader.peerGuard.bind = (until, killAfterMs) => {
+        bindings++
+        leader.agent?.wake()
+        return bind(until, killAfterMs)
+      }
+      restartAgent(stage, leader)
+      await stage.run(20_000)
+      stage.expect(bindings === 1, `it armed once, not ${bindings} times`)
+      stage.expect(votersOf(stage).length === 2, 'it is armed')
+    },
+  }))
+
 test('a false alarm only suspends the primary: it resumes when its disarm wins', () =>
   assertClean({
     async play(stage) {

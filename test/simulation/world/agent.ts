@@ -21,6 +21,7 @@ import { createSimDcs } from '../store/dcs.ts'
 import { NO_FENCE, SimFence } from './guard.ts'
 import { apiUrlOf, connUrlOf, type Host } from './host.ts'
 import { MINIMUM_TIMING } from './options.ts'
+import { startingSlowly } from './peer-guard.ts'
 import { SimPeers } from './peers.ts'
 import { SimRouters } from './routers.ts'
 import type { World } from './world.ts'
@@ -102,7 +103,7 @@ export class Agent {
     let tickets = 0
     this.fastFailover = new FastFailover(ha, {
       lock: this.dcs,
-      guard: host.peerGuard,
+      guard: startingSlowly(host.peerGuard, clock),
       send: peers.sendPeerLease,
       newTicket: () => `${incarnation}/${++tickets}`,
       localObstacle: () => (world.options.fence ? null : 'there is no lease guard'),

@@ -1,4 +1,6 @@
 import { type Instant, LONG_AGO } from '../../../src/cluster/time.ts'
+import { overriding } from '../../../src/ha/fast-failover/overriding.ts'
+import type { Clock } from '../../../src/ports/clock.ts'
 import type { PeerGuard } from '../../../src/ports/peer-lease.ts'
 import type { Timer } from '../engine/scheduler.ts'
 import type { PgServer } from '../pg/server.ts'
@@ -88,4 +90,21 @@ export class SimPeerGuard implements PeerGuard {
     })
     this.#timer = timer
   }
+}
+
+const START_MS = 30
+
+/** The guard as one agent sees it: its process takes a moment to report that it watches. */
+export function startingSlowly(guard: PeerGuard, clock: Clock): PeerGuard {
+  let isStarting = false
+  return overriding(guard, {
+    async bind(until, killAfterMs) {
+      isStarting = true
+      const failure = await guard.bind(until, killAfterMs)
+      await clock.sleep(START_MS, new AbortController().signal)
+      isStarting = false
+      return failure
+    },
+    isWatching: () => !isStarting && guard.isWatching(),
+  })
 }
