@@ -36,7 +36,12 @@ async function assertReplaced(
   await until('a standby is synchronous', LIMIT_MS, async () =>
     (await cluster.rows()).some(({ role }) => role === 'sync_standby'),
   )
-  const { writer, since } = await whileWriting(cluster, async () => lose(old), backElsewhere(old.name, LIMIT_MS))
+  // On a loaded machine a late heartbeat may have ended the epoch while the writer started.
+  const loseArmed = async (): Promise<void> => {
+    assert.equal(await armed(), old)
+    await lose(old)
+  }
+  const { writer, since } = await whileWriting(cluster, loseArmed, backElsewhere(old.name, LIMIT_MS))
   const next = await cluster.writable(LIMIT_MS, { otherThan: old })
   assert.equal(dualWriteMs(writer.acknowledged, old.name, next.name, since), 0)
   await bringBack(old)

@@ -11,6 +11,7 @@ import { Etcd2Store } from './etcd2-store.ts'
 import { type Host, THIS_HOST } from './host.ts'
 import { apiServerBinary, Kubernetes } from './kubernetes.ts'
 import { KubernetesStore } from './kubernetes-store.ts'
+import { logTail } from './log-tail.ts'
 import { type ConfigDocument, Member, type MemberPlace, memberConfig, type Timing } from './member.ts'
 import { freePorts } from './ports.ts'
 import { type Programs, stagePrograms } from './programs.ts'
@@ -259,8 +260,7 @@ export class Cluster {
 
   /** The end of every log, for the report of a failed test. */
   logTails(lines: number): string {
-    const tail = (text: string): string => text.trimEnd().split('\n').slice(-lines).join('\n')
-    return this.members.map((member) => `--- ${member.name}\n${tail(member.logSince())}`).join('\n')
+    return this.members.map((member) => `--- ${member.name}\n${logTail(member.logSince(), lines)}`).join('\n')
   }
 
   /** Orderly end of everything, replicas first; what does not end in time is killed. The folder stays. */
