@@ -19,6 +19,8 @@ export type ApiOutcome =
   | { readonly kind: 'refused'; readonly status: number; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
+export type ApiFailure = Extract<ApiOutcome, { readonly reason: string }>
+
 export type WatchedKind = Pick<Reference, 'apiVersion' | 'kind'> & { readonly isMetadataOnly?: boolean }
 
 interface Listed {
@@ -114,13 +116,24 @@ export class KubernetesApi {
     selector: Readonly<Record<string, string>>,
     budget: Budget,
   ): Promise<Listed | string> {
+    const listed = await this.listOrFailure(kind, namespace, selector, budget)
+    return 'items' in listed ? listed : listed.reason
+  }
+
+  async listOrFailure(
+    kind: WatchedKind,
+    namespace: string,
+    selector: Readonly<Record<string, string>>,
+    budget: Budget,
+  ): Promise<Listed | ApiFailure> {
     const path = collectionOf({ ...kind, namespace })
     const items: JsonObject[] = []
     for (let next = ''; ; ) {
       const query = { ...selectorQuery(selector), limit: String(PAGE), continue: next }
       const form = kind.isMetadataOnly ? metadataOnly('PartialObjectMetadataList') : {}
       const outcome = await this.#call({ method: 'GET', path, query, ...form }, budget)
-      if (outcome.kind !== 'done') return outcome.kind === 'absent' ? `there is no kind ${kind.kind}` : outcome.reason
+      if (outcome.kind === 'absent') return { kind: 'refused', status: 404, reason: `there is no kind ${kind.kind}` }
+      if (outcome.kind !== 'done') return outcome
       items.push(...listAt(outcome.object, 'items').filter(isObject).map(withoutManagedFields))
       next = textAt(outcome.object, 'metadata', 'continue')
       if (next === '') return { items, revision: textAt(outcome.object, 'metadata', 'resourceVersion') }

@@ -1,7 +1,7 @@
 import { type JsonObject, parseJson } from '../cluster/json.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { type KubernetesApi, type Reference, referenceOf, type WatchedKind } from './api.ts'
+import { type ApiFailure, type KubernetesApi, type Reference, referenceOf, type WatchedKind } from './api.ts'
 import { BackupController } from './backups/controller.ts'
 import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
 import { eventObject, leftoversEvent } from './core/events.ts'
@@ -119,20 +119,22 @@ export class Controller {
     let complaint = ''
     let roundMs = ROUND_MS
     // In a function of its own, so that the objects are not held for as long as the watch lasts.
-    const tellAll = async (): Promise<{ readonly revision: string } | string> => {
-      const listed = await api.list(kind, namespace, selector, budgetOf(clock, LIST_MS, signal))
-      if (typeof listed === 'string') return listed
+    const tellAll = async (): Promise<{ readonly revision: string } | ApiFailure> => {
+      const listed = await api.listOrFailure(kind, namespace, selector, budgetOf(clock, LIST_MS, signal))
+      if ('reason' in listed) return listed
       beforeList?.(listed.items)
       for (const item of listed.items) tell({ ...kind, ...item }, false)
       return { revision: listed.revision }
     }
     while (!signal.aborted) {
       const listed = await tellAll()
-      if (typeof listed === 'string') {
-        if (listed !== complaint && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${listed}`)
-        complaint = listed
+      if ('reason' in listed) {
+        const { reason } = listed
+        if (reason !== complaint && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${reason}`)
+        complaint = reason
         // An installation may have no right to nodes at all.
-        await clock.sleep(kind === NODES && /forbidden/.test(listed) ? ROUND_MAX_MS : PAUSE_MS, signal)
+        const lacksNodes = kind === NODES && listed.kind === 'refused' && listed.status === 403
+        await clock.sleep(lacksNodes ? ROUND_MAX_MS : PAUSE_MS, signal)
         continue
       }
       complaint = ''
