@@ -28,11 +28,16 @@ export class LocalDataDirectory implements DataDirectory {
   readonly #server: WatchedServer
   #systemIdentifier: string | null = null
   /** Awaited before a removal or a rewind, which deletes the replication slots too. */
-  beforeSlotsAreLost: () => Promise<void> = async () => {}
+  readonly beforeSlotsAreLost: () => Promise<void>
 
-  constructor(context: Pick<Context, 'config' | 'commands' | 'log' | 'note'>, server: WatchedServer) {
+  constructor(
+    context: Pick<Context, 'config' | 'commands' | 'log' | 'note'>,
+    server: WatchedServer,
+    beforeSlotsAreLost: () => Promise<void>,
+  ) {
     this.#context = context
     this.#server = server
+    this.beforeSlotsAreLost = beforeSlotsAreLost
   }
 
   get path(): string {

@@ -12,6 +12,7 @@ import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { LocalProbes } from './probes.ts'
 import { ServerRecovery } from './rewind/server-recovery.ts'
 import { StartGuard } from './rewind/start-guard.ts'
+import { SlotWitness } from './slots/slot-witness.ts'
 import { ServerSlots } from './slots/slots.ts'
 import { SqlSessions } from './sql-sessions.ts'
 import { WatchedServer } from './watched-server.ts'
@@ -61,7 +62,8 @@ function createPorts(context: Context, guard: StartGuard) {
   const server = new WatchedServer(context)
   const callbacks = new CallbackRunner(context)
   const sql = new SqlSessions(context, server)
-  const dataDirectory = new LocalDataDirectory(context, server)
+  const slotWitness = new SlotWitness(context)
+  const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
@@ -76,7 +78,7 @@ function createPorts(context: Context, guard: StartGuard) {
     bootstrap: new ClusterBootstrap(parts),
     copies: new ReplicaCopies(parts),
     recovery: new ServerRecovery(parts),
-    slots: new ServerSlots(parts),
+    slots: new ServerSlots({ ...parts, slotWitness }),
     configuration,
   }
 }

@@ -101,7 +101,7 @@ export function serverOf(cluster: TestCluster, changes: Partial<Config['postgres
   const context = createContext({ config: () => config, clock: systemClock, log })
   const postgres = new WatchedServer(context)
   const sql = new SqlSessions(context, postgres)
-  const dataDirectory = new LocalDataDirectory(context, postgres)
+  const dataDirectory = new LocalDataDirectory(context, postgres, async () => {})
   const callbacks = new CallbackRunner(context)
   const parts = { ...context, server: postgres, sql, dataDirectory, callbacks, files: filesOf(cluster) }
   void postgres.watch(() => sql.heartbeat.isOpen)

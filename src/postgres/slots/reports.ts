@@ -1,0 +1,67 @@
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Context } from '../context.ts'
+import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
+import { gapText } from './gaps.ts'
+import type { PlanInput, SlotStep } from './plan.ts'
+
+/** A new copy of a failover slot takes up to a minute on a healthy cluster. */
+const UNREADY_TOLERATED_MS = 300_000
+
+type Parts = Pick<Context, 'clock' | 'log' | 'problems'>
+
+/** Puts what is wrong with this server's slots into the log and into the member's problems. */
+export class SlotReports {
+  readonly #parts: Parts
+  readonly #said = new Set<string>()
+  #unreadySince: Instant | null = null
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  reportUnready(words: string | null): void {
+    const { clock, problems } = this.#parts
+    const now = clock.now()
+    this.#unreadySince = words === null ? null : (this.#unreadySince ?? now)
+    const isLasting = this.#unreadySince !== null && elapsedMs(this.#unreadySince, now) >= UNREADY_TOLERATED_MS
+    const advice = 'Check that the consumer runs, hot_standby_feedback and, for a failover slot, sync_replication_slots'
+    problems.report(
+      'slot_not_ready',
+      isLasting ? `This member ${words}: a failover to it may leave a gap. ${advice}` : null,
+    )
+  }
+
+  /** @param failures why wanted slots could not be created in this cycle */
+  report(input: PlanInput, steps: readonly SlotStep[], errors: readonly string[], failures: readonly string[]): void {
+    const { log, problems } = this.#parts
+    const { observation, records } = input
+    const named = (kind: 'leave-active' | 'leave-last'): readonly string[] =>
+      steps.flatMap((step) => (step.kind === kind ? [step.name] : []))
+    const onlyCopies = observation.slots.filter(
+      (slot) => observation.inRecovery && isOwnFailoverSlot(slot) && ownSlotFate(slot, input) === 'only-copy',
+    )
+    const unusable = [
+      ...failures,
+      ...named('leave-last').map(
+        (name) =>
+          `Logical slot ${name} is kept, but its entry in slots, use_slots or this member's tags do not ask for it: correct that, or remove the entry`,
+      ),
+      ...onlyCopies.map(
+        ({ name }) =>
+          `The primary lacks failover slot ${name}, and this member has it: switch over to it, or run here SELECT pg_drop_replication_slot('${name}')`,
+      ),
+    ]
+    const active = named('leave-active').map((name) => `Unable to drop replication slot '${name}', slot is active`)
+    this.#complain([...errors, ...active, ...unusable])
+    problems.report('slot_unusable', unusable.join('; ') || null)
+    const gap = observation.inRecovery && input.situation.role !== 'standby_leader' ? null : gapText(records)
+    if (problems.report('slot_gap', gap) && gap) log.error(gap)
+  }
+
+  /** Mistakes last for many cycles; they are told when they appear. */
+  #complain(errors: readonly string[]): void {
+    for (const text of errors) if (!this.#said.has(text)) this.#parts.log.error(text)
+    this.#said.clear()
+    for (const text of errors) this.#said.add(text)
+  }
+}

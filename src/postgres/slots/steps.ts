@@ -1,0 +1,166 @@
+import { isUpgradeSlot } from '../../cluster/logical-slots.ts'
+import { printLsn } from '../../cluster/lsn.ts'
+import type { Context } from '../context.ts'
+import { askOnce, failureText, type SqlFailure, type SqlOutcome } from '../sql.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
+import { type LogicalAdvance, SLOT_IN_USE } from './advance.ts'
+import type { SlotStep } from './plan.ts'
+import type { LogicalSlot } from './wanted.ts'
+
+type Parts = Pick<Context, 'clock' | 'log'> & { readonly sql: SqlSessions }
+type PhysicalMove = Extract<SlotStep, { readonly kind: 'advance-physical' }>
+
+const STATEMENT_LIMIT_MS = 2500
+
+const DROP = `SELECT active, CASE WHEN NOT active THEN pg_catalog.pg_drop_replication_slot(slot_name)::text IS NOT NULL END AS dropped
+FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
+
+const CREATE_PHYSICAL = `SELECT pg_catalog.pg_create_physical_replication_slot($1, true)
+WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type = 'physical' AND slot_name = $1)`
+
+const CREATE_LOGICAL = `SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)
+WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND slot_name = $1)`
+
+/** Dropped by the same statement, or with its session. */
+const TRY_LOGICAL = `SELECT pg_catalog.pg_drop_replication_slot(slot_name)
+FROM pg_catalog.pg_create_logical_replication_slot($1, $2, true)`
+const TRIAL_SLOT = 'matriarch_trial'
+/** No such database, no such plugin, a plugin that is not allowed, `wal_level` too low. */
+const CANNOT_EXIST = ['3D000', '58P01', '42501', '55000']
+
+/** Of the two sides of an upgrade, the one whose subscriptions rest is followed: its slots have been in use. */
+const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
+AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
+
+const ADVANCE_PHYSICAL = `SELECT pg_catalog.pg_replication_slot_advance(s.slot_name, m.lsn)
+FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.text[]), pg_catalog.unnest($2::pg_catalog.pg_lsn[])) AS m (name, lsn)
+JOIN pg_catalog.pg_replication_slots AS s ON s.slot_name OPERATOR(pg_catalog.=) m.name::pg_catalog.name AND NOT s.active`
+
+/** Carries out the steps of a plan: the SQL that creates, drops and advances slots. */
+export class SlotSteps {
+  readonly #parts: Parts
+  readonly #advance: LogicalAdvance
+  #failures: string[] = []
+
+  constructor(parts: Parts, advance: LogicalAdvance) {
+    this.#parts = parts
+    this.#advance = advance
+  }
+
+  /** @returns why wanted slots could not be created */
+  async performAll(steps: readonly SlotStep[], signal: AbortSignal): Promise<readonly string[]> {
+    this.#failures = []
+    let changed = false
+    for (const step of steps) if (!signal.aborted) changed = (await this.#perform(step, signal)) || changed
+    if (changed) this.#parts.sql.forgetObservation()
+    await this.#advancePhysical(
+      steps.filter((step) => step.kind === 'advance-physical'),
+      signal,
+    )
+    return this.#failures
+  }
+
+  /** Whether a logical slot of this definition can be created at all. A failure that may pass does not rule it out. */
+  async couldExist(database: string, plugin: string, signal: AbortSignal): Promise<boolean> {
+    const outcome = await this.#tryLogical(database, plugin, signal)
+    return outcome.kind === 'rows' || !CANNOT_EXIST.includes(outcome.sqlState ?? '')
+  }
+
+  #failed(what: string, failure: SqlFailure): void {
+    this.#parts.log.error(`${what}: ${failureText(failure)}`)
+  }
+
+  /** @returns whether the server's slots are other ones now */
+  async #perform(step: SlotStep, signal: AbortSignal): Promise<boolean> {
+    switch (step.kind) {
+      case 'drop':
+        if (step.successor && !(await this.#canCreate(step.successor, signal))) return false
+        await this.#drop(step.name, step.message, signal)
+        return true
+      case 'leave-active':
+      case 'leave-last':
+      case 'copy-logical':
+      case 'advance-physical':
+        return false
+      case 'create-physical': {
+        const outcome = await this.#parts.sql.query(CREATE_PHYSICAL, [step.name], signal)
+        if (outcome.kind !== 'rows')
+          this.#failures.push(`Failed to create physical replication slot '${step.name}': ${failureText(outcome)}`)
+        return true
+      }
+      case 'create-logical':
+        await this.#createLogical(step.slot, signal)
+        return true
+      case 'advance-logical':
+        this.#advance.schedule(step.name, step.database, step.lsn)
+        return false
+    }
+  }
+
+  async #drop(name: string, message: string | null, signal: AbortSignal): Promise<void> {
+    const { log, sql } = this.#parts
+    if (message) log.info(message)
+    const outcome = await sql.query(DROP, [name], signal)
+    if (outcome.kind !== 'rows') return this.#failed(`Failed to drop replication slot '${name}'`, outcome)
+    const [row] = outcome.rows
+    if (row?.['active'] === true) log.error(`Unable to drop replication slot '${name}', slot is active`)
+    else if (row) log.info(`Dropped replication slot '${name}'`)
+  }
+
+  #inDatabase(database: string, sql: string, parameters: readonly string[], signal: AbortSignal): Promise<SqlOutcome> {
+    const keywords = {
+      ...this.#parts.sql.superuserKeywords,
+      dbname: database,
+      options: '-c statement_timeout=2000 -c search_path=pg_catalog',
+      connect_timeout: '3',
+    }
+    const context = { clock: this.#parts.clock, connector: this.#parts.sql.connector }
+    return askOnce(context, keywords, { sql, parameters, limitMs: STATEMENT_LIMIT_MS }, signal)
+  }
+
+  #tryLogical(database: string, plugin: string, signal: AbortSignal): Promise<SqlOutcome> {
+    return this.#inDatabase(database, TRY_LOGICAL, [TRIAL_SLOT, plugin], signal)
+  }
+
+  async #canCreate({ database, name, plugin }: LogicalSlot, signal: AbortSignal): Promise<boolean> {
+    const outcome = await this.#tryLogical(database, plugin, signal)
+    if (outcome.kind !== 'rows')
+      this.#failures.push(`Logical slot ${name} is kept as it is, its new definition fails: ${failureText(outcome)}`)
+    return outcome.kind === 'rows'
+  }
+
+  async #createLogical({ database, name, plugin }: LogicalSlot, signal: AbortSignal): Promise<void> {
+    const isOfUpgrade = isUpgradeSlot(name)
+    const outcome = await this.#inDatabase(
+      database,
+      isOfUpgrade ? CREATE_UNLESS_FOLLOWED : CREATE_LOGICAL,
+      [name, plugin],
+      signal,
+    )
+    if (outcome.kind !== 'rows')
+      this.#failures.push(
+        `Failed to create logical replication slot '${name}' plugin='${plugin}': ${failureText(outcome)}`,
+      )
+    else if (isOfUpgrade && outcome.rows.length === 0)
+      this.#parts.log.error(
+        `The slot '${name}' is lost. A new one would hide that the other cluster of the upgrade lacks rows`,
+      )
+  }
+
+  /**
+   * Moves slots of absent members on, all of them with one statement. One that cannot be moved ends it for those that come
+   * after it: then each has one of its own.
+   */
+  async #advancePhysical(moves: readonly PhysicalMove[], signal: AbortSignal): Promise<void> {
+    if (moves.length === 0) return
+    const positions = [moves.map(({ name }) => name), moves.map(({ lsn }) => printLsn(lsn))]
+    const outcome = await this.#parts.sql.query(ADVANCE_PHYSICAL, positions, signal)
+    if (outcome.kind === 'rows') return
+    const [move, ...others] = moves
+    if (outcome.kind === 'error' && others.length > 0) {
+      for (const one of moves) if (!signal.aborted) await this.#advancePhysical([one], signal)
+    } else if (outcome.sqlState !== SLOT_IN_USE)
+      this.#failed(`Failed to advance physical replication slot '${move?.name}'`, outcome)
+    // else its member has come back since we looked: then it advances the slot itself
+  }
+}
