@@ -17,6 +17,15 @@ test('what is not said has a default: all databases lead to the primary, clients
   ])
 })
 
+test('next_passwords come after the password', () => {
+  const credentials = '{username: router, password: a, next_passwords: [b, c]}'
+  const read = readRouterConfiguration(
+    `clusters: {o: {members: ${MEMBERS}, credentials: ${credentials}, pgbouncer: ${POOLER}}}`,
+  )
+  assert.ok(read.kind === 'configuration')
+  assert.deepEqual(read.config.clusters[0]?.credentials, { username: 'router', passwords: ['a', 'b', 'c'] })
+})
+
 const BAD: readonly (readonly [string, RegExp])[] = [
   ['', /mapping/],
   ['clusters: {}', /clusters/],

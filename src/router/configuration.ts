@@ -18,7 +18,8 @@ export interface ClusterRoute {
   readonly members: readonly string[]
   /** A REST address whose host name stands for the addresses of all members. */
   readonly discover: string | null
-  readonly credentials: { readonly username: string; readonly password: string } | null
+  /** A member may take any one of the passwords. */
+  readonly credentials: { readonly username: string; readonly passwords: readonly string[] } | null
   readonly tls: TlsClientFiles
   readonly holdLimitMs: number
   readonly poolers: readonly PoolerConfig[]
@@ -121,6 +122,7 @@ function clusterRoute(scope: string, section: Section): ClusterRoute {
   const credentials = section.section('credentials')
   const [username, password] = [credentials.text('username'), credentials.text('password')]
   if ((username === null) !== (password === null)) section.fatal('credentials', 'needs a username and a password')
+  const next = credentials.list('next_passwords') ?? []
   const tls = section.section('tls')
   const seconds = parseReal(section.get('hold_limit') ?? HOLD_LIMIT_S, 's') ?? Number.NaN
   if (!(seconds > 0 && seconds <= HOLD_LIMIT_MAX_S))
@@ -129,7 +131,7 @@ function clusterRoute(scope: string, section: Section): ClusterRoute {
     scope,
     members,
     discover,
-    credentials: username !== null && password !== null ? { username, password } : null,
+    credentials: username !== null && password !== null ? { username, passwords: [password, ...next] } : null,
     tls: {
       cacert: tls.text('ca'),
       cert: tls.text('cert'),

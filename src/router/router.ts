@@ -55,18 +55,19 @@ export class Router {
     this.#route = { target: null, hold: null, isSpent: false, startedAt: clock.now() }
     this.#poolers = poolers.map((pooler) => new Pooler(pooler, { clock, log }))
     this.#haproxies = haproxy ? [new Haproxy(haproxy, { clock, log })] : []
-    const authorization =
-      credentials && `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64')}`
+    const authorizations = (credentials?.passwords ?? []).map(
+      (password) => `Basic ${Buffer.from(`${credentials?.username}:${password}`).toString('base64')}`,
+    )
     // Members are often reached by addresses that no certificate names: without authorities nothing can be verified.
     const verification = tls.cacert === null ? 'none' : 'chain'
     const http = createHttpClient({ userAgent: 'matriarch-router', tls: () => loadTls(tls, verification) }, clock)
-    this.#authorization = authorization
+    this.#authorization = authorizations[0] ?? null
     this.#members = new Members(members, {
       clock,
       log,
       http,
       router: name,
-      authorization,
+      authorizations,
       scope,
       onNews: this.#news,
       hasReaders: poolers.some(({ readers }) => Object.keys(readers).length > 0),

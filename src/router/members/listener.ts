@@ -20,7 +20,8 @@ export interface ListenerParts {
   readonly http: HttpClient
   /** The name that members know this router by. */
   readonly router: string
-  readonly authorization: string | null
+  /** Several while the password changes, member by member. */
+  readonly authorizations: readonly string[]
   readonly scope: string | null
   readonly onNews: () => void
   readonly isPoolerFailing: () => boolean
@@ -50,6 +51,8 @@ export class MemberListener {
   readonly #patroni: PatroniMember
   #seen: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
   #complaint = ''
+  /** Each one moves on to the next authorization. */
+  #refusals = 0
 
   /** @param url of its REST server, with any path */
   constructor(url: string, parts: ListenerParts) {
@@ -84,6 +87,7 @@ export class MemberListener {
       }
       // The member closed a kept connection, or its proxy did: that says nothing about it.
       if (answer.kind === 'failed' && answer.stale) continue
+      if (answer.kind === 'response' && answer.status === 401) this.#refusals += 1
       this.#complain(reasonOf(answer))
       this.#set({ ...this.#seen, isHeard: false, isTried: true })
       await this.#probe(signal)
@@ -137,8 +141,9 @@ export class MemberListener {
   }
 
   #headers(): Readonly<Record<string, string>> {
-    const { authorization } = this.#parts
-    return authorization === null ? {} : { authorization }
+    const { authorizations } = this.#parts
+    const authorization = authorizations[this.#refusals % authorizations.length]
+    return authorization === undefined ? {} : { authorization }
   }
 
   #read(body: string): RoutingPicture | null {
