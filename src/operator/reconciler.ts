@@ -169,7 +169,7 @@ async function keepFoundation(look: Look, store: Store, lastVersion: string): Pr
   const found = await findStatefulSet(look)
   if (typeof found === 'string') return found
   const before = templateOf(found, pods.items)
-  const connections = await keepConnections(look, { before, pods: pods.items, hasData: store.system !== '' })
+  const connections = await keepConnections(look, { before, pods: pods.items, hasData: store.system !== '', applied })
   if (typeof connections === 'string') return connections
   const set = await keepStatefulSet(
     { ...look, manifest: withVersionOfData(connections.manifest, store, lastVersion) },
@@ -253,7 +253,7 @@ async function advance(
   const rest = withTime(look, OBJECTS_MS)
   const [volumes, { poolers, failures: ofPoolers }, optional] = await Promise.all([
     growVolumes(rest, seen.pods),
-    keepPoolers(rest, applied?.poolerChanges ?? 0),
+    keepPoolers({ ...rest, manifest: connections.ofPoolers }, applied),
     keepOptionalObjects(rest, connections.hasRestTls),
   ])
   const isSpreading = typeof configured === 'string' || configured.isSpreading

@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after } from 'node:test'
 import { buildRelease, sh } from '../harness/checkouts.ts'
-import { NAMESPACE } from '../harness/kubernetes.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { defineKinds, kubectl, type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
@@ -67,15 +66,7 @@ useOperator({
 })
 after(() => removeTree(folder))
 
-/** pgbench writes through the pooler all the time: it sees no error, and every transaction is there afterwards. */
-async function unnoticed(work: () => Promise<unknown>): Promise<void> {
-  const writers = clients('shop-pooler')
-  await writers.ask('TRUNCATE pgbench_history')
-  const { errors, transactions } = await writers.during(work)
-  assert.deepEqual(errors, [])
-  assert(transactions > 0)
-  assert.equal(await writers.ask('SELECT count(*) FROM pgbench_history'), String(transactions))
-}
+const unnoticed = (work: () => Promise<unknown>): Promise<void> => clients('shop-pooler').unnoticed(work)
 
 function poolerReplaced(old: string): Promise<unknown> {
   return eventually('the pooler is replaced', async () => !(await poolers()).includes(old))
@@ -99,6 +90,17 @@ behaviour('a new operator takes the cluster over, and replaces no pod', async ()
   assert.deepEqual([await uids(shop), await poolers()], before)
 })
 
+behaviour("with the released image the routers' password changes too, though clients may notice", async () => {
+  const old = await uids(shop)
+  await shop.editSecret('shop.agents', { 'router-password': 'new-router' })
+  await replaced(shop, old)
+  await eventually('no pooler has the old password', async () => {
+    const variables = await field('pods -l=connection-pooler', '.items[*].spec.containers[0].env')
+    return !variables.includes('shop.applied')
+  })
+  assert.equal(await clients('shop-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
+})
+
 behaviour('members and pooler get the new image', async () => {
   const [old, pooler] = [await uids(shop), await poolers()]
   await unnoticed(async () => {
@@ -109,15 +111,25 @@ behaviour('members and pooler get the new image', async () => {
   assert.equal(await field('pods', '.items[*].spec.containers[0].image'), Array(3).fill(NEW_IMAGE).join(' '))
 })
 
-const edit = (secret: string, stringData: object): Promise<unknown> =>
-  place.lab.api.call('PATCH', `${NAMESPACE}/secrets/${secret}`, { stringData })
-const editUser = (user: string): Promise<unknown> =>
-  edit(`${user}.shop.credentials.postgresql.acid.zalan.do`, { password: `new-${user}` })
+const editUser = (user: string): Promise<unknown> => shop.editSecret(shop.secretOf(user), { password: `new-${user}` })
+
+/** @returns the status with which the leader answers a request that needs a password */
+async function answerTo(login: string): Promise<number> {
+  const headers = { authorization: `Basic ${btoa(login)}` }
+  return (await fetch(`http://${(await shop.addresses('shop'))[0]}:8008/routing?router=test`, { headers })).status
+}
 
 behaviour('the passwords of superuser, replication, REST API and pooler change', async () => {
   const [old, pooler] = [await uids(shop), await poolers()]
+  const users = ['postgres', 'standby', 'pooler']
+  const before = await Promise.all(users.map((user) => shop.credential(user, 'password')))
+  const rest = await shop.secret('shop.agents', 'password')
   await unnoticed(async () => {
-    await Promise.all([editUser('postgres'), editUser('standby'), edit('shop.agents', { password: 'new-rest' })])
+    await Promise.all([
+      editUser('postgres'),
+      editUser('standby'),
+      shop.editSecret('shop.agents', { password: 'new-rest' }),
+    ])
     await replaced(shop, old)
     await editUser('pooler')
     await poolerReplaced(pooler)
@@ -126,12 +138,9 @@ behaviour('the passwords of superuser, replication, REST API and pooler change',
   })
   const streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
   assert.equal(await clients('shop', 'postgres').ask(streaming), '1')
-})
-
-behaviour("the routers' password changes, and the pooler then leads to the new primary", async () => {
-  const [old, pooler] = [await uids(shop), await poolers()]
-  await edit('shop.agents', { 'router-password': 'new-router' })
-  await replaced(shop, old)
-  await poolerReplaced(pooler)
-  assert.equal(await clients('shop-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
+  for (const [i, user] of users.entries()) {
+    assert(await shop.admits('shop-0', user, `new-${user}`))
+    assert(!(await shop.admits('shop-0', user, before[i] ?? '')))
+  }
+  assert.deepEqual([await answerTo('operator:new-rest'), await answerTo(`operator:${rest}`)], [200, 401])
 })

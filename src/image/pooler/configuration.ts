@@ -1,3 +1,4 @@
+import { parseJson } from '../../cluster/json.ts'
 import type { WrittenFile } from '../certificates.ts'
 import { type Environment, Variables } from '../variables.ts'
 
@@ -32,9 +33,9 @@ export function poolerConfiguration(
   { hostName, minor }: { hostName: string; minor: number },
 ): PoolerConfiguration {
   const variables = new Variables(env)
-  const text = (name: string): string => {
+  const text = (name: string, form = /^.+$/): string => {
     const value = variables.text(name) ?? ''
-    if (!/^.+$/.test(value)) variables.problems.push(`${name}: expected one line of text`)
+    if (!form.test(value)) variables.problems.push(`${name}: expected one line of text`)
     return value
   }
   const [user, certificate] = [text('POOLER_USER'), text('SSL_CERTIFICATE_FILE')]
@@ -73,7 +74,12 @@ export function poolerConfiguration(
   const route = {
     discover: text('POOLER_MEMBERS'),
     ...(restAuthority === null ? {} : { tls: { ca: restAuthority } }),
-    credentials: { username: 'router', password: text('RESTAPI_ROUTER_PASSWORD') },
+    credentials: {
+      username: 'router',
+      // Any text that members take: a rotation could not move on from a password that no pooler starts with.
+      password: text('RESTAPI_ROUTER_PASSWORD', /./s),
+      next_passwords: parseJson(variables.text('RESTAPI_ROUTER_NEXT_PASSWORDS') ?? '[]'),
+    },
     pgbouncer: {
       sockets: [`${FOLDER}/.s.PGSQL.${PORT}`],
       include: FILES.databases,

@@ -1,6 +1,7 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { troubleOf } from '../api.ts'
 import { keepRestCertificate } from '../certificates/certificates.ts'
+import { type AppliedPasswords, lacksNextRouter } from '../core/databases/applied-passwords.ts'
 import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { poolerName, restSecret } from '../core/names.ts'
@@ -11,6 +12,8 @@ import type { Look } from './look.ts'
 export interface Connections {
   /** With `secureConnections` and `verifiesServers` decided. */
   readonly manifest: Manifest
+  /** The same for the poolers, which may move to TLS later. */
+  readonly ofPoolers: Manifest
   /** Of the members, or of some of them in a rolling update. */
   readonly hasRestTls: boolean
   /** Why no healthy member may get the new template yet. */
@@ -24,9 +27,14 @@ export interface Connections {
  */
 export async function keepConnections(
   look: Look,
-  facts: { readonly before: JsonObject | undefined; readonly pods: readonly JsonObject[]; readonly hasData: boolean },
+  facts: {
+    readonly before: JsonObject | undefined
+    readonly pods: readonly JsonObject[]
+    readonly hasData: boolean
+    readonly applied: AppliedPasswords | null
+  },
 ): Promise<Connections | string> {
-  const { before, pods, hasData } = facts
+  const { before, pods, hasData, applied } = facts
   const reference = secretReference(look.manifest, restSecret(look.manifest.name))
   const earlier = !before && hasData ? await look.api.get(reference, look.budget) : null
   if (earlier && 'reason' in earlier) return troubleOf(reference, earlier)
@@ -34,20 +42,33 @@ export async function keepConnections(
   const manifest = withConnections(look.manifest, look.settings, { before, pods, hadRestTls })
   const isInUse = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
   const trouble = isInUse ? await keepRestCertificate(look) : null
-  const hold = changesCertificate(manifest, pods) ? await verifyingPooler(look) : null
-  return trouble ?? { manifest, hasRestTls: isInUse, hold }
+  const isRotating = applied !== null && applied.nextRouters.length > 0
+  let hold: string | null = null
+  if (changesCertificate(manifest, pods))
+    hold = await unfitPooler(look, poolerVerifies, 'would refuse the new certificate')
+  if (isRotating)
+    hold ??= await unfitPooler(look, (pod) => lacksNextRouter(pod, applied), 'lacks the new router-password')
+  // A pooler that expects TLS gets ready only when the leader has it, and the leader would wait for that pooler.
+  const ofPoolers = isRotating && !pods.every(hasRestTls) ? withPlainRest(manifest) : manifest
+  return trouble ?? { manifest, ofPoolers, hasRestTls: isInUse, hold }
 }
 
-/** Such a pod, even a draining one, could not serve its clients once the leader has the new certificate. */
-async function verifyingPooler({ api, manifest, budget }: Look): Promise<string | null> {
+function withPlainRest({ spec, ...rest }: Manifest): Manifest {
+  return { ...rest, spec: { ...spec, pod: { ...spec.pod, secureConnections: false } } }
+}
+
+/** Such a pod, even a draining one, could not serve its clients once the leader has the new template. */
+async function unfitPooler(
+  { api, manifest, budget }: Look,
+  isUnfit: (pod: JsonObject) => boolean,
+  why: string,
+): Promise<string | null> {
   for (const role of ['primary', 'replica'] as const) {
     const selector = { 'connection-pooler': poolerName(manifest.name, role) }
     const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, selector, budget)
     if (typeof pods === 'string') return `the poolers cannot be listed: ${pods}`
-    const pod = pods.items.find(
-      (one) => poolerVerifies(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')),
-    )
-    if (pod) return `pod ${textAt(pod, 'metadata', 'name')} would refuse the new certificate, and has to end first`
+    const pod = pods.items.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')))
+    if (pod) return `pod ${textAt(pod, 'metadata', 'name')} ${why}, and has to end first`
   }
   return null
 }

@@ -1,5 +1,6 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { referenceOf, troubleOf } from '../api.ts'
+import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { poolerName } from '../core/names.ts'
 import { poolerObjects, poolerReferences } from '../core/objects/pooler.ts'
@@ -13,7 +14,10 @@ export interface KeptPoolers {
 }
 
 /** Makes the poolers that the manifest wants, and removes the others. */
-export async function keepPoolers(scope: Omit<Look, 'clock' | 'log'>, passwordChanges: number): Promise<KeptPoolers> {
+export async function keepPoolers(
+  scope: Omit<Look, 'clock' | 'log'>,
+  applied: AppliedPasswords | null,
+): Promise<KeptPoolers> {
   const { api, manifest, settings, budget } = scope
   const { pooler } = manifest.spec
   const poolers: PoolerState[] = []
@@ -26,7 +30,7 @@ export async function keepPoolers(scope: Omit<Look, 'clock' | 'log'>, passwordCh
     }
     const found = await api.get(references.deployment, budget)
     const before = found.kind === 'done' ? found.object : undefined
-    const objects = poolerObjects(manifest, settings, role, before, passwordChanges)
+    const objects = poolerObjects(manifest, settings, role, before, applied)
     const trouble = before && objects[0] ? await takeOver(scope, before, objects[0]) : null
     failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
     const ready = valueAt(before, 'status', 'readyReplicas')

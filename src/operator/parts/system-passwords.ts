@@ -4,6 +4,7 @@ import {
   type AppliedPasswords,
   appliedAfter,
   parseApplied,
+  printApplied,
   type SystemPasswords,
 } from '../core/databases/applied-passwords.ts'
 import { appliedSecret, EXPORTER_USER, secretOf } from '../core/names.ts'
@@ -56,7 +57,7 @@ export async function applySystemPasswords(
     if (failure !== null) return failure
   }
   const name = appliedSecret(manifest.name)
-  const data = Object.fromEntries(Object.entries(after).map(([key, value]) => [key, String(value)]))
+  const data = printApplied(after)
   const stored = await ensureSecret(look, name, () => data)
   if (typeof stored === 'string') return stored
   if (isChange) log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)

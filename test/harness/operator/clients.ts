@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,6 +15,11 @@ export interface Load {
 
 /** Connections live so long, as those of an application's pool have a limit. */
 const RUN_S = 6
+/**
+ * Short, since a run stays with one pod, which takes new connections only for a few seconds after it has left its Service.
+ * A thread for each client: a login that waits would keep the other's transaction open.
+ */
+const CONNECTING = ['--connect', '--time=1', '--jobs=2']
 
 /** Clients of a Service. They check its certificate and its name against the cluster's own authority. */
 export class Clients {
@@ -40,12 +46,15 @@ export class Clients {
     await this.#run('pgbench', ['--initialize', '--quiet', '--init-steps=dtGp'])
   }
 
-  /** Two rows of pgbench runs, one shifted against the other: clients are connected at every moment of the work. */
-  async during(work: () => Promise<unknown>): Promise<Load> {
+  /**
+   * Two rows of pgbench runs, one shifted against the other: clients are connected at every moment of the work.
+   * @param withLogins a third row opens a connection for each transaction
+   */
+  async during(work: () => Promise<unknown>, { withLogins = false } = {}): Promise<Load> {
     const done = new AbortController()
     const errors: string[] = []
     let transactions = 0
-    const row = async (): Promise<void> => {
+    const row = async (options = [`--time=${RUN_S}`]): Promise<void> => {
       while (!done.signal.aborted) {
         try {
           const said = await this.#run('pgbench', [
@@ -53,7 +62,7 @@ export class Clients {
             '--builtin=simple-update',
             '--client=2',
             '--rate=20',
-            `--time=${RUN_S}`,
+            ...options,
           ])
           transactions += Number(/actually processed: (\d+)/.exec(said)?.[1])
         } catch (error) {
@@ -64,7 +73,7 @@ export class Clients {
     }
     const rows = [row()]
     await sleep((RUN_S * 1000) / 2)
-    rows.push(row())
+    rows.push(row(), ...(withLogins ? [row(CONNECTING)] : []))
     try {
       await work()
     } finally {
@@ -72,6 +81,15 @@ export class Clients {
       await Promise.all(rows)
     }
     return { transactions, errors }
+  }
+
+  /** pgbench writes during the work: it sees no error, and every transaction is there afterwards. */
+  async unnoticed(work: () => Promise<unknown>, options: { withLogins?: boolean } = {}): Promise<void> {
+    await this.ask('TRUNCATE pgbench_history')
+    const { errors, transactions } = await this.during(work, options)
+    assert.deepEqual(errors, [])
+    assert(transactions > 0)
+    assert.equal(await this.ask('SELECT count(*) FROM pgbench_history'), String(transactions))
   }
 
   async #run(program: string, args: readonly string[]): Promise<string> {

@@ -66,6 +66,21 @@ export class ManagedCluster {
     return (await this.#lab.container(member).run(command, 30_000))?.trim() ?? null
   }
 
+  /** Whether PostgreSQL in this member takes the password. */
+  async admits(member: string, user: string, password: string): Promise<boolean> {
+    const login = `host=127.0.0.1 dbname=postgres user=${user} password=${password}`
+    return (await this.#lab.container(member).run(['psql', '-Xw', login, '-c', 'SELECT'], 30_000)) !== null
+  }
+
+  /** Its other entries stay. */
+  async editSecret(name: string, stringData: object): Promise<void> {
+    await this.#lab.api.call('PATCH', `${NAMESPACE}/secrets/${name}`, { stringData })
+  }
+
+  secretOf(user: string): string {
+    return `${user.replaceAll('_', '-')}.${this.name}.credentials.postgresql.acid.zalan.do`
+  }
+
   async secret(name: string, key: string): Promise<string> {
     const { data } = (await this.#lab.api.call('GET', `${NAMESPACE}/secrets/${name}`)) as {
       data: Record<string, string>
@@ -75,7 +90,7 @@ export class ManagedCluster {
 
   /** `username` or `password` of a user. */
   credential(user: string, key: string): Promise<string> {
-    return this.secret(`${user.replaceAll('_', '-')}.${this.name}.credentials.postgresql.acid.zalan.do`, key)
+    return this.secret(this.secretOf(user), key)
   }
 
   /** Of the pods to which a Service leads its clients now. */

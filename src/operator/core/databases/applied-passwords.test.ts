@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { appliedAfter } from './applied-passwords.ts'
+import { appliedAfter, parseApplied, printApplied } from './applied-passwords.ts'
 
 const first = { superuser: 's', replication: 'r', pooler: '', exporter: '', agent: 'a', router: 'o' }
 
@@ -19,12 +19,26 @@ test('only a changed password replaces pods, and only those that hold it', () =>
     assert.deepEqual(counters({ [key]: 'old' }, { [key]: 'new' }), [1, 0])
 })
 
-test('new REST passwords replace the members first, and the poolers once all members have them', () => {
+test('new REST passwords reach the poolers at once, and the old ones leave them once all members have the new', () => {
   const wanted = { ...first, agent: 'new-a', router: 'new-o' }
   const begun = appliedAfter(appliedAfter(null, first), wanted, true)
-  assert.deepEqual([begun.memberChanges, begun.poolerChanges, begun.previousAgent], [1, 0, 'a'])
+  assert.deepEqual([begun.memberChanges, begun.poolerChanges, begun.previousAgent], [1, 1, 'a'])
+  assert.deepEqual([begun.routerOfPoolers, begun.nextRouters], ['o', ['new-o']])
   assert.deepEqual(appliedAfter(begun, wanted, false), begun)
   const ended = appliedAfter(begun, wanted, true)
-  assert.deepEqual([ended.memberChanges, ended.poolerChanges, ended.previousAgent], [1, 1, ''])
+  assert.deepEqual([ended.memberChanges, ended.poolerChanges, ended.previousAgent], [1, 2, ''])
+  assert.deepEqual([ended.routerOfPoolers, ended.nextRouters], ['new-o', []])
   assert.deepEqual(appliedAfter(ended, wanted, true), ended)
+})
+
+test("poolers keep each routers' password that a member may have, even if the change is taken back", () => {
+  const begun = appliedAfter(appliedAfter(null, first), { ...first, router: '"new"\n' })
+  const undone = appliedAfter(begun, first, true)
+  assert.deepEqual([undone.poolerChanges, undone.routerOfPoolers, undone.nextRouters], [2, 'o', ['"new"\n', 'o']])
+  assert.deepEqual(parseApplied(printApplied(undone)), undone)
+})
+
+test("the superuser's previous password is kept, for a failover that undoes the change", () => {
+  const wanted = { ...first, superuser: 'new-s' }
+  assert.equal(appliedAfter(appliedAfter(appliedAfter(null, first), wanted), wanted, true).previousSuperuser, 's')
 })

@@ -1,4 +1,5 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../../cluster/json.ts'
+import { listAt, textAt } from '../fields.ts'
 
 /** The passwords that pods read when they start. Empty: the cluster has no such user. */
 export type SystemPasswords = Readonly<
@@ -11,8 +12,10 @@ export interface AppliedPasswords extends SystemPasswords {
   readonly previousSuperuser: string
   /** Of pods that a change of `agent` has not replaced yet; empty: there are none. */
   readonly previousAgent: string
-  /** Poolers get a new `router` last: they need the old one for the switchover away from the old leader. */
+  /** The `router` that all members had last. Poolers need it for the switchover away from the old leader. */
   readonly routerOfPoolers: string
+  /** Each `router` since then: a member may have any of them, so poolers get them first. Empty: no change is under way. */
+  readonly nextRouters: readonly string[]
   /** Each change replaces the pods that hold the password. */
   readonly memberChanges: number
   readonly poolerChanges: number
@@ -27,19 +30,21 @@ export function appliedAfter(
   wanted: SystemPasswords,
   areMembersCurrent = false,
 ): AppliedPasswords {
-  const nothingEarlier = { previousSuperuser: '', previousAgent: '', routerOfPoolers: wanted.router }
+  const nothingEarlier = { previousSuperuser: '', previousAgent: '', routerOfPoolers: wanted.router, nextRouters: [] }
   if (before === null) return { ...wanted, ...nothingEarlier, memberChanges: 0, poolerChanges: 0 }
   const isNew = (key: keyof SystemPasswords): boolean => ![wanted[key], ''].includes(before[key]) && wanted[key] !== ''
   const ofMembers = ['superuser', 'replication', 'exporter', 'agent', 'router'] as const
-  const isRouterDue = areMembersCurrent && !isNew('router') && ![wanted.router, ''].includes(before.routerOfPoolers)
+  const spreading = areMembersCurrent ? [] : before.nextRouters
+  const nextRouters = isNew('router') ? [...before.nextRouters, wanted.router] : spreading
   const stillInUse = areMembersCurrent ? '' : before.previousAgent
   return {
     ...wanted,
     previousSuperuser: isNew('superuser') ? before.superuser : before.previousSuperuser,
     previousAgent: stillInUse || (isNew('agent') ? before.agent : ''),
-    routerOfPoolers: isRouterDue ? wanted.router : before.routerOfPoolers || wanted.router,
+    routerOfPoolers: nextRouters.length > 0 ? before.routerOfPoolers : wanted.router,
+    nextRouters,
     memberChanges: before.memberChanges + Number(ofMembers.some(isNew)),
-    poolerChanges: before.poolerChanges + Number(isNew('pooler') || isRouterDue),
+    poolerChanges: before.poolerChanges + Number(isNew('pooler') || nextRouters.length !== before.nextRouters.length),
   }
 }
 
@@ -48,11 +53,24 @@ export function parseApplied(data: Readonly<Record<string, string>>): AppliedPas
   if (!superuser || !replication) return null
   const [memberChanges, poolerChanges] = [Number(data['memberChanges']) || 0, Number(data['poolerChanges']) || 0]
   const { previousAgent = '', routerOfPoolers = router } = data
-  const earlier = { previousSuperuser, previousAgent, routerOfPoolers }
+  const nextRouters = listAt(parseJson(data['nextRouters'] ?? '')).map((one) => textAt(one))
+  const earlier = { previousSuperuser, previousAgent, routerOfPoolers, nextRouters }
   return { superuser, replication, pooler, exporter, agent, router, ...earlier, memberChanges, poolerChanges }
 }
 
+export function printApplied(applied: AppliedPasswords): Readonly<Record<string, string>> {
+  const print = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
+  return Object.fromEntries(Object.entries(applied).map(([key, value]) => [key, print(value)]))
+}
+
+const CHANGES = 'operator.matriarch/password-changes'
+
 /** For a pod template. A counter, since a digest would let readers of pods guess the password. */
 export function passwordAnnotation(changes: number): JsonObject {
-  return changes === 0 ? {} : { 'operator.matriarch/password-changes': String(changes) }
+  return changes === 0 ? {} : { [CHANGES]: String(changes) }
+}
+
+/** Whether this pod of a pooler has started too early to know the newest of `nextRouters`. */
+export function lacksNextRouter(pod: JsonObject, { poolerChanges }: AppliedPasswords): boolean {
+  return textAt(pod, 'metadata', 'annotations', CHANGES) !== String(poolerChanges)
 }

@@ -1,8 +1,17 @@
 import type { JsonObject } from '../../../cluster/json.ts'
-import { passwordAnnotation } from '../databases/applied-passwords.ts'
+import { type AppliedPasswords, passwordAnnotation } from '../databases/applied-passwords.ts'
 import { mapAt } from '../fields.ts'
 import type { Manifest, PoolerSpec } from '../manifest/manifest.ts'
-import { agentsSecret, labelsOf, podsService, poolerName, RESTARTED_AT, type Role, secretOf } from '../names.ts'
+import {
+  agentsSecret,
+  appliedSecret,
+  labelsOf,
+  podsService,
+  poolerName,
+  RESTARTED_AT,
+  type Role,
+  secretOf,
+} from '../names.ts'
 import { durationMs, type Settings } from '../settings.ts'
 import { affinity } from './placement.ts'
 import { withDefaultResources } from './resources.ts'
@@ -29,14 +38,13 @@ export function poolerReferences(
 /**
  * Pods with PgBouncer and a router, and the Service for their clients; nothing where the manifest does not want this pooler.
  * @param before the Deployment as it is: its selector can never change
- * @param passwordChanges how often the pooler's password has changed
  */
 export function poolerObjects(
   manifest: Manifest,
   settings: Settings,
   role: Role,
   before?: JsonObject,
-  passwordChanges = 0,
+  applied: Pick<AppliedPasswords, 'poolerChanges' | 'nextRouters'> | null = null,
 ): readonly JsonObject[] {
   const { pooler, instances, pod } = manifest.spec
   const service = pooler?.services[role]
@@ -51,7 +59,7 @@ export function poolerObjects(
   const template = {
     metadata: {
       labels: { ...matchLabels, ...own },
-      annotations: { ...annotations, ...passwordAnnotation(passwordChanges) },
+      annotations: { ...annotations, ...passwordAnnotation(applied?.poolerChanges ?? 0) },
     },
     spec: {
       automountServiceAccountToken: false,
@@ -60,7 +68,7 @@ export function poolerObjects(
       securityContext: podSecurity({}),
       ...affinity(manifest, settings, own),
       tolerations: pod.tolerations,
-      containers: [container(manifest, settings, pooler, role)],
+      containers: [container(manifest, settings, pooler, role, routerPasswords(manifest.name, applied?.nextRouters))],
       volumes: [...SCRATCH.volumes, ...tlsFiles(manifest).volumes, ...poolerRestTls(manifest).volumes],
     },
   }
@@ -84,10 +92,27 @@ export function poolerObjects(
   ]
 }
 
-function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, role: Role): JsonObject {
+const secret = (name: string, key: string): JsonObject => ({ secretKeyRef: { name, key } })
+
+/** While the password changes, the usual variable has the old one: an image that knows no other must still find the leader. */
+function routerPasswords(cluster: string, next: readonly string[] = []): readonly JsonObject[] {
+  if (next.length === 0)
+    return [{ name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(cluster), 'router-password') }]
+  return [
+    { name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(appliedSecret(cluster), 'routerOfPoolers') },
+    { name: 'RESTAPI_ROUTER_NEXT_PASSWORDS', valueFrom: secret(appliedSecret(cluster), 'nextRouters') },
+  ]
+}
+
+function container(
+  manifest: Manifest,
+  settings: Settings,
+  pooler: PoolerSpec,
+  role: Role,
+  ofRouter: readonly JsonObject[],
+): JsonObject {
   const tls = tlsFiles(manifest)
   const rest = poolerRestTls(manifest)
-  const secret = (name: string, key: string): JsonObject => ({ secretKeyRef: { name, key } })
   const values = Object.entries({
     SCOPE: manifest.name,
     POOLER_MEMBERS: `${rest.scheme}://${podsService(manifest.name)}:8008`,
@@ -107,7 +132,7 @@ function container(manifest: Manifest, settings: Settings, pooler: PoolerSpec, r
     env: [
       ...[...values, ...tls.variables, ...rest.variables].map(([name, value]) => ({ name, value })),
       { name: 'POOLER_PASSWORD', valueFrom: secret(secretOf(manifest, pooler.user, settings), 'password') },
-      { name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(manifest.name), 'router-password') },
+      ...ofRouter,
     ],
     resources: withDefaultResources(pooler.resources, settings, 'connection_pooler_default'),
     volumeMounts: [...SCRATCH.mounts, ...tls.mounts, ...rest.mounts],
