@@ -40,6 +40,16 @@ test('a value that is not in force is named', () => {
   assert.match(told({ usersWithInPlaceSecretRotation: ['standby'] }), /^the rotation of standby/)
 })
 
+test('a parameter that the agents set themselves is named', () => {
+  const withParameter = (name: string, patroni = {}) =>
+    told({ postgresql: { version: '17', parameters: { [name]: '1' } }, patroni })
+  for (const name of ['port', 'Listen_Addresses', 'cluster_name', 'config_file', 'primary_conninfo', 'recovery_target'])
+    assert.equal(withParameter(name), `spec.postgresql.parameters.${name} (the agents set it)`)
+  assert.match(withParameter('synchronous_standby_names', { synchronous_mode: true }), /the agents set it/)
+  assert.equal(withParameter('synchronous_standby_names'), '')
+  assert.equal(withParameter('recovery_min_apply_delay'), '')
+})
+
 test("what Zalando's operator takes is taken", () => {
   const databases = { a: 'postgres', 'my-db': 'app', c: 'b_owner' }
   assert.equal(told({ users: { app: ['nosuperuser', 'NOINHERIT'] }, databases, preparedDatabases: { b: {} } }), '')

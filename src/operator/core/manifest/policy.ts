@@ -110,6 +110,16 @@ const LEAST = {
   max_worker_processes: 2,
 }
 
+const SET_BY_AGENTS =
+  /^(port|listen_addresses|cluster_name|config_file|primary_(conninfo|slot_name)|recovery_target.*)$/i
+
+function overriddenParameters({ parameters, patroni }: ClusterSpec): readonly string[] {
+  const isSynchronous = patroni.dynamic['synchronous_mode'] !== false
+  return Object.keys(parameters).filter(
+    (name) => SET_BY_AGENTS.test(name) || (isSynchronous && name.toLowerCase() === 'synchronous_standby_names'),
+  )
+}
+
 function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[] {
   const small = Object.entries(LEAST).filter(([name, least]) => Number(spec.parameters[name]) < least)
   const users = usersOf(spec)
@@ -132,6 +142,7 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
       ({ name }) => `spec.preparedDatabases.${name}.secretNamespace (enable_cross_namespace_secret is false)`,
     ),
     ...small.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
+    ...overriddenParameters(spec).map((name) => `spec.postgresql.parameters.${name} (the agents set it)`),
     ...unrotated.map(([user]) => `the rotation of ${user} (expected a user of the application)`),
   ]
 }
