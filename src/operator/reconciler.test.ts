@@ -93,10 +93,10 @@ test('the old manifest of a promoted standby cluster does not demote it', async 
   const agent = new MatriarchClient({ url: 'http://127.0.0.1:1' })
   const { mock } = t.mock.method(agent, 'configure', async () => ({}))
   const look = { ...deps, manifest: manifest(), budget: budgetOf(clock, null, signal) }
-  const told = await configure(look, { agent, configuration: { ttl: 30, standby_cluster: {} } })
+  const told = await configure(look, { agent, configuration: { ttl: 30, standby_cluster: {} }, problems: [] })
   assert.equal(mock.callCount(), 0)
   assert.match(JSON.stringify(told), /spec.standby/)
-  await configure(look, { agent, configuration: { ttl: 30, standby_cluster: { host: 'earlier' } } })
+  await configure(look, { agent, configuration: { ttl: 30, standby_cluster: { host: 'earlier' } }, problems: [] })
   assert.equal(mock.callCount(), 1)
 })
 
@@ -160,6 +160,25 @@ test('the status names the parameter of the manifest that the agents refuse, and
     await site(spec, objects).writesOfLook(),
     /"NotReady","message":"spec.postgresql.parameters.maintenance_work_mem: no such/,
   )
+})
+
+test('while a change spreads, a new complaint is named at once, and one from before the change is not', async (t) => {
+  const spec = { ...TLS, postgresql: { version: '17', parameters: { work_mem: 'lots' } } }
+  const problem = { code: 'parameter_refused', text: 'no such parameter or value: work_mem' }
+  const changed = site(spec, members(t, { ttl: 30 }, [problem]).objects)
+  t.mock.method(MatriarchClient.prototype, 'configure', async () => ({}))
+  const note =
+    (await changed.writesOfLook()).split('\n').find((line) => line.includes('configuration-changed-ms')) ?? ''
+  const { annotations } = JSON.parse(note.slice(note.indexOf('{'))).metadata
+  const writesWith = (problems: readonly JsonObject[]) => {
+    const { objects } = members(t, dynamicConfiguration(changed.manifest(), settings), problems)
+    const service = { metadata: { ...objects['services/shop-pods'].metadata, annotations } }
+    return site(spec, { ...objects, 'services/shop-pods': service }).writesOfLook()
+  }
+  t.mock.method(clock, 'wallMs', () => Number(annotations['matriarch/configuration-changed-ms']) + 1000)
+  assert.doesNotMatch(await writesWith([problem]), /parameters.work_mem/)
+  const refusal = { ...problem, text: "PostgreSQL refuses work_mem = 'lots'" }
+  assert.match(await writesWith([refusal]), /spec.postgresql.parameters.work_mem: PostgreSQL refuses/)
 })
 
 test('a misspelt field of a clone is refused: the clone would get other data', async () => {

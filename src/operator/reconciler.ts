@@ -257,7 +257,7 @@ async function advance(
     keepOptionalObjects(rest, connections.hasRestTls),
   ])
   const isSpreading = typeof configured === 'string' || configured.isSpreading
-  const refused = isSpreading ? [] : refusedFields(manifest, seen.problems)
+  const refused = typeof configured === 'string' ? [] : refusedFields(manifest, configured.problems)
   const judged = judgeRestarts(seen.restarts, report.status['restarts'], { generation, nowMs: clock.wallMs() })
   const usual: RolloutStep =
     set.revision === null

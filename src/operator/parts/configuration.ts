@@ -1,4 +1,5 @@
 import { type JsonObject, parseJson } from '../../cluster/json.ts'
+import type { MemberProblem } from '../../cluster/member-problem.ts'
 import { troubleOf } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
@@ -10,6 +11,8 @@ import { type Look, messageOf } from './look.ts'
 /** Annotations of a Service that lives as long as the cluster: the values that come from the manifest, and when they last changed. */
 const MANAGED = 'matriarch/managed-configuration'
 const CHANGED = 'matriarch/configuration-changed-ms'
+/** What the members complained of before that change, which may have corrected it. */
+const EARLIER = 'matriarch/earlier-problems'
 
 const LOOP_WAIT_S = 10
 /** For an agent to reload PostgreSQL and to publish what came of it. */
@@ -22,14 +25,16 @@ const NO_DEMOTION =
 export interface Configured {
   /** Not every agent has had a cycle since the last change: it is not known yet who has to restart. */
   readonly isSpreading: boolean
+  /** Those that are known to be about the configuration as it is now. */
+  readonly problems: readonly MemberProblem[]
 }
 
 /** Makes the dynamic configuration follow the manifest. @returns what went wrong, as text */
 export async function configure(
   { api, clock, log, manifest, settings, budget }: Omit<Look, 'recent'>,
-  { agent, configuration }: Pick<Observation, 'agent' | 'configuration'>,
+  { agent, configuration, problems }: Pick<Observation, 'agent' | 'configuration' | 'problems'>,
 ): Promise<Configured | string> {
-  if (!agent || !configuration) return { isSpreading: agent !== null }
+  if (!agent || !configuration) return { isSpreading: agent !== null, problems: [] }
   if (manifest.spec.standby && takesWrites(configuration)) return NO_DEMOTION
   const { namespace, name } = manifest
   const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
@@ -37,8 +42,8 @@ export async function configure(
   if (found.kind !== 'done') return troubleOf(reference, found)
   const notes = mapAt(found.object, 'metadata', 'annotations')
   const managed = listAt(parseJson(textAt(notes, MANAGED))).filter((path) => typeof path === 'string')
-  const note = async (paths: ManagedPaths, changedMs: number): Promise<string | null> => {
-    const annotations = { [MANAGED]: JSON.stringify(paths), [CHANGED]: String(changedMs) }
+  const note = async (paths: ManagedPaths, more: JsonObject = {}): Promise<string | null> => {
+    const annotations = { [MANAGED]: JSON.stringify(paths), ...more }
     const outcome = await api.merge(reference, { metadata: { annotations } }, budget)
     return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
   }
@@ -47,19 +52,24 @@ export async function configure(
   const patch = configurationPatch(configuration, wanted, managed)
   if (patch !== null) {
     // The note comes first: an operator that is killed in between must still know that these values are its own.
-    const trouble = await note([...new Set([...managed, ...paths])], clock.wallMs())
+    const trouble = await note([...new Set([...managed, ...paths])], {
+      [CHANGED]: String(clock.wallMs()),
+      [EARLIER]: JSON.stringify([...new Set(problems.map(({ text }) => text))]),
+    })
     if (trouble !== null) return trouble
     log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(patch).join(', ')}`)
     return agent.configure(patch, { signal: budget.signal }).then(
-      () => ({ isSpreading: true }),
+      () => ({ isSpreading: true, problems: [] }),
       (error: unknown) => `configuration: ${messageOf(error)}`,
     )
   }
   const changedMs = Number(textAt(notes, CHANGED))
-  const trouble = JSON.stringify(paths) === JSON.stringify(managed) ? null : await note(paths, changedMs)
+  const trouble = JSON.stringify(paths) === JSON.stringify(managed) ? null : await note(paths)
   const loopWait = configuration['loop_wait']
   const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
-  return trouble ?? { isSpreading: Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS }
+  const isSpreading = Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS
+  const earlier = isSpreading ? listAt(parseJson(textAt(notes, EARLIER))) : []
+  return trouble ?? { isSpreading, problems: problems.filter(({ text }) => !earlier.includes(text)) }
 }
 
 /** A cluster that is being made has no configuration yet. */
