@@ -9,6 +9,7 @@ async function cycles(
   s: Scene,
   count: number,
   between: (loop: Loop, event: (event: StoreEvent) => void, waitMs: number) => void = () => {},
+  after: (cycle: number) => void = () => {},
 ): Promise<{ readonly waits: readonly number[]; readonly exit: number }> {
   const end = new AbortController()
   const loop = new Loop()
@@ -34,6 +35,7 @@ async function cycles(
     beforeCycle: async () => {},
     afterCycle: async () => {
       done += 1
+      after(done)
       if (done === count) end.abort()
     },
   }
@@ -123,6 +125,16 @@ test('2.3 what happened during a cycle is not missed: the next one begins at onc
   })
   const { waits } = await cycles(s, 3, (loop) => loops.push(loop))
   assert.deepEqual(waits, [10_000], 'the second cycle was woken while it ran')
+})
+
+test('a problem that is found after a cycle is published at once; one that keeps changing does not spin the loop', async () => {
+  const waitsWith = async (textAfter: (cycle: number) => string) => {
+    const s = new Scene().primary()
+    const report = (cycle: number) => void s.ha.problems.report('parameter_refused', textAfter(cycle))
+    return (await cycles(s, 5, undefined, report)).waits.length
+  }
+  assert.equal(await waitsWith(() => 'the same'), 3)
+  assert.equal(await waitsWith((cycle) => `number ${cycle}`), 2)
 })
 
 test('2.3 the wait before a race that is put off ends when the time is over', async () => {

@@ -31,6 +31,7 @@ export class Loop {
   #woken = false
   /** How much later than `nextRunAt` the running cycle began on purpose. */
   #delayMs = 0
+  #ranForProblems = false
   #wakeSleeper: (() => void) | null = null
 
   /** Runs the next cycle now, or at once after the one that is running. */
@@ -54,13 +55,21 @@ export class Loop {
         const result = await runCycle(ha, signal)
         log.info(result.text)
         if (result.exit !== undefined) return result.exit
+        const published = ha.problems.list
         await attempt(ha, () => hooks.afterCycle(result))
+        this.#publishSoon(ha.problems.list !== published)
         await this.#wait(ha, result, signal)
       }
       return 0
     } finally {
       for (const end of unsubscribe) end()
     }
+  }
+
+  /** Only a cycle writes the member key. Never twice in a row: a problem's text may change with every cycle. */
+  #publishSoon(hasNewProblems: boolean): void {
+    this.#ranForProblems = hasNewProblems && !this.#ranForProblems
+    if (this.#ranForProblems) this.wake()
   }
 
   async #wait(
