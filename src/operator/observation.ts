@@ -1,9 +1,9 @@
 import { type ClusterTopology, MatriarchClient, type TopologyMember } from '../client/client.ts'
-import { isObject, type JsonObject } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
-import { listAt, textAt } from './core/fields.ts'
+import { listAt, textAt, valueAt } from './core/fields.ts'
 import { AGENT_USER, authoritySecret, certificateSecret, ordinalOf, podsService, restSecret } from './core/names.ts'
 import { hasRestTls } from './core/objects/connections.ts'
 import type { Settings } from './core/settings.ts'
@@ -107,9 +107,9 @@ export async function observe(
       isPaused: topology.pause === true,
       majorVersion: typeof version === 'number' ? String(Math.floor(version / 10_000)) : null,
       leader: leader ?? null,
-      problems: topology.members
-        .filter(({ name }) => pods.some((one) => one.name === name && one.isCurrent))
-        .flatMap(({ problems }) => parseProblems(problems)),
+      problems: items
+        .filter((item) => pods.some(({ name, isCurrent }) => isCurrent && name === textAt(item, 'metadata', 'name')))
+        .flatMap(publishedProblems),
       configuration: isObject(configuration) ? configuration : null,
       distrust,
     }
@@ -171,6 +171,11 @@ function readPod(
       (one) => textAt(one, 'secret', 'secretName') === certificateSecret(cluster),
     ),
   }
+}
+
+/** From the member key in the pod. An agent's topology is as old as its last cycle, up to `loop_wait`. */
+function publishedProblems(pod: JsonObject): readonly MemberProblem[] {
+  return parseProblems(valueAt(parseJson(textAt(pod, 'metadata', 'annotations', 'status')), 'problems'))
 }
 
 function readMember({ name, role, state, lag, problems, unready_slots: slots }: TopologyMember): Member {

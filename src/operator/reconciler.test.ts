@@ -115,15 +115,15 @@ for (const key of ['synchronous_mode', 'slots', 'standby_cluster', 'upgrade_in_p
 function members(t: TestContext, configuration: JsonObject = {}, problems: readonly JsonObject[] = []) {
   const agent = MatriarchClient.prototype
   const topology = [
-    { name: 'shop-0', role: 'leader', state: 'running', problems },
-    { name: 'shop-1', role: 'replica', state: 'streaming', lag: 0, problems },
+    { name: 'shop-0', role: 'leader', state: 'running' },
+    { name: 'shop-1', role: 'replica', state: 'streaming', lag: 0 },
   ]
   t.mock.method(agent, 'cluster', async () => ({ members: topology }))
   t.mock.method(agent, 'configuration', async () => configuration)
   t.mock.method(agent, 'status', async () => ({ server_version: 170_000 }))
   const { mock } = t.mock.method(agent, 'switchover', async () => ({}))
   const items = topology.map(({ name }, i) => ({
-    metadata: { name },
+    metadata: { name, annotations: { status: JSON.stringify({ problems }) } },
     spec: { nodeName: `node${i}`, containers: [{ env: [{ name: 'KUBERNETES_USE_CONFIGMAPS', value: 'true' }] }] },
     status: { podIP: '127.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
   }))
