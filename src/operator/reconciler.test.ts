@@ -21,6 +21,13 @@ const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {
 
 const authority = newAuthority('shop CA', { fromMs: 0, untilMs: Date.parse('2100-01-01') })
 
+/** The API server answers with the Secret as it stores it. */
+function created(key: string, body: unknown): JsonObject {
+  if (key !== 'secrets') return {}
+  const entries = Object.entries<string>(JSON.parse(String(body)).stringData ?? {})
+  return { data: Object.fromEntries(entries.map(([name, text]) => [name, btoa(text)])) }
+}
+
 /** A namespace with the manifest `shop` and these objects, by the end of their paths. It takes every write, and keeps none. */
 function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | null>> = {}, metadata: JsonObject = {}) {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
@@ -38,7 +45,8 @@ function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | nu
   const writes: string[] = []
   const call = async ({ method, path, body }: Request) => {
     const key = path.split('/namespaces/a/')[1] ?? path
-    const found = method === 'GET' ? (key in known ? known[key] : key.startsWith('secrets/') ? secret : null) : {}
+    const found =
+      method === 'GET' ? (key in known ? known[key] : key.startsWith('secrets/') ? secret : null) : created(key, body)
     if (method !== 'GET') writes.push(`${key} ${String(body)}`)
     return { kind: 'answered', status: found ? 200 : 404, body: JSON.stringify(found) }
   }
@@ -302,4 +310,14 @@ test('a logical backup is a CronJob without keys in it; switched off, it is dele
   assert.doesNotMatch(writes, /hidden/)
   const job = { 'cronjobs/logical-backup-shop': { metadata: { labels: { 'cluster-name': 'shop' } } } }
   assert.match(await site(TLS, job).writesWith(given), /^cronjobs\/logical-backup-shop .*DeleteOptions/m)
+})
+
+test("a new password for a user of a cluster with data is an event: the user's Secret may have been deleted", async () => {
+  const spec = { ...TLS, users: { app: [] } }
+  const missing = { 'secrets/app.shop.credentials.postgresql.acid.zalan.do': null }
+  const store = { metadata: { labels: { 'cluster-name': 'shop' }, annotations: { initialize: '1' } } }
+  const event = /^events .*"Secret app.shop.\S+ did not exist: app gets a new password"/m
+  assert.match(await site(spec, { ...missing, 'configmaps/shop-config': store }).writesOfLook(), event)
+  assert.doesNotMatch(await site(spec, missing).writesOfLook(), event)
+  assert.doesNotMatch(await site(spec, { 'configmaps/shop-config': store }).writesOfLook(), event)
 })

@@ -143,12 +143,17 @@ interface Foundation {
  * @param lastVersion the major version that was last seen running
  * @returns why the pods cannot follow the manifest, as text
  */
-async function keepFoundation(look: Look, store: Store, lastVersion: string): Promise<Foundation | string> {
+async function keepFoundation(
+  look: Look,
+  store: Store,
+  lastVersion: string,
+  report: Pick<Report, 'note'>,
+): Promise<Foundation | string> {
   const { api, manifest, settings, budget } = look
   const { namespace, name, spec } = manifest
   const applied = await readApplied(look)
   const [known, agents, certificates, pods] = await Promise.all([
-    passwords(look, { applied, hasData: store.system !== '' }),
+    passwords(look, { applied, hasData: store.system !== '' }, report),
     agentPassword(look, applied),
     keepCertificates(look),
     api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
@@ -205,7 +210,7 @@ async function make(given: Look, report: Report, directory: TeamDirectory): Prom
   if (lacking !== null) return lacking
   const { manifest, failures } = await addInfrastructureRoles(withTime(given, OBJECTS_MS))
   const lastVersion = textAt(report.status, 'majorVersion')
-  const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, lastVersion)
+  const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, lastVersion, report)
   if (typeof foundation === 'string') return foundation
   const look = withTime({ ...given, manifest: foundation.connections.manifest }, LOOK_MS)
   const { set, pods, system, applied } = foundation

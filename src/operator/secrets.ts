@@ -4,12 +4,14 @@ import { type Reference, troubleOf } from './api.ts'
 import type { AppliedPasswords } from './core/databases/applied-passwords.ts'
 import { rightsOf, usersOf } from './core/databases/roles.ts'
 import { isLoginOf } from './core/databases/rotation.ts'
+import { newPasswordEvent } from './core/events.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 import type { Manifest } from './core/manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
 import { inheritedMetadata } from './core/objects/metadata.ts'
 import type { Look } from './parts/look.ts'
 import { isOwn } from './parts/objects.ts'
+import type { Report } from './parts/report.ts'
 
 type Scope = Pick<Look, 'api' | 'manifest' | 'settings' | 'recent' | 'budget'>
 
@@ -27,6 +29,7 @@ const LENGTH = 64
 export async function passwords(
   scope: Scope,
   { applied, hasData }: { readonly applied: AppliedPasswords | null; readonly hasData: boolean },
+  report: Pick<Report, 'note'>,
 ): Promise<ReadonlyMap<string, string> | string> {
   const { manifest, settings } = scope
   const earlier = new Map([
@@ -42,14 +45,16 @@ export async function passwords(
   const known = new Map<string, string>()
   for (const user of new Set([...system, ...users])) {
     const name = secretOf(manifest, user, settings)
+    const invented = newPassword()
     const make = (): SecretData | string =>
       hasData && system.includes(user) && !earlier.get(user)
         ? `Secret ${name} is missing, and the cluster has data: recreate it with the password that ${user} has`
-        : { username: user, password: earlier.get(user) || newPassword() }
+        : { username: user, password: earlier.get(user) || invented }
     const namespace = system.includes(user) ? manifest.namespace : secretNamespaceOf(manifest, user, settings)
     const data = await ensureSecret(scope, name, make, namespace)
     if (typeof data === 'string') return data
     if (!data['password']) return `Secret ${name} has no password`
+    if (hasData && data['password'] === invented) await report.note(newPasswordEvent(user, name), scope.budget)
     const login = data['username'] ?? ''
     known.set(isLoginOf(user, login) && !system.includes(user) ? login : user, data['password'])
   }

@@ -39,6 +39,15 @@ export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterE
   return events.filter((event) => event !== false)
 }
 
+/** The user may be new. If its Secret was deleted, clients that hold the old password can no longer log in. */
+export function newPasswordEvent(user: string, secret: string): ClusterEvent {
+  return {
+    type: 'Normal',
+    reason: 'NewPassword',
+    message: `Secret ${secret} did not exist: ${user} gets a new password`,
+  }
+}
+
 /** Pods first: an agent that still runs would create its ConfigMaps again. */
 const DELETIONS = ['cronjob,deploy,sts --cascade=foreground', 'pvc,secret,pdb,svc,ep,cm,rolebinding,role,sa']
 

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { JsonObject } from '../../cluster/json.ts'
-import { budgetOf } from '../../ports/clock.ts'
+import { type Budget, budgetOf } from '../../ports/clock.ts'
 import { type Reference, referenceOf } from '../api.ts'
 import { type ClusterEvent, eventObject, statusEvents } from '../core/events.ts'
 import { mapAt, textAt } from '../core/fields.ts'
@@ -39,16 +39,24 @@ export class Report {
     const { api, clock, log } = this.#scope
     const budget = budgetOf(clock, WRITE_MS, this.#scope.budget.signal)
     const { namespace, name } = this.#about
-    const nowIso = new Date(clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
     const previous = this.#status
-    const status = make(previous, nowIso)
+    const status = make(previous, this.#nowIso())
     if (Object.entries(status).every(([key, value]) => isDeepStrictEqual(previous[key] ?? null, value))) return
     const outcome = await api.merge(this.#about, { status }, budget, 'status')
     if ('reason' in outcome) log.warning(`${namespace}/${name}: the status cannot be written: ${outcome.reason}`)
     this.#status = { ...previous, ...status }
-    for (const event of statusEvents(previous, this.#status, step)) {
-      log[event.type === 'Warning' ? 'warning' : 'info'](`${namespace}/${name}: ${event.message}`)
-      await api.create(eventObject({ ...this.#about }, event, nowIso), budget)
-    }
+    for (const event of statusEvents(previous, this.#status, step)) await this.note(event, budget)
+  }
+
+  /** An event, and its line in the log. */
+  async note(event: ClusterEvent, budget: Budget): Promise<void> {
+    const { api, log } = this.#scope
+    const { namespace, name } = this.#about
+    log[event.type === 'Warning' ? 'warning' : 'info'](`${namespace}/${name}: ${event.message}`)
+    await api.create(eventObject({ ...this.#about }, event, this.#nowIso()), budget)
+  }
+
+  #nowIso(): string {
+    return new Date(this.#scope.clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
   }
 }
