@@ -368,4 +368,16 @@ test('a variable of the login cannot add a line to the configuration of PAM or t
   assert.match(problems({ ...OAUTH, OAUTH_SCOPE: 'x" map="y' }).join(), /^OAUTH_SCOPE: expected one line/)
   assert.match(problems({ ...PAM, HUMAN_ROLE: 'a,all' }).join(), /^HUMAN_ROLE: expected the name of a role/)
   assert.match(problems({ ...OAUTH, OAUTH_ISSUER: '' }).join(), /^OAUTH_ISSUER: expected an https URL/)
+  assert.match(problems({ ...OAUTH, OAUTH_VALIDATOR: 'a,b' }).join(), /^OAUTH_VALIDATOR: expected one library/)
+})
+
+test('a login module that cannot be loaded is named if this version uses it, and its rule stays', () => {
+  const told = (major: string, facts: Partial<ImageFacts>): readonly unknown[] => {
+    const { document, files, notes } = made({ ...PAM, ...OAUTH }, { majors: [major], ...facts })
+    assert.match(JSON.stringify(at(document, 'postgresql.pg_hba')), /^\["hostssl all \+people all (pam|oauth)/)
+    return [files.get('/run/login-problem'), ...notes]
+  }
+  assert.deepEqual(told('17', { pamError: 'no module' }), ['no module', 'no module'])
+  assert.deepEqual(told('18', { pamError: 'no module', validatorErrors: { 17: 'no library', 18: null } }), [''])
+  assert.deepEqual(told('18', { validatorErrors: { 18: 'no library' } }), ['no library', 'no library'])
 })

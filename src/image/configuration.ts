@@ -49,7 +49,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const backups = backupSettings(variables, { facts, places, major }, scope)
   const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
   const humans = variables.text('HUMAN_ROLE')
-  const login = readHumanLogin(variables, places, major)
+  const login = readHumanLogin(variables, { facts, places, major })
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
   const statements = `${places.run}/first-database.sql`
   const apiPort = variables.integer('APIPORT', [1, 65535]) ?? 8008
@@ -102,6 +102,8 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     ...certificates.files,
     ...rest.files,
     ...login.files,
+    // The operator shows it in the status.
+    { path: `${places.run}/login-problem`, text: login.problem ?? '' },
     ...pooler,
     ...(backups?.files ?? []),
     ...origin.files,
@@ -114,6 +116,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     notes: [
       withoutEffect(variables),
       aboutLibraries,
+      login.problem,
       backups?.tool === 'pgbackrest' ? aboutOlderBackups(Object.keys(env)) : null,
     ].filter((note) => note !== null),
   }

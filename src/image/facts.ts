@@ -17,6 +17,10 @@ export interface ImageFacts {
   readonly hasWalG?: boolean
   /** The 58 of pgBackRest 2.58. */
   readonly pgBackRestMinor?: number
+  /** Why `PAM_MODULE` cannot be loaded; `null`: it can, or is not set. */
+  readonly pamError?: string | null
+  /** The same for `OAUTH_VALIDATOR`, by version. */
+  readonly validatorErrors?: Readonly<Record<string, string | null>>
   readonly nowMs: number
 }
 

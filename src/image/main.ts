@@ -5,6 +5,7 @@ import { availableParallelism, hostname, networkInterfaces, totalmem } from 'nod
 import { dirname } from 'node:path'
 import { imageConfiguration } from './configuration.ts'
 import type { ImageFacts } from './facts.ts'
+import { loginModuleErrors } from './login-modules.ts'
 
 /** Written when the image is made: the versions of PostgreSQL in it, that for new clusters first. */
 const MAJORS = '/usr/lib/matriarch-image/majors'
@@ -41,6 +42,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
     hasWalG: existsSync('/usr/lib/matriarch-image/wal-g'),
     pgBackRestMinor: pgBackRestMinor(),
+    ...loginModuleErrors(env, majors),
     nowMs: Date.now(),
     dataMajor: existsSync(version) ? readFileSync(version, 'utf8').trim() : null,
   }

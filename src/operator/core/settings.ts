@@ -290,7 +290,7 @@ const FORMS = new Map<string, readonly [RegExp, string]>([
   ['pam_role_name', [/^[\w.-]{1,63}$/, 'the name of a role']],
   ['pam_module', WORD],
   ['pam_configuration', LINE],
-  ['oauth_validator_library', WORD],
+  ['oauth_validator_library', [/^[^\s"'\\#,]+$/, 'one library']],
   ['oauth_issuer', [/^https:\/\/[^\s"\\#]+$/, 'an https URL']],
   ['oauth_scope', LINE],
 ])

@@ -39,7 +39,7 @@ export async function keepTeamRoles(
   })
   const gaps = roster.gaps.slice(0, PROBLEMS_MAX).join('; ')
   const problems = [gaps && `no team role is removed or renamed: ${gaps}`, failure].filter(Boolean)
-  const summary = [`${roster.members.size} team members`, whyNoLogin(settings, manifest.spec.version)]
+  const summary = [`${roster.members.size} team members`, whyNoLogin(settings, manifest.spec)]
   return {
     isSynced: problems.length === 0,
     message: (problems.length > 0 ? problems : summary.filter(Boolean)).join('; '),
@@ -48,6 +48,9 @@ export async function keepTeamRoles(
 
 const ROLES = `SELECT rolname AS name, rolcanlogin AS "canLogIn", rolsuper AS "isSuperuser",
   ARRAY(SELECT pg_get_userbyid(roleid)::text FROM pg_auth_members WHERE member = r.oid) AS groups FROM pg_roles r`
+
+/** The image writes this file when the container starts. */
+const LOGIN_PROBLEM = "SELECT pg_read_file('/run/login-problem', 0, 1000, true) AS problem"
 
 async function syncTeamRoles(look: Look, client: Client, roster: Roster, work: Provisioning): Promise<undefined> {
   const { rows } = await client.query<ServerRole & { readonly name: string }>(ROLES)
@@ -59,4 +62,6 @@ async function syncTeamRoles(look: Look, client: Client, roster: Roster, work: P
     const provisions = parameters.map(([name, value]) => parameter(role, name, value))
     await work.attempt(`role ${role}`, () => provide(client, provisions))
   }
+  const problem = (await client.query<{ readonly problem: string | null }>(LOGIN_PROBLEM)).rows[0]?.problem
+  if (problem) work.failures.push(`team members cannot log in: ${problem}`)
 }

@@ -76,7 +76,7 @@ function clusterFindings(
   if (parsed.kind === 'invalid')
     return { blockers: parsed.problems.map(({ key, message }) => `${key} ${message}`), changes: [], ignored: [] }
   const { manifest } = parsed
-  const noLogin = hasTeams(settings) ? whyNoLogin(settings, manifest.spec.version) : null
+  const noLogin = hasTeams(settings) ? whyNoLogin(settings, manifest.spec) : null
   const set = find('StatefulSet', manifest.name)
   const template = mapAt(set, 'spec', 'template')
   const store = set ? otherStore([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null

@@ -1,3 +1,4 @@
+import type { Manifest } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
 
 export function hasTeams(settings: Settings): boolean {
@@ -17,11 +18,18 @@ export function loginVariables(settings: Settings): readonly (readonly [string, 
   return [['HUMAN_ROLE', settings.pam_role_name], ...named.filter(([, value]) => value !== '')]
 }
 
-/** @returns why the members of a cluster of this major version cannot log in */
-export function whyNoLogin(settings: Settings, version: string): string | null {
-  return (hasValidator(settings) && Number(version) >= 18) || settings.pam_module !== ''
+/** @returns why the members of this cluster cannot log in */
+export function whyNoLogin(settings: Settings, { version, patroni }: Manifest['spec']): string | null {
+  const methods = [
+    ...(hasValidator(settings) && Number(version) >= 18 ? ['oauth'] : []),
+    ...(settings.pam_module === '' ? [] : ['pam']),
+  ]
+  if (methods.length === 0)
+    return 'no login by OAuth: set pam_module, or for PostgreSQL 18 oauth_validator_library and oauth_issuer'
+  const ownRule = new RegExp(`^\\s*(include|host[^#]*\\s(${methods.join('|')})(\\s|$))`, 'm')
+  return !patroni.pgHba || patroni.pgHba.some((rule) => ownRule.test(rule))
     ? null
-    : 'no login by OAuth: set pam_module, or for PostgreSQL 18 oauth_validator_library and oauth_issuer'
+    : `no login by OAuth: spec.patroni.pg_hba has no rule with the method ${methods.join(' or ')}`
 }
 
 function hasValidator(settings: Settings): boolean {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/json.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { parseSettings } from '../settings.ts'
-import { loginVariables } from './login.ts'
+import { loginVariables, whyNoLogin } from './login.ts'
 import { teamMappings, teamsOf } from './mappings.ts'
 import { MANAGED_GROUP, type ServerRole, teamPlan } from './role-steps.ts'
 import { rosterOf, type TeamAnswer } from './roster.ts'
@@ -122,4 +122,23 @@ test("Zalando's settings are read, and change no pod until a module is named", (
     PAM_OAUTH2: given.pam_configuration.trim(),
   })
   assert.match(parseSettings({ pam_configuration: 'a\nb' }).problems[0]?.message ?? '', /expected one line/)
+  assert.match(parseSettings({ oauth_validator_library: 'a,b' }).problems[0]?.message ?? '', /expected one library/)
+})
+
+test('a pg_hba of the manifest replaces the rule for the login, so it needs one of its own', () => {
+  const settings = settingsOf({ pam_module: 'pam_oauth2.so' })
+  const why = (rule: string): string | null => {
+    const spec = {
+      numberOfInstances: 1,
+      postgresql: { version: '17' },
+      volume: { size: '1Gi' },
+      patroni: { pg_hba: [rule] },
+    }
+    const parsed = parseManifest({ metadata: { name: 'shop', namespace: 'default' }, spec }, settings)
+    assert.equal(parsed.kind, 'manifest')
+    return whyNoLogin(settings, parsed.manifest.spec)
+  }
+  for (const rule of ['hostssl all +zalandos all pam', 'include_dir rules']) assert.equal(why(rule), null)
+  for (const rule of ['hostssl all all all md5', 'hostssl all all all md5 # not pam'])
+    assert.match(why(rule) ?? '', /spec.patroni.pg_hba has no rule with the method pam$/)
 })
