@@ -32,6 +32,7 @@ export function run(
   limit: number,
   verdict = 'FAILED',
 ): Promise<number> {
+  if (process.exitCode === INTERRUPTED) return Promise.resolve(INTERRUPTED)
   return new Promise((done) => {
     const child = spawn(command, args, {
       stdio: ['ignore', 'pipe', 'pipe'],
