@@ -8,13 +8,11 @@ export async function nameImage(api: Kubernetes): Promise<void> {
   await api.call('POST', `${NAMESPACE}/configmaps`, { metadata: { name: 'settings' }, data: { docker_image: 'first' } })
 }
 
-/** As `bin/matriarch` sets it. Without a limit V8 collects garbage later. */
-const HEAP_LIMIT = '--max-old-space-size=512'
-
 /** The operator as a process of this machine, for all namespaces. */
 export function startOperator(kubeconfig: string, onLog: (text: string) => void = () => {}): ChildProcess {
-  const env = { KUBECONFIG: kubeconfig, WATCHED_NAMESPACE: '*', CONFIG_MAP_NAME: 'settings' }
-  const child = spawn(process.execPath, [HEAP_LIMIT, 'dist/operator.cjs'], { env, stdio: ['ignore', 'ignore', 'pipe'] })
+  const launcher = { PATH: process.env['PATH'], MATRIARCH_NODE: process.execPath }
+  const env = { ...launcher, KUBECONFIG: kubeconfig, WATCHED_NAMESPACE: '*', CONFIG_MAP_NAME: 'settings' }
+  const child = spawn('bin/matriarch', ['operator'], { env, stdio: ['ignore', 'ignore', 'pipe'] })
   child.stderr.setEncoding('utf8').on('data', onLog)
   return child
 }

@@ -18,7 +18,7 @@ after(() => rmSync(folder, { recursive: true, force: true }))
 function build(text: string): void {
   const dist = join(folder, 'package', 'dist')
   mkdirSync(dist, { recursive: true })
-  for (const name of ['matriarch', 'matriarchctl']) writeFileSync(join(dist, `${name}.cjs`), text)
+  for (const name of ['matriarch', 'matriarchctl', 'operator']) writeFileSync(join(dist, `${name}.cjs`), text)
 }
 
 test('a start script says in one line that the program has not been built', () => {
@@ -56,6 +56,12 @@ test('the agent runs with a limit of its heap and no other option, which a later
   build('process.stdout.write(process.execArgv.join(" "))')
   const { stdout } = spawnSync(program('matriarch'), [], { encoding: 'utf8' })
   assert.equal(stdout, '--max-old-space-size=512')
+})
+
+test("the operator's young generation is limited too", () => {
+  build('process.stdout.write(process.execArgv.join(" "))')
+  const { stdout } = spawnSync(program('matriarch'), ['operator'], { encoding: 'utf8' })
+  assert.equal(stdout, '--max-old-space-size=512 --max-semi-space-size=8')
 })
 
 test('a start script says in one line that Node.js is missing or too old', () => {
