@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { type Kubernetes, NAMESPACE } from '../../test/harness/kubernetes.ts'
 
 /** Writes the settings that `startOperator` reads. */
@@ -12,7 +13,7 @@ export async function nameImage(api: Kubernetes): Promise<void> {
 export function startOperator(kubeconfig: string, onLog: (text: string) => void = () => {}): ChildProcess {
   const launcher = { PATH: process.env['PATH'], MATRIARCH_NODE: process.execPath }
   const env = { ...launcher, KUBECONFIG: kubeconfig, WATCHED_NAMESPACE: '*', CONFIG_MAP_NAME: 'settings' }
-  const child = spawn('bin/matriarch', ['operator'], { env, stdio: ['ignore', 'ignore', 'pipe'] })
+  const child = spawn(resolve('bin/matriarch'), ['operator'], { env, stdio: ['ignore', 'ignore', 'pipe'] })
   child.stderr.setEncoding('utf8').on('data', onLog)
   return child
 }
