@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
 import { apiServerBinary, controllersBinary, Kubernetes } from '../kubernetes.ts'
+import { logTail } from '../log-tail.ts'
 import { Network } from '../network.ts'
 import { removeTree } from '../remove-tree.ts'
 import { TcpRelay } from '../tcp-relay.ts'
@@ -113,10 +114,7 @@ export class KubernetesLab {
   logTails(lines: number): string {
     const logs = join(this.folder, 'logs')
     return readdirSync(logs)
-      .map(
-        (name) =>
-          `--- ${name}\n${readFileSync(join(logs, name), 'utf8').trimEnd().split('\n').slice(-lines).join('\n')}`,
-      )
+      .map((name) => `--- ${name}\n${logTail(readFileSync(join(logs, name), 'utf8'), lines)}`)
       .join('\n')
   }
 
