@@ -14,6 +14,11 @@ export function postgresExporter(): string {
   return program('prometheus-postgres-exporter')
 }
 
+/** @returns the first process of the image's containers; fetched on first use */
+export function tini(): string {
+  return program('tini')
+}
+
 /** Of the package with the same name. */
 function program(name: string): string {
   const root = cached(`${name}-bookworm`, (making) => unpack(debian('bookworm'), [name], making))

@@ -19,7 +19,7 @@ const NEVER = new AbortController().signal
 
 const say = (line: string): boolean => process.stderr.write(`matriarch pooler: ${line}\n`)
 
-/** The first process in the pod of a pooler: runs the router and PgBouncer, which end with it. @returns the exit code */
+/** The main process in the pod of a pooler: runs the router and PgBouncer, which end with it. @returns the exit code */
 async function pool(): Promise<number> {
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())

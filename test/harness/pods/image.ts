@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
+import { tini } from '../../../scripts/provision/containers.ts'
 import type { Programs } from '../programs.ts'
 import type { NewerPostgres } from '../upgrade/installation.ts'
 import type { Image } from './container.ts'
@@ -27,6 +28,7 @@ export function memberImage({ agent, node, postgresBin }: Programs): Image {
       mkdir -p ${image} /usr/lib/matriarch/node
       cp ${programs}/packaging/image/run-member ${programs}/dist/image/* ${image}/
       ln -s ${node} /usr/lib/matriarch/node/node
+      cp ${tini()} /usr/bin/tini
       echo ${postgresBin.split('/').at(-2)} > ${image}/majors
       mkdir -p /home/postgres/pgdata
       ln -sf /run/pam-postgresql /etc/pam.d/postgresql

@@ -48,7 +48,17 @@ test('the pods of a cluster of the first release are not replaced', () => {
     mapAt(object, 'metadata'),
   )
   assert.deepEqual(template, before)
-  assert.deepEqual(valueAt(poolerObjects(manifest, settings, 'primary')[0], 'spec', 'template'), stored['pooler'])
+  const deployment = { spec: { template: mapAt(stored, 'pooler') } }
+  const [pooler] = poolerObjects(manifest, settings, 'primary', deployment)
+  assert.deepEqual(valueAt(pooler, 'spec', 'template'), stored['pooler'])
+})
+
+test('a new pooler runs under tini, and stays so', () => {
+  const { manifest, settings } = made({ connectionPooler: {} })
+  const [first] = poolerObjects(manifest, settings, 'primary')
+  const [container] = listAt(first, 'spec', 'template', 'spec', 'containers')
+  assert.equal(listAt(container, 'command')[0], '/usr/bin/tini')
+  assert.deepEqual(poolerObjects(manifest, settings, 'primary', first)[0], first)
 })
 
 test('a new cluster keeps its template from one reconcile to the next', () => {

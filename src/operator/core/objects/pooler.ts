@@ -13,12 +13,17 @@ import {
   secretOf,
 } from '../names.ts'
 import { durationMs, type Settings } from '../settings.ts'
+import { CURRENT_DEFAULTS, hasCurrentDefaults } from './defaults.ts'
 import { affinity } from './placement.ts'
 import { withDefaultResources } from './resources.ts'
 import { poolerRestTls } from './rest-tls.ts'
 import { containerSecurity, podSecurity, SCRATCH } from './security.ts'
 import { clientService } from './services.ts'
 import { tlsFiles } from './tls.ts'
+
+const COMMAND = ['/usr/lib/matriarch/node/node', '/usr/lib/matriarch-image/pooler.cjs']
+/** As a container's first process, Node.js misses a SIGTERM that comes while it starts: the pod would last its whole grace period. */
+const INIT = ['/usr/bin/tini', '--']
 
 type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
 
@@ -56,10 +61,16 @@ export function poolerObjects(
   const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : own
   // The pooler carries the clients through a restart.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
+  const isCurrent = hasCurrentDefaults(manifest, before && mapAt(before, 'spec', 'template'))
+  const ofRouter = routerPasswords(manifest.name, applied?.nextRouters)
   const template = {
     metadata: {
       labels: { ...matchLabels, ...own },
-      annotations: { ...annotations, ...passwordAnnotation(applied?.poolerChanges ?? 0) },
+      annotations: {
+        ...annotations,
+        ...(isCurrent ? CURRENT_DEFAULTS : {}),
+        ...passwordAnnotation(applied?.poolerChanges ?? 0),
+      },
     },
     spec: {
       automountServiceAccountToken: false,
@@ -68,7 +79,12 @@ export function poolerObjects(
       securityContext: podSecurity({}),
       ...affinity(manifest, settings, own),
       tolerations: pod.tolerations,
-      containers: [container(manifest, settings, pooler, role, routerPasswords(manifest.name, applied?.nextRouters))],
+      containers: [
+        {
+          ...container(manifest, settings, pooler, role, ofRouter),
+          command: isCurrent ? [...INIT, ...COMMAND] : COMMAND,
+        },
+      ],
       volumes: [...SCRATCH.volumes, ...tlsFiles(manifest).volumes, ...poolerRestTls(manifest).volumes],
     },
   }
@@ -127,7 +143,6 @@ function container(
     // Not the image of the members where there is a choice: a new one for them would end the connections of all clients.
     image: settings.docker_image || manifest.spec.image,
     imagePullPolicy: 'IfNotPresent',
-    command: ['/usr/lib/matriarch/node/node', '/usr/lib/matriarch-image/pooler.cjs'],
     ports: [{ containerPort: 5432, protocol: 'TCP' }],
     env: [
       ...[...values, ...tls.variables, ...rest.variables].map(([name, value]) => ({ name, value })),
