@@ -31,7 +31,9 @@ after(() => cluster?.destroy())
 const statusSays = (pattern: RegExp, isSaid = true): Promise<string> => statusMatches(cluster, pattern, isSaid)
 
 async function consume(member: Member, slot = 'cdc'): Promise<readonly number[]> {
-  const rows = await member.sql('SELECT data FROM pg_logical_slot_get_changes($1, NULL, NULL)', [slot])
+  // A failed query can leave a WAL record half flushed. Without an end position, PostgreSQL would wait for the rest.
+  const [end] = await member.sql("SELECT pg_logical_emit_message(true, 'end', '') AS lsn")
+  const rows = await member.sql('SELECT data FROM pg_logical_slot_get_changes($1, $2, NULL)', [slot, end?.['lsn']])
   return rows.flatMap(({ data }) => /public\.t: INSERT: id\[integer\]:(\d+)/.exec(String(data))?.[1] ?? []).map(Number)
 }
 
