@@ -45,11 +45,15 @@ export async function passwords(
   const known = new Map<string, string>()
   for (const user of new Set([...system, ...users])) {
     const name = secretOf(manifest, user, settings)
-    const invented = newPassword()
-    const make = (): SecretData | string =>
-      hasData && system.includes(user) && !earlier.get(user)
-        ? `Secret ${name} is missing, and the cluster has data: recreate it with the password that ${user} has`
-        : { username: user, password: earlier.get(user) || invented }
+    let invented: string | undefined
+    const make = (): SecretData | string => {
+      const password = earlier.get(user)
+      if (password) return { username: user, password }
+      if (hasData && system.includes(user))
+        return `Secret ${name} is missing, and the cluster has data: recreate it with the password that ${user} has`
+      invented = newPassword()
+      return { username: user, password: invented }
+    }
     const namespace = system.includes(user) ? manifest.namespace : secretNamespaceOf(manifest, user, settings)
     const data = await ensureSecret(scope, name, make, namespace)
     if (typeof data === 'string') return data
