@@ -1,7 +1,8 @@
-import { type JsonObject, parseJson } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
 import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ago, byteText } from '../terminal/backup-text.ts'
 import { prettyTable } from '../terminal/pretty.ts'
 
@@ -60,7 +61,7 @@ function table(headers: readonly string[], rows: readonly (readonly string[])[])
 /** Role and state are what the agent writes into its pod: they are current also while the operator is down. */
 function podRow(pod: JsonObject, status: JsonObject): readonly string[] {
   const name = textAt(pod, 'metadata', 'name')
-  const member = parseJson(textAt(pod, 'metadata', 'annotations', 'status'))
+  const member = memberKeyOf(pod)
   const container = listAt(pod, 'status', 'containerStatuses').find((one) => textAt(one, 'name') === 'postgres')
   const ready = listAt(pod, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
   const lag = valueAt(
@@ -81,7 +82,7 @@ function podRow(pod: JsonObject, status: JsonObject): readonly string[] {
 
 export function podState(pod: JsonObject): string {
   if (textAt(pod, 'metadata', 'deletionTimestamp') !== '') return 'Terminating'
-  const member = parseJson(textAt(pod, 'metadata', 'annotations', 'status'))
+  const member = memberKeyOf(pod)
   const container = listAt(pod, 'status', 'containerStatuses').find((one) => textAt(one, 'name') === 'postgres')
   const agent = textAt(member, 'replication_state') || textAt(member, 'state')
   return textAt(container, 'state', 'waiting', 'reason') || agent || textAt(pod, 'status', 'phase')

@@ -1,7 +1,8 @@
-import { type Json, type JsonObject, parseJson } from '../cluster/json.ts'
+import type { Json, JsonObject } from '../cluster/json.ts'
 import type { ManagedCluster } from '../diagnostics/kubernetes/overview.ts'
 import type { MemberState } from '../diagnostics/status/state.ts'
 import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ordinalOf } from '../operator/core/names.ts'
 import { isObserved, podState } from './status.ts'
 
@@ -58,7 +59,7 @@ function memberOf(pod: JsonObject, status: JsonObject): Partial<MemberState> {
     isStreaming: state === 'streaming',
     syncState: role === 'sync_standby' ? 'sync' : role === 'replica' ? 'async' : null,
     replayedBehind: numberAt(instance, 'lagBytes'),
-    timeline: numberAt(parseJson(textAt(pod, 'metadata', 'annotations', 'status')), 'timeline'),
+    timeline: numberAt(memberKeyOf(pod), 'timeline'),
     stalls: unscheduled ? [textAt(unscheduled, 'message')] : [],
   }
 }

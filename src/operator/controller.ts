@@ -1,4 +1,4 @@
-import { type JsonObject, parseJson } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/json.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { type ApiFailure, type KubernetesApi, type Reference, referenceOf, type WatchedKind } from './api.ts'
@@ -7,6 +7,7 @@ import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
 import { eventObject, leftoversEvent } from './core/events.ts'
 import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
+import { memberKeyOf } from './core/member-key.ts'
 import { durationMs, type Settings } from './core/settings.ts'
 import { isDrained } from './core/steps/drained-node.ts'
 import { POSTGRES_TEAM } from './core/teams/mappings.ts'
@@ -207,7 +208,7 @@ export class Controller {
     const cluster = this.#clusters.get(key)
     const ready = listAt(object, 'status', 'conditions').map((one) => textAt(one, 'status'))
     const [ip, deleted] = [textAt(object, 'status', 'podIP'), textAt(object, 'metadata', 'deletionTimestamp')]
-    const member = parseJson(textAt(object, 'metadata', 'annotations', 'status'))
+    const member = memberKeyOf(object)
     const waits = valueAt(member, 'pending_restart')
     const seen = JSON.stringify([
       isGone,

@@ -1,9 +1,10 @@
 import { type ClusterTopology, MatriarchClient, type TopologyMember } from '../client/client.ts'
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type JsonObject } from '../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
+import { memberKeyOf } from './core/member-key.ts'
 import { AGENT_USER, authoritySecret, certificateSecret, ordinalOf, podsService, restSecret } from './core/names.ts'
 import { hasRestTls } from './core/objects/connections.ts'
 import type { Settings } from './core/settings.ts'
@@ -175,7 +176,7 @@ function readPod(
 
 /** From the member key in the pod. An agent's topology is as old as its last cycle, up to `loop_wait`. */
 function publishedProblems(pod: JsonObject): readonly MemberProblem[] {
-  return parseProblems(valueAt(parseJson(textAt(pod, 'metadata', 'annotations', 'status')), 'problems'))
+  return parseProblems(valueAt(memberKeyOf(pod), 'problems'))
 }
 
 function readMember({ name, role, state, lag, problems, unready_slots: slots }: TopologyMember): Member {
