@@ -119,3 +119,12 @@ export async function replaced(cluster: ManagedCluster, old: readonly string[]):
 
 /** Of a cluster with two members. */
 export const otherThan = (member: string): string => member.replace(/\d$/, (last) => (last === '0' ? '1' : '0'))
+
+/** The names of their pods. */
+export const poolers = (): Promise<string> => field('pods -l=connection-pooler', '.items[*].metadata.name')
+
+/** Waits for the end of a change of `router-password`. */
+export function poolersForgetOldPasswords({ name }: ManagedCluster): Promise<unknown> {
+  const variables = (): Promise<string> => field('pods -l=connection-pooler', '.items[*].spec.containers[0].env')
+  return eventually('no pooler has an old password', async () => !(await variables()).includes(`${name}.applied`))
+}

@@ -13,6 +13,8 @@ import {
   eventually,
   field,
   place,
+  poolers,
+  poolersForgetOldPasswords,
   replaced,
   run,
   shows,
@@ -44,7 +46,6 @@ useOperator({
   },
 })
 
-const poolers = (): Promise<string> => field('pods -l=connection-pooler', '.items[*].metadata.name')
 const members = async (): Promise<readonly string[]> =>
   (await field('pods -l=cluster-name=shop', '.items[*].status.podIP')).split(' ')
 const unnoticed = (work: () => Promise<unknown>): Promise<void> => writers.unnoticed(work, { withLogins: true })
@@ -69,18 +70,13 @@ async function answersToRouter(password: string): Promise<readonly unknown[]> {
   return Promise.all((await members()).map(ask))
 }
 
-function poolersForgetOldPasswords(): Promise<unknown> {
-  const variables = (): Promise<string> => field('pods -l=connection-pooler', '.items[*].spec.containers[0].env')
-  return eventually('no pooler has an old password', async () => !(await variables()).includes('shop.applied'))
-}
-
 behaviour("the routers' password changes while the REST API moves to TLS", async () => {
   const old = await uids(shop)
   await unnoticed(async () => {
     await shop.change({ secureConnections: true })
     await shop.editSecret('shop.agents', { 'router-password': 'first' })
     await replaced(shop, old)
-    await poolersForgetOldPasswords()
+    await poolersForgetOldPasswords(shop)
   })
   assert.deepEqual(await answersToRouter('first'), [200, 200])
   assert.match(await field('pods -l=connection-pooler', '.items[0].spec.containers[0].env'), /https:/)
@@ -100,7 +96,7 @@ behaviour("the routers' password changes, through a restart of the operator and 
     await eventually('a member has it', async () => (await answersToRouter('second')).includes(200))
     await shop.editSecret('shop.agents', { 'router-password': 'third\n' })
     await replaced(shop, old)
-    await poolersForgetOldPasswords()
+    await poolersForgetOldPasswords(shop)
   })
   assert.deepEqual(await answersToRouter('third\n'), [200, 200])
   for (const password of ['first', 'second']) assert.deepEqual(await answersToRouter(password), [401, 401])

@@ -18,6 +18,8 @@ import {
   eventually,
   field,
   place,
+  poolers,
+  poolersForgetOldPasswords,
   reconfigure,
   replaced,
   run,
@@ -38,7 +40,6 @@ const apply = (objects: string): Promise<string> =>
   kubectl(place.lab.api, ['apply', '--validate=false', '-f', '-'], objects)
 const clients = (service: string, user = 'app'): Clients =>
   new Clients(place, shop, { service, user, database: 'shop' })
-const poolers = (): Promise<string> => field('pods -l=connection-pooler', '.items[*].metadata.name')
 
 async function start(): Promise<OperatorLab> {
   await sh('.', 'chmod 755 "$1"', folder)
@@ -94,10 +95,7 @@ behaviour("with the released image the routers' password changes too, though cli
   const old = await uids(shop)
   await shop.editSecret('shop.agents', { 'router-password': 'new-router' })
   await replaced(shop, old)
-  await eventually('no pooler has the old password', async () => {
-    const variables = await field('pods -l=connection-pooler', '.items[*].spec.containers[0].env')
-    return !variables.includes('shop.applied')
-  })
+  await poolersForgetOldPasswords(shop)
   assert.equal(await clients('shop-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
 })
 
