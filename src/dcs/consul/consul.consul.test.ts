@@ -240,6 +240,17 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     await until('it is gone', async () => !('Bat_man/pg1' in (await services())))
   })
 
+  test('an agent that shuts down has deregistered its service', async () => {
+    const a = await open('leaving', 'pg1', { register_service: true })
+    const data = { conn_url: 'postgres://127.0.0.1:5433/postgres', api_url: `https://127.0.0.1:${server.httpsPort}/` }
+    const isRegistered = async () => 'leaving/pg1' in ((await server.call('GET', '/v1/agent/services')) as object)
+    await a.touchMember({ ...data, state: 'running', role: 'primary' }, budget(3000))
+    await until('it is registered', isRegistered)
+    await a.touchMember({ ...data, state: 'stopped', role: 'primary' }, budget(3000))
+    await a.close()
+    assert.equal(await isRegistered(), false)
+  })
+
   test('a service that Consul has removed is registered again', async () => {
     const a = await open('again', 'pg1', { register_service: true })
     const urls = { conn_url: 'postgres://127.0.0.1:5433/postgres', api_url: `https://127.0.0.1:${server.httpsPort}/` }

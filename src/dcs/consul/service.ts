@@ -18,6 +18,11 @@ interface Deps {
   readonly closing: AbortSignal
 }
 
+type ServiceRequest = ReturnType<typeof deregistration> | NonNullable<ReturnType<typeof registration>>
+
+/** A request without a good answer may have been applied all the same. */
+const IN_DOUBT = 'in doubt'
+const FINISH_LIMIT_MS = 2000
 const LONGEST_NAME = 230
 /** Consul removes a service whose check fails for long, and its agent can lose it: every so many cycles it is looked up. */
 const CHECK_EVERY_LOOPS = 6
@@ -27,10 +32,12 @@ const ROLES = ['primary', 'replica', 'standby_leader']
 export class Service {
   readonly #deps: Deps
   readonly #serviceName: string
-  /** What the agent was told last; `null`: nothing yet, or it did not take it. */
+  /** The last request that the Consul agent took, or `IN_DOUBT`; `null`: none was sent yet. */
   #told: string | null = null
   #checkedAt: Instant = LONG_AGO
-  #working = false
+  /** The latest request that waits for the one under way. */
+  #next: ServiceRequest | null = null
+  #work: Promise<void> | null = null
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -43,27 +50,52 @@ export class Service {
   /** @param text our member key. Works beside the cycle; what fails is tried again with the next one. */
   tell(text: string): void {
     const request = this.#requestFor(parseJson(text))
-    // The health check fails meanwhile.
-    if (!request) this.#checkedAt = LONG_AGO
-    if (!request || this.#working) return
+    if (!request) {
+      // The health check fails meanwhile.
+      this.#checkedAt = LONG_AGO
+      return
+    }
+    this.#next = request
+    this.#work ??= this.#sendAll()
+  }
+
+  /** The deregistration of an agent that shuts down has no later cycle to repeat it. */
+  async finish(): Promise<void> {
+    const { clock, closing } = this.#deps
+    if (this.#work) await Promise.race([this.#work, clock.sleep(FINISH_LIMIT_MS, closing)])
+  }
+
+  async #sendAll(): Promise<void> {
+    try {
+      for (let request = this.#next; request; request = this.#next) {
+        this.#next = null
+        await this.#send(request)
+      }
+    } finally {
+      this.#work = null
+    }
+  }
+
+  async #send(request: ServiceRequest): Promise<void> {
+    const { clock, timing, closing, gateway, log } = this.#deps
     const wanted = printJson(request)
-    const { clock, timing, closing } = this.#deps
+    const isRegistration = 'body' in request
     const isCheckDue =
-      'body' in request && elapsedMs(this.#checkedAt, clock.now()) >= CHECK_EVERY_LOOPS * timing().loopWaitMs
-    if (wanted === this.#told && !isCheckDue) return
-    this.#working = true
+      isRegistration && elapsedMs(this.#checkedAt, clock.now()) >= CHECK_EVERY_LOOPS * timing().loopWaitMs
+    if (closing.aborted || (wanted === this.#told && !isCheckDue)) return
     this.#checkedAt = clock.now()
-    void withBudget(clock, timing().retryTimeoutMs, closing, async (budget) => {
+    await withBudget(clock, timing().retryTimeoutMs, closing, async (budget) => {
       if (wanted === this.#told && !(await this.#isMissing(budget))) return
-      const answer = await this.#deps.gateway.call(request, budget, 'once')
-      if (answer.kind === 'answer' && answer.status === 200) this.#told = wanted
+      this.#told = IN_DOUBT
+      const answer = await gateway.call(request, budget, 'once')
+      const status = answer.kind === 'answer' ? answer.status : null
+      if (status === 200 || (status === 404 && !isRegistration)) this.#told = wanted
       else {
         const reason =
           answer.kind === 'answer' ? `status ${answer.status} ${answer.body.slice(0, 200).trim()}` : answer.reason
-        this.#deps.log.warning(`The service ${this.#serviceName} could not be registered in Consul: ${reason}`)
+        const verb = isRegistration ? 'registered' : 'deregistered'
+        log.warning(`The service ${this.#serviceName} could not be ${verb} in Consul: ${reason}`)
       }
-    }).finally(() => {
-      this.#working = false
     })
   }
 
@@ -73,11 +105,10 @@ export class Service {
     const answer = await gateway.call({ method: 'GET', path }, budget, 'once')
     if (answer.kind !== 'answer' || answer.status !== 404) return false
     log.warning(`The service ${this.#serviceName} is no longer registered in Consul: registering it again`)
-    this.#told = null
     return true
   }
 
-  #requestFor(data: unknown): ReturnType<typeof deregistration> | ReturnType<typeof registration> | null {
+  #requestFor(data: unknown): ServiceRequest | null {
     const { scope, name, options, timing } = this.#deps
     const { register } = options()
     if (!isObject(data)) return null

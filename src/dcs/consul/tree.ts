@@ -132,7 +132,8 @@ export class ConsulTree implements Tree {
   }
 
   async close(): Promise<void> {
-    const { member, gateway, closing } = this.#parts
+    const { member, gateway, service, closing } = this.#parts
+    await service?.finish()
     closing.abort()
     await member?.mirror.close()
     gateway.access.http.close()
