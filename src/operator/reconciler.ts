@@ -256,7 +256,7 @@ async function advance(
   const forTeams = isDraining || hasNewPassword ? { leader: null, members: null } : seen
   const teams = await keepTeamRoles(withTime(look, OBJECTS_MS), state.directory, forTeams, known)
   const rest = withTime(look, OBJECTS_MS)
-  const [volumes, { poolers, failures: ofPoolers }, optional] = await Promise.all([
+  const [volumes, { poolers, rollout: poolerRollout, failures: ofPoolers }, optional] = await Promise.all([
     growVolumes(rest, seen.pods),
     keepPoolers({ ...rest, manifest: connections.ofPoolers }, applied),
     keepOptionalObjects(rest, connections.hasRestTls),
@@ -286,6 +286,8 @@ async function advance(
     volumes.failure,
     databases,
     ...ofPoolers,
+    // Without a primary no pooler gets ready, and the status has to name that cause.
+    poolerRollout?.isOverdue && seen.leader?.isReady ? poolerRollout.reason : null,
     upgrade.failure,
     step.kind === 'wait' && step.isOverdue ? step.reason : null,
     ...refused,
@@ -294,7 +296,17 @@ async function advance(
     ...optional,
     ...state.failures,
   ].filter((one) => typeof one === 'string')
-  const facts = { ...seen, majorVersion, manifest, step, failures, poolers, teams, volumeSize: volumes.size }
+  const facts = {
+    ...seen,
+    majorVersion,
+    manifest,
+    step,
+    failures,
+    poolers,
+    poolerRollout,
+    teams,
+    volumeSize: volumes.size,
+  }
   // Without an answer from the agents, nothing is known about pending restarts.
   const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
   // Before the step: a switchover is answered when it is over.

@@ -126,3 +126,21 @@ behaviour('a pooler Deployment that exists already is taken over, scaled, expose
   await shop.change({ enableConnectionPooler: false })
   await becomes('what is left', () => run('get deploy,pods,svc,pdb -o=name'), /^(?!.*pooler)/s)
 })
+
+behaviour('a rolling update of the pooler that is stuck shows in the status, while the old pod serves', async () => {
+  await shop.change({ enableConnectionPooler: true, connectionPooler: { numberOfInstances: 1 } })
+  await shop.settled()
+  const spec = { limits: [{ type: 'Container', max: { memory: '8Gi' } }] }
+  await place.lab.api.call('POST', '/api/v1/namespaces/default/limitranges', { metadata: { name: 'most' }, spec })
+  await shop.change({ connectionPooler: { resources: { limits: { memory: '9Gi' } } } })
+  await shows('pg/shop', '.status.reason', /shop-pooler is not complete: a new pod is forbidden: maximum memory/)
+  assert.equal(await field('pg/shop', '.status.PostgresClusterStatus'), 'Updating')
+  await run('patch deploy/shop-pooler -p {"spec":{"progressDeadlineSeconds":1}}')
+  await shows('pg/shop', '.status.PostgresClusterStatus', 'UpdateFailed')
+  assert.match(await field('pg/shop', '.status.reason'), /shop-pooler is stuck: a new pod is forbidden/)
+  const clients = new Clients(place, shop, { service: 'shop-pooler', user: 'app', database: 'shop' })
+  assert.equal(await clients.ask('SELECT current_user'), 'app')
+  await run('patch deploy/shop-pooler -p {"spec":{"progressDeadlineSeconds":600}}')
+  await shop.change({ connectionPooler: { resources: null } })
+  await shop.settled()
+})

@@ -3,7 +3,7 @@ import { listAt, textAt } from './fields.ts'
 import type { Manifest } from './manifest/manifest.ts'
 import type { FieldProblem } from './manifest/reader.ts'
 import type { WaitingMember } from './steps/restart-order.ts'
-import type { Member, RolloutStep } from './steps/rollout.ts'
+import type { Member, RolloutStep, Wait } from './steps/rollout.ts'
 
 /** The one word that other tools look for. */
 export type ClusterWord =
@@ -26,6 +26,7 @@ export interface StatusFacts {
   readonly step: RolloutStep
   readonly restarts: readonly WaitingMember[]
   readonly poolers: readonly PoolerState[]
+  readonly poolerRollout?: Wait | null
   readonly teams?: TeamsState | null
   /** What the cluster really has; `null`: not known now. */
   readonly majorVersion: string | null
@@ -111,9 +112,11 @@ const PROTECTED = 'the object was deleted, and the cluster goes with it as soon 
 export function waitsFor({
   step,
   poolers,
+  poolerRollout,
   manifest,
-}: Pick<StatusFacts, 'step' | 'poolers' | 'manifest'>): string | null {
+}: Pick<StatusFacts, 'step' | 'poolers' | 'poolerRollout' | 'manifest'>): string | null {
   if (step.kind !== 'nothing') return stepText(step)
+  if (poolerRollout) return stepText(poolerRollout)
   const wanted = manifest.spec.instances === 0 ? 0 : (manifest.spec.pooler?.instances ?? 0)
   const short = poolers.find(({ readyInstances }) => readyInstances < wanted)
   return short ? `waits: ${short.readyInstances} of ${wanted} pods of ${short.name} are ready` : null

@@ -4,10 +4,13 @@ import { keepRestCertificate } from '../certificates/certificates.ts'
 import { type AppliedPasswords, lacksNextRouter } from '../core/databases/applied-passwords.ts'
 import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
-import { poolerName, restSecret } from '../core/names.ts'
+import { restSecret } from '../core/names.ts'
 import { changesCertificate, hasRestTls, poolerVerifies, withConnections } from '../core/objects/connections.ts'
+import { waitForEnd } from '../core/steps/pooler-rollout.ts'
+import type { Wait } from '../core/steps/rollout.ts'
 import { secretReference } from '../secrets.ts'
 import type { Look } from './look.ts'
+import { poolerPods } from './poolers.ts'
 
 export interface Connections {
   /** With `secureConnections` and `verifiesServers` decided. */
@@ -17,7 +20,7 @@ export interface Connections {
   /** Of the members, or of some of them in a rolling update. */
   readonly hasRestTls: boolean
   /** Why no healthy member may get the new template yet. */
-  readonly hold: string | null
+  readonly hold: Wait | null
 }
 
 /**
@@ -43,7 +46,7 @@ export async function keepConnections(
   const isInUse = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
   const trouble = isInUse ? await keepRestCertificate(look) : null
   const isRotating = applied !== null && applied.nextRouters.length > 0
-  let hold: string | null = null
+  let hold: Wait | null = null
   if (changesCertificate(manifest, pods))
     hold = await unfitPooler(look, poolerVerifies, 'would refuse the new certificate')
   if (isRotating)
@@ -58,17 +61,12 @@ function withPlainRest({ spec, ...rest }: Manifest): Manifest {
 }
 
 /** Such a pod, even a draining one, could not serve its clients once the leader has the new template. */
-async function unfitPooler(
-  { api, manifest, budget }: Look,
-  isUnfit: (pod: JsonObject) => boolean,
-  why: string,
-): Promise<string | null> {
+async function unfitPooler(look: Look, isUnfit: (pod: JsonObject) => boolean, why: string): Promise<Wait | null> {
   for (const role of ['primary', 'replica'] as const) {
-    const selector = { 'connection-pooler': poolerName(manifest.name, role) }
-    const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, selector, budget)
-    if (typeof pods === 'string') return `the poolers cannot be listed: ${pods}`
-    const pod = pods.items.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')))
-    if (pod) return `pod ${textAt(pod, 'metadata', 'name')} ${why}, and has to end first`
+    const pods = await poolerPods(look, role)
+    if (typeof pods === 'string') return { kind: 'wait', reason: pods }
+    const pod = pods.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')))
+    if (pod) return waitForEnd(pod, why, look.clock.wallMs())
   }
   return null
 }

@@ -2,14 +2,18 @@ import type { JsonObject } from '../../cluster/json.ts'
 import { referenceOf, troubleOf } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
-import { poolerName } from '../core/names.ts'
+import { poolerName, type Role } from '../core/names.ts'
 import { poolerObjects, poolerReferences } from '../core/objects/pooler.ts'
 import type { PoolerState } from '../core/status.ts'
-import type { Look } from './look.ts'
+import { isRolling, poolerRollout } from '../core/steps/pooler-rollout.ts'
+import type { Wait } from '../core/steps/rollout.ts'
+import type { Look, LookByName } from './look.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
 
 export interface KeptPoolers {
   readonly poolers: readonly PoolerState[]
+  /** Of the first pooler that has a rolling update. */
+  readonly rollout: Wait | null
   readonly failures: readonly string[]
 }
 
@@ -22,6 +26,7 @@ export async function keepPoolers(
   const { pooler } = manifest.spec
   const poolers: PoolerState[] = []
   const failures: string[] = []
+  let rollout: Wait | null = null
   for (const role of ['primary', 'replica'] as const) {
     const references = poolerReferences(manifest, role)
     if (!pooler?.services[role]) {
@@ -35,8 +40,29 @@ export async function keepPoolers(
     failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
     const ready = valueAt(before, 'status', 'readyReplicas')
     poolers.push({ name: poolerName(manifest.name, role), readyInstances: typeof ready === 'number' ? ready : 0 })
+    if (before) rollout ??= await rolloutOf(scope, role)
   }
-  return { poolers, failures }
+  return { poolers, rollout, failures }
+}
+
+/** Reads the Deployment again: this reconcile may have changed its template. */
+async function rolloutOf(scope: LookByName, role: Role): Promise<Wait | null> {
+  const reference = poolerReferences(scope.manifest, role).deployment
+  const found = await scope.api.get(reference, scope.budget)
+  if ('reason' in found) return { kind: 'wait', reason: troubleOf(reference, found) }
+  if (found.kind !== 'done' || !isRolling(found.object)) return null
+  const pods = await poolerPods(scope, role)
+  return typeof pods === 'string' ? { kind: 'wait', reason: pods } : poolerRollout(found.object, pods)
+}
+
+/** @returns what went wrong, as text */
+export async function poolerPods(
+  { api, manifest, budget }: LookByName,
+  role: Role,
+): Promise<readonly JsonObject[] | string> {
+  const selector = { 'connection-pooler': poolerName(manifest.name, role) }
+  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, selector, budget)
+  return typeof pods === 'string' ? `the poolers cannot be listed: ${pods}` : pods.items
 }
 
 /**

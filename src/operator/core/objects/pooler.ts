@@ -29,7 +29,7 @@ type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', strin
 
 /** What a pooler consists of. */
 export function poolerReferences(
-  manifest: Manifest,
+  manifest: Pick<Manifest, 'namespace' | 'name'>,
   role: Role,
 ): Readonly<Record<'deployment' | 'service' | 'budget', Named>> {
   const names = { namespace: manifest.namespace, name: poolerName(manifest.name, role) }

@@ -54,14 +54,20 @@ export interface RolloutFacts {
   /** Outside of the windows for maintenance the leader stays on a node that is drained. */
   readonly isInWindow: boolean
   /** Why no healthy pod may get the new template yet. */
-  readonly hold?: string | null
+  readonly hold?: Wait | null
+}
+
+/** `reason` for people: it stands in the status of the cluster. `isOverdue`: as a failure, since it needs a person. */
+export interface Wait {
+  readonly kind: 'wait'
+  readonly reason: string
+  readonly isOverdue?: boolean
 }
 
 /** The next thing to do to the pods. One at a time: after it everything is looked at again. */
 export type RolloutStep =
   | { readonly kind: 'nothing' }
-  /** `reason` for people: it stands in the status of the cluster. `isOverdue`: as a failure, since it needs a person. */
-  | { readonly kind: 'wait'; readonly reason: string; readonly isOverdue?: boolean }
+  | Wait
   | { readonly kind: 'replace'; readonly pod: Pod; readonly reason: string }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string; readonly reason: string }
   | { readonly kind: 'restart'; readonly member: string; readonly parameters: readonly string[] }
@@ -132,7 +138,7 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const obstacle = missing(facts, pods)
   if (obstacle !== null) return { kind: 'wait', reason: obstacle }
   if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader' }
-  if (facts.hold) return { kind: 'wait', reason: facts.hold }
+  if (facts.hold) return facts.hold
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
   if (leaderPod.isCurrent && !leaderPod.mustMove) return restart(facts)

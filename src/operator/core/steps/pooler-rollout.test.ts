@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../../cluster/json.ts'
+import { isRolling, poolerRollout, waitForEnd } from './pooler-rollout.ts'
+
+const deployment = (status: JsonObject): JsonObject => ({
+  metadata: { name: 'shop-pooler', generation: 2 },
+  status: { observedGeneration: 2, replicas: 3, updatedReplicas: 1, readyReplicas: 2, ...status },
+})
+const EXCEEDED = { type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded' }
+
+test('a pooler is rolling while it has an old pod, or Kubernetes has not seen its template', () => {
+  assert.equal(isRolling(deployment({})), true)
+  assert.equal(isRolling(deployment({ replicas: 2, updatedReplicas: 2, observedGeneration: 1 })), true)
+  assert.equal(isRolling(deployment({ replicas: 2, updatedReplicas: 2 })), false)
+})
+
+test('a new pooler that waits for a long restore is not rolling, whatever its deadline says', () => {
+  const status = { replicas: 2, updatedReplicas: 2, readyReplicas: 0, conditions: [EXCEEDED] }
+  assert.equal(isRolling(deployment(status)), false)
+})
+
+test('the pod that does not run is named at once, and is a failure after the deadline', () => {
+  const containerStatuses = [{ state: { waiting: { reason: 'ErrImagePull', message: 'not found' } } }]
+  const pods = [{ metadata: { name: 'old' } }, { metadata: { name: 'new' }, status: { containerStatuses } }]
+  const cause = 'pod new does not run: ErrImagePull: not found'
+  assert.deepEqual(poolerRollout(deployment({}), pods), {
+    kind: 'wait',
+    reason: `the rolling update of shop-pooler is not complete: ${cause}`,
+    isOverdue: false,
+  })
+  assert.deepEqual(poolerRollout(deployment({ conditions: [EXCEEDED] }), pods), {
+    kind: 'wait',
+    reason: `the rolling update of shop-pooler is stuck: ${cause}`,
+    isOverdue: true,
+  })
+})
+
+test('the failure of the previous template is not held against a corrected one', () => {
+  assert.equal(poolerRollout(deployment({ observedGeneration: 1, conditions: [EXCEEDED] }), []).isOverdue, false)
+})
+
+test('the wait for an old pooler is overdue a minute after its grace period', () => {
+  const deletionTimestamp = '2026-01-01T00:05:00Z'
+  const at = (seconds: number, metadata: JsonObject) =>
+    waitForEnd(
+      { metadata: { name: 'old', ...metadata }, spec: { nodeName: 'n1' } },
+      'lacks a password',
+      Date.parse(deletionTimestamp) + seconds * 1000,
+    )
+  assert.equal(at(3600, {}).isOverdue, false)
+  assert.equal(at(60, { deletionTimestamp }).isOverdue, false)
+  assert.equal(at(61, { deletionTimestamp }).isOverdue, true)
+  assert.match(at(61, { deletionTimestamp }).reason, /^pod old lacks a password, .* if node n1 is lost/)
+})

@@ -1,0 +1,41 @@
+import type { JsonObject } from '../../../cluster/json.ts'
+import { listAt, textAt, valueAt } from '../fields.ts'
+import { podTrouble } from './pod-trouble.ts'
+import type { Wait } from './rollout.ts'
+
+/** A kubelet needs some seconds to report that it has killed a pod. */
+const AFTER_GRACE_MS = 60_000
+
+/** The old pods stay ready until new ones are, so the number of ready pods does not show a rolling update that is stuck. */
+export function isRolling(deployment: JsonObject): boolean {
+  const count = (...path: readonly string[]): number => Number(valueAt(deployment, ...path) ?? 0)
+  return (
+    count('status', 'observedGeneration') < count('metadata', 'generation') ||
+    count('status', 'replicas') > count('status', 'updatedReplicas')
+  )
+}
+
+/** Of a Deployment that `isRolling`. Its `progressDeadlineSeconds` is the deadline. */
+export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[]): Wait {
+  const isSeen = valueAt(deployment, 'status', 'observedGeneration') === valueAt(deployment, 'metadata', 'generation')
+  const conditions = isSeen ? listAt(deployment, 'status', 'conditions') : []
+  const refusal = conditions.find((one) => textAt(one, 'type') === 'ReplicaFailure' && textAt(one, 'status') === 'True')
+  const troubles = pods.flatMap((pod) => {
+    const trouble = podTrouble(pod)
+    return trouble === null ? [] : [`pod ${textAt(pod, 'metadata', 'name')} does not run: ${trouble}`]
+  })
+  // The generated name differs with each attempt, and a changed status is an event.
+  const cause = refusal ? textAt(refusal, 'message').replace(/^pods "[^"]*" is /, 'a new pod is ') : troubles[0]
+  const isOverdue = conditions.some((one) => textAt(one, 'reason') === 'ProgressDeadlineExceeded')
+  const state = isOverdue ? 'is stuck' : 'is not complete'
+  const reason = `the rolling update of ${textAt(deployment, 'metadata', 'name')} ${state}${cause ? `: ${cause}` : ''}`
+  return { kind: 'wait', reason, isOverdue }
+}
+
+/** For a pod that keeps the members from their update. On a lost node it stays until the Node is deleted. */
+export function waitForEnd(pod: JsonObject, why: string, nowMs: number): Wait {
+  const reason = `pod ${textAt(pod, 'metadata', 'name')} ${why}, and has to end first`
+  const isOverdue = nowMs > Date.parse(textAt(pod, 'metadata', 'deletionTimestamp')) + AFTER_GRACE_MS
+  const advice = `. Its grace period is over: if node ${textAt(pod, 'spec', 'nodeName')} is lost, delete that Node`
+  return { kind: 'wait', reason: isOverdue ? reason + advice : reason, isOverdue }
+}
