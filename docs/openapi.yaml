@@ -2676,6 +2676,40 @@ paths:
               schema: {type: string}
         default: {$ref: '#/components/responses/ErrorPage500'}
     x-501-methods: [DELETE, PATCH, PUT]
+  /routing-status:
+    get:
+      tags: [action]
+      operationId: get_routing_status
+      summary: The answer of `GET /routing` at once, for a router whose credentials are refused; no primary waits for the caller
+      security:
+      - {}
+      responses:
+        '200':
+          description: What this member knows
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Routing'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [action]
+      operationId: head_routing_status
+      summary: The code of GET alone
+      security:
+      - {}
+      responses:
+        default: {description: 'The code of GET. No headers, no body.'}
+    options:
+      tags: [action]
+      operationId: options_routing_status
+      summary: The code of GET alone
+      security:
+      - {}
+      responses:
+        default: {description: 'The code of GET. No headers, no body.'}
+    x-501-methods: [DELETE, PATCH, POST, PUT]
   /peer-lease:
     get:
       tags: [unrouted]

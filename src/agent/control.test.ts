@@ -32,6 +32,7 @@ async function hanging(scene: (s: Scene) => void) {
     coordinator: null,
     routing: {
       picture: () => Promise.reject(new Error('not asked')),
+      currentPicture: () => Promise.reject(new Error('not asked')),
       answer: () => false,
       arrive: () => {},
       awaitArrivals: async () => [],

@@ -9,7 +9,7 @@ import { journal } from './journal-page.ts'
 import { peerLease } from './peer-lease-endpoint.ts'
 import { probe } from './probe-endpoint.ts'
 import { cluster, description, failsafe, healthCheck, history, liveness, metrics, ready, status } from './reading.ts'
-import { routing, routingAnswer } from './routing-endpoint.ts'
+import { routing, routingAnswer, routingStatus } from './routing-endpoint.ts'
 import { cancelSwitchover, failover, switchover } from './switchover.ts'
 import { followUpgrade } from './upgrade-endpoint.ts'
 
@@ -61,6 +61,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
     GET: { ...act(routing, NO_BODY), isForRouters: true },
     POST: { ...act(routingAnswer), isForRouters: true },
   },
+  'routing-status': { GET: read(routingStatus) },
   citus: { POST: act(workerEvent) },
   // The same, by another name of its sender's.
   mpp: { POST: act(workerEvent) },

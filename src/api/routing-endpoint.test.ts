@@ -41,6 +41,19 @@ test('a stranger without credentials is sent away, so that no switchover waits f
   assert.deepEqual(agent.asked, [])
 })
 
+test('GET /routing-status needs no credentials, and registers no router', async () => {
+  const agent = fakeAgent()
+  await withServer(
+    { authentication: { username: 'router', password: 'secret' } },
+    async ({ port }) => {
+      const { status, body } = await exchange(port, 'GET /routing-status?router=app1&wait=9')
+      assert.deepEqual([status, parseRoutingPicture(JSON.parse(body))], [200, ROUTING])
+    },
+    agent,
+  )
+  assert.deepEqual(agent.asked, [])
+})
+
 test('the user of routers may ask here, and do nothing else', async () => {
   const authentication = { username: 'admin', password: 'strong' }
   const routers = { username: 'router', password: 'weak' }

@@ -28,6 +28,10 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
   return json(200, printRoutingPicture(await control.routing.picture(request, signal)))
 }
 
+/** `GET /routing-status`: the same picture at once, and without credentials, since no primary waits for this caller. */
+export const routingStatus: Handler = async (_request, { control, signal }) =>
+  json(200, printRoutingPicture(await control.routing.currentPicture(signal)))
+
 /** `POST /routing`: what came of holding the clients of one pooler, or that they have arrived after an upgrade. */
 export const routingAnswer: Handler = (request, { control }) => {
   const body = parseBody(request.body, 'required')

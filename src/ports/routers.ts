@@ -47,6 +47,8 @@ export interface RoutingDesk {
     },
     signal: AbortSignal,
   ): Promise<RoutingPicture>
+  /** The picture as it is now, for a router without valid credentials. It does not count as present. */
+  currentPicture(signal: AbortSignal): Promise<RoutingPicture>
   /** @returns false: there is no such handover any more */
   answer(answer: HoldAnswer): boolean
   arrive(arrival: Arrival): void

@@ -12,6 +12,7 @@ import {
   create,
   eventually,
   field,
+  otherThan,
   place,
   poolers,
   poolersForgetOldPasswords,
@@ -101,6 +102,26 @@ behaviour("the routers' password changes, through a restart of the operator and 
   assert.deepEqual(await answersToRouter('third\n'), [200, 200])
   for (const password of ['first', 'second']) assert.deepEqual(await answersToRouter(password), [401, 401])
 })
+
+behaviour(
+  "the old pooler follows a failover to a member that has restarted with the routers' new password",
+  async () => {
+    const [old, leader] = [await uids(shop), await shop.settled()]
+    const lingering = await connect(await poolerAddress(), 'shop')
+    await shop.editSecret('shop.agents', { 'router-password': 'fourth' })
+    await shows('pg/shop', '.status.reason', /pod shop-pooler-\S+ lacks the new router-password/)
+    await run(`delete pod ${otherThan(leader)}`)
+    await becomes('the answers', async () => String((await answersToRouter('fourth')).toSorted()), '200,401')
+    await shows('pg/shop', '.status.readyInstances', '2')
+    await run(`delete pod ${leader}`)
+    await shows('pg/shop', '.status.currentPrimary', otherThan(leader))
+    const { rows } = await lingering.query('SELECT pg_is_in_recovery() AS standby, host(inet_server_addr()) AS host')
+    assert.deepEqual(rows, [{ standby: false, host: await field(`pod/${otherThan(leader)}`, '.status.podIP') }])
+    await lingering.end()
+    await replaced(shop, old)
+    await poolersForgetOldPasswords(shop)
+  },
+)
 
 behaviour("the exporter's password changes, and the sidecars log in with the new one", async () => {
   const [old, before] = [await uids(shop), await shop.credential('postgres_exporter', 'password')]

@@ -56,6 +56,17 @@ test('a router is answered at once the first time, then when something changes, 
   assert.equal((await third).seq, (await second).seq)
 })
 
+test('a router that only polls gets the present state of the server, and no stop waits for it', async () => {
+  const { clock, server, routing } = member()
+  assert.equal((await routing.currentPicture(NEVER)).server, 'writable')
+  assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
+  await clock.advance(60_000)
+  server.seen = replicaSeen()
+  server.role = 'replica'
+  routing.noticeServer()
+  assert.equal((await routing.currentPicture(NEVER)).server, 'standby')
+})
+
 test('a new primary is writable when its server says so, not when it has the lock', async () => {
   const { clock, server, routing, ask } = member()
   server.seen = replicaSeen()

@@ -31,6 +31,8 @@ const FIRST_LOOK_MS = 2000
 const ROSTER_MS = 200
 /** For routers of which nobody knows that they answer, once one has been waited for in vain. */
 const STRANGER_MS = 1000
+/** A router that is refused polls every second. */
+const POLLED_MS = 5000
 
 /** Tells routers where clients can write, and asks them to hold clients before this primary stops. */
 export class Routing implements Routers, RoutingDesk {
@@ -45,6 +47,7 @@ export class Routing implements Routers, RoutingDesk {
   #handover: Handover | null = null
   #handovers = 0
   #announcedAt = LONG_AGO
+  #polledAt = LONG_AGO
   #asked: readonly string[] = []
   readonly #answers = new Map<string, HoldAnswer>()
   /** The epoch in which each router last led its clients here. */
@@ -67,7 +70,8 @@ export class Routing implements Routers, RoutingDesk {
       clock,
       postgres,
       sql,
-      isWanted: () => parts.virtualAddress !== null || this.present.length > 0,
+      isWanted: () =>
+        parts.virtualAddress !== null || this.present.length > 0 || elapsedMs(this.#polledAt, clock.now()) < POLLED_MS,
       onChange: () => {
         this.#moveAddress()
         this.#news.tell()
@@ -86,7 +90,7 @@ export class Routing implements Routers, RoutingDesk {
     this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
     const deadline = later(clock.now(), waitMs)
     try {
-      await Promise.race([this.#server.look(), this.#news.next(FIRST_LOOK_MS, signal)])
+      await this.#lookFirst(signal)
       while (this.#picture().seq === since && clock.now() < deadline && !signal.aborted)
         await this.#news.next(elapsedMs(clock.now(), deadline), signal)
       return this.#picture()
@@ -94,6 +98,16 @@ export class Routing implements Routers, RoutingDesk {
       leave(!signal.aborted)
       if (signal.aborted) this.#news.tell()
     }
+  }
+
+  async currentPicture(signal: AbortSignal): Promise<RoutingPicture> {
+    this.#polledAt = this.#parts.clock.now()
+    await this.#lookFirst(signal)
+    return this.#picture()
+  }
+
+  #lookFirst(signal: AbortSignal): Promise<void> {
+    return Promise.race([this.#server.look(), this.#news.next(FIRST_LOOK_MS, signal)])
   }
 
   answer(answer: HoldAnswer): boolean {

@@ -193,6 +193,7 @@ export function fakeAgent(
         note('routing', { router, since })
         return ROUTING
       },
+      currentPicture: async () => ROUTING,
       answer: ({ handover }) => handover === ROUTING.handover?.id,
       arrive: () => {},
       awaitArrivals: async (routers) => routers,

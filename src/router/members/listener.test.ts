@@ -1,27 +1,54 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
+import { ROUTING } from '../../api/testing/fake-agent.ts'
+import { printRoutingPicture } from '../../cluster/routing.ts'
 import type { HttpClient } from '../../http/client.ts'
 import { MemberListener } from './listener.ts'
 
-test('a router tries its next password when a member refuses one, and only then', async () => {
-  const statuses = [401, 500, 401, 401]
+const PICTURE = { status: 200, body: JSON.stringify(printRoutingPicture(ROUTING)) }
+/** An older agent takes an unknown path for a health check. */
+const OF_OLDER_AGENT = { status: 503, body: '{"state": "running"}' }
+
+/** @param statuses of `/routing`, in turn; the listener ends with the last */
+async function listen(statuses: readonly number[], withoutCredentials: object, scope: string | null = null) {
   const sent: unknown[] = []
+  const log = new LogBook()
   const end = new AbortController()
-  const request = async ({ headers }: { readonly headers: Readonly<Record<string, string>> }): Promise<object> => {
-    if (sent.push(headers['authorization']) === statuses.length) end.abort()
+  const request = async ({ url, headers }: { url: unknown; headers?: Record<string, string> }): Promise<object> => {
+    if (String(url).endsWith('/routing-status')) return { kind: 'response', ...withoutCredentials }
+    if (sent.push(headers?.['authorization']) === statuses.length) end.abort()
     return { kind: 'response', status: statuses[sent.length - 1], body: '' }
   }
-  await new MemberListener('http://127.0.0.1:8008', {
+  const listener = new MemberListener('http://127.0.0.1:8008', {
     clock: { ...systemClock, sleep: async () => {} },
-    log: new LogBook(),
+    log,
     http: { request } as unknown as HttpClient,
     router: 'r',
     authorizations: ['old', 'new'],
-    scope: null,
+    scope,
     onNews: () => {},
     isPoolerFailing: () => false,
     areClientsWaiting: () => false,
-  }).run(end.signal)
+  })
+  await listener.run(end.signal)
+  return { sent, log, seen: listener.seen }
+}
+
+test('a router tries its next password when a member refuses one, and only then', async () => {
+  const { sent } = await listen([401, 500, 401, 401], OF_OLDER_AGENT)
   assert.deepEqual(sent, ['old', 'new', 'new', 'old'])
+})
+
+for (const status of [401, 403])
+  test(`a member that answers ${status} is still followed, with one warning`, async () => {
+    const { seen, log, sent } = await listen([status, status, status], PICTURE)
+    assert.deepEqual([seen.isHeard, seen.picture, sent.length], [true, ROUTING, 3])
+    assert.equal(log.lines.length, 1)
+    assert.match(log.lines.join(), /not let in/)
+  })
+
+test('a refusing member is not followed if it is older, or of another cluster', async () => {
+  assert.equal((await listen([401, 401], OF_OLDER_AGENT)).seen.isHeard, false)
+  assert.equal((await listen([401, 401], PICTURE, 'another')).seen.isHeard, false)
 })

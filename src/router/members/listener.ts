@@ -73,7 +73,7 @@ export class MemberListener {
     while (!signal.aborted) {
       const answer = await this.#ask(signal)
       if (signal.aborted) return
-      const picture = answer.kind === 'response' && answer.status === 200 ? this.#read(answer.body) : null
+      const picture = this.#read(answer)
       if (picture) {
         pauseMs = AGAIN_MS
         this.#complain('')
@@ -89,11 +89,29 @@ export class MemberListener {
       if (answer.kind === 'failed' && answer.stale) continue
       if (answer.kind === 'response' && answer.status === 401) this.#refusals += 1
       this.#complain(reasonOf(answer))
-      this.#set({ ...this.#seen, isHeard: false, isTried: true })
-      await this.#probe(signal)
+      await this.#afterFailure(answer, signal)
       await clock.sleep(pauseMs, signal)
       pauseMs = Math.min(pauseMs * 1.5, AGAIN_MAX_MS)
     }
+  }
+
+  /** Wrong credentials must not leave clients with a former primary: the picture itself needs none. */
+  async #afterFailure(answer: HttpResponse | HttpFailure, signal: AbortSignal): Promise<void> {
+    const isRefused = answer.kind === 'response' && (answer.status === 401 || answer.status === 403)
+    const picture = isRefused ? await this.#askWithoutCredentials(signal) : null
+    if (signal.aborted) return
+    if (picture) return this.#set({ picture, isHeard: true, isTried: true, refuses: false })
+    this.#set({ ...this.#seen, isHeard: false, isTried: true })
+    await this.#probe(signal)
+  }
+
+  async #askWithoutCredentials(signal: AbortSignal): Promise<RoutingPicture | null> {
+    const { clock, http } = this.#parts
+    const answer = await http.request(
+      { method: 'GET', url: new URL('/routing-status', this.#url) },
+      { deadline: later(clock.now(), GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },
+    )
+    return this.#read(answer)
   }
 
   /** A member that does not tell its news is asked now. */
@@ -146,8 +164,9 @@ export class MemberListener {
     return authorization === undefined ? {} : { authorization }
   }
 
-  #read(body: string): RoutingPicture | null {
-    const picture = parseRoutingPicture(parseJson(body))
+  #read(answer: HttpResponse | HttpFailure): RoutingPicture | null {
+    if (answer.kind !== 'response' || answer.status !== 200) return null
+    const picture = parseRoutingPicture(parseJson(answer.body))
     const { scope } = this.#parts
     return picture && (scope === null || picture.scope === scope) ? picture : null
   }
