@@ -43,6 +43,11 @@ export function timeLeftMs(clock: Clock, budget: Budget): number {
   return budget.signal.aborted ? 0 : Math.max(0, elapsedMs(clock.now(), budget.deadline))
 }
 
+/** The caller no longer wants to know. How an attempt ends then says nothing about the server. */
+export function isCancelled(clock: Clock, budget: Budget): boolean {
+  return budget.signal.aborted && clock.now() < budget.deadline
+}
+
 /** The earlier of a budget's end and `ms` from now; same signal. */
 export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
   return { signal: budget.signal, deadline: Math.min(budget.deadline, clock.now() + ms) as Instant }

@@ -23,3 +23,27 @@ test('a request that is repeated because a kept connection broke may have been c
   const answer = await gateway.call({ method: 'PUT', path: '/v1/txn' }, budget, 'once')
   assert.deepEqual([answer.kind, answer.doubtful], ['answer', true])
 })
+
+test('an attempt that the caller cancels does not hide why the one before it failed', async () => {
+  const caller = new AbortController()
+  const reasons = ['self-signed certificate', 'cancelled']
+  const request = async (): Promise<object> => {
+    if (reasons.length === 1) caller.abort()
+    return { kind: 'failed', reason: reasons.shift(), sent: caller.signal.aborted, stale: false }
+  }
+  const gateway = new Gateway(
+    { http: { request } as unknown as HttpClient, endpoints: ['https://127.0.0.1:1'], headers: {}, query: {} },
+    {
+      clock: { now: () => 0, sleep: async () => {} } as unknown as Clock,
+      random: { next: () => 0 },
+      log: { debug() {}, info() {}, warning() {}, error() {}, critical() {} },
+      timing: () => ({ ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }),
+    },
+  )
+  const budget = { deadline: 5000, signal: caller.signal } as unknown as Parameters<Gateway['call']>[1]
+  assert.deepEqual(await gateway.call({ method: 'GET', path: '/' }, budget, 'persist'), {
+    kind: 'unreachable',
+    reason: 'https://127.0.0.1:1: self-signed certificate',
+    doubtful: true,
+  })
+})

@@ -2,7 +2,7 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { DcsTiming, Effort } from '../ports/dcs.ts'
 import type { Log } from '../ports/log.ts'
-import { atMost, divide, leastTryMs, Pauses, timeLeftMs } from './budget.ts'
+import { atMost, divide, isCancelled, leastTryMs, Pauses, timeLeftMs } from './budget.ts'
 import type { HttpClient, HttpHeaders, HttpRequest, HttpStream } from './client.ts'
 
 /** One request to whichever server answers. The path begins with a slash. */
@@ -119,7 +119,7 @@ export class Gateway {
     const pauses = new Pauses(random)
     const before = this.#endpoint
     let doubtful = false
-    let reason = 'no time left'
+    let reason: string | null = null
     for (;;) {
       reason = (await refresh?.(budget)) ?? reason
       const { endpoints } = this.access
@@ -133,7 +133,7 @@ export class Gateway {
           return { ...attempt, doubtful: doubtful || attempt.doubtful }
         }
         doubtful ||= attempt.doubtful
-        ;({ reason } = attempt)
+        if (reason === null || !isCancelled(clock, budget)) ({ reason } = attempt)
         waitMs = Math.max(waitMs, attempt.waitMs)
         if (budget.signal.aborted) break
         this.#current += 1
@@ -143,9 +143,8 @@ export class Gateway {
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       await clock.sleep(pauseMs, budget.signal)
     }
-    // A caller who no longer wants to know says nothing about the store.
-    if (!budget.signal.aborted || clock.now() >= budget.deadline) this.failedHard()
-    return { kind: 'unreachable', reason, doubtful }
+    if (!isCancelled(clock, budget)) this.failedHard()
+    return { kind: 'unreachable', reason: reason ?? 'no time left', doubtful }
   }
 
   /** A request that may wait at the server for as long as the budget says; one attempt. */

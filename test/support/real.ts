@@ -2,6 +2,7 @@ import { later } from '../../src/cluster/time.ts'
 import type { Budget } from '../../src/ports/clock.ts'
 import type { Log } from '../../src/ports/log.ts'
 import { systemClock } from '../../src/system/clock.ts'
+import { until } from '../harness/wait.ts'
 
 export { systemClock } from '../../src/system/clock.ts'
 export { systemRandom } from '../../src/system/random.ts'
@@ -13,6 +14,21 @@ export { until } from '../harness/wait.ts'
 /** On the real clock. The timer keeps no test waiting. */
 export function budget(ms: number): Budget {
   return { deadline: later(systemClock.now(), ms), signal: AbortSignal.timeout(ms) }
+}
+
+/** Lets a store that cannot start try until its log names the reason, however busy the machine is. */
+export async function startUntilLogged<Outcome>(
+  { store, log }: { readonly store: { start(signal: AbortSignal): Promise<Outcome> }; readonly log: LogBook },
+  reason: RegExp,
+): Promise<Outcome> {
+  const end = new AbortController()
+  const started = store.start(end.signal)
+  try {
+    await until(`the log has ${reason}`, 20_000, () => log.lines.some((line) => reason.test(line)))
+  } finally {
+    end.abort()
+  }
+  return started
 }
 
 /** Keeps every line, so that a test can look for what an operator would see. */

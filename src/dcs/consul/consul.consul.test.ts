@@ -6,7 +6,7 @@ import { after, afterEach, before, describe, test } from 'node:test'
 import { type Certificates, makeCertificates } from '../../../test/support/certificates.ts'
 import { Consul, consulBinary } from '../../../test/support/consul.ts'
 import { httpLies, keepsItsLock } from '../../../test/support/lies.ts'
-import { budget, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
+import { budget, LogBook, startUntilLogged, systemClock, systemRandom } from '../../../test/support/real.ts'
 import { HttpRelay } from '../../../test/support/relays.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { lsn } from '../../cluster/lsn.ts'
@@ -287,9 +287,9 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     assert.equal((await view(a)).leader?.name, 'a')
     const bare = await make('tls', 'b', section(secure)).start(budget(800).signal)
     assert.ok(bare.kind === 'stopped')
-    const stranger = await make('tls', 'b', section({ ...secure, cacert: files.stranger.cert })).start(
-      budget(800).signal,
-    )
+    const log = new LogBook()
+    const store = make('tls', 'b', section({ ...secure, cacert: files.stranger.cert }), log)
+    const stranger = await startUntilLogged({ store, log }, /certificate|issuer|self/)
     assert.ok(stranger.kind === 'stopped')
     assert.match(stranger.reason, /certificate|issuer|self/)
   })

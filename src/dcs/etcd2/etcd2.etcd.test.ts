@@ -6,7 +6,7 @@ import { after, before, beforeEach, describe, test } from 'node:test'
 import { makeCertificates } from '../../../test/support/certificates.ts'
 import { EtcdProcess, hasEtcd, startCluster } from '../../../test/support/etcd-process.ts'
 import { type MadeStore, makeStore, type StoreWish, startedStore } from '../../../test/support/etcd-store.ts'
-import { budget, systemClock } from '../../../test/support/real.ts'
+import { budget, startUntilLogged, systemClock } from '../../../test/support/real.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 
 const TIMING = { ttlMs: 20_000, loopWaitMs: 1000, retryTimeoutMs: 3000 }
@@ -232,7 +232,7 @@ describe('etcd by version 2 of its API, secured', { skip }, () => {
     const [server] = (await startCluster(1)) as [EtcdProcess]
     const made = makeStore({ kind: 'etcd', section: { hosts: [`127.0.0.1:${server.clientPort}`] }, timing: TIMING })
     try {
-      const outcome = await made.store.start(budget(500).signal)
+      const outcome = await startUntilLogged(made, /waiting on etcd/)
       assert.ok(outcome.kind === 'stopped')
       assert.match(outcome.reason, /name the section etcd3/)
     } finally {

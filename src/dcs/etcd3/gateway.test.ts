@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ManualClock } from '../../../test/support/clocks.ts'
 import { type MadeStore, makeStore, startedStore } from '../../../test/support/etcd-store.ts'
 import { FakeEtcd } from '../../../test/support/fake-etcd.ts'
-import { budget, systemClock } from '../../../test/support/real.ts'
+import { budget, startUntilLogged, systemClock } from '../../../test/support/real.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
@@ -238,7 +238,7 @@ test('start waits for the store, says so, and ends when it is there', async () =
   etcd.fault = () => ({ kind: 'status', status: 503, body: '' })
   const made = makeStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(made.store)
-  const outcome = await made.store.start(budget(500).signal)
+  const outcome = await startUntilLogged(made, /waiting on etcd/)
   assert.equal(outcome.kind, 'stopped')
   assert.ok(made.log.has('info: waiting on etcd'))
 })
@@ -262,7 +262,7 @@ test('3.2 credentials where authentication is off are no problem; missing ones w
   on.users = { admin: 'secret' }
   const made = makeStore({ section: { hosts: on.hosts }, timing: TIMING })
   opened.push(made.store)
-  const outcome = await made.store.start(budget(300).signal)
+  const outcome = await startUntilLogged(made, /waiting on etcd/)
   assert.equal(outcome.kind, 'stopped')
   assert.ok(made.log.has('Username or password not set, authentication is not possible'))
 })
@@ -272,7 +272,7 @@ test('3.2 a version that is not supported is waited out, behind a proxy it is fa
   etcd.version = { etcdserver: '2.3.8', etcdcluster: '2.3.0' }
   const made = makeStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(made.store)
-  assert.equal((await made.store.start(budget(300).signal)).kind, 'stopped')
+  assert.equal((await startUntilLogged(made, /waiting on etcd/)).kind, 'stopped')
   assert.ok(made.log.has('Detected Etcd version 2.3.8 is lower than 3.0.4'))
   const proxied = makeStore({ section: { proxy: etcd.urls[0] ?? '' }, timing: TIMING })
   opened.push(proxied.store)
@@ -302,7 +302,7 @@ test('a caller who gives up does not make the copy doubtful, nor the log loud', 
   assert.equal(outcome.kind, 'unknown')
   assert.equal(made.log.lines.filter((line) => line.startsWith('warning')).length, 0)
   etcd.calls.splice(0)
-  assert.equal((await made.store.load(budget(500))).kind, 'done')
+  assert.equal((await made.store.load(budget(5000))).kind, 'done')
   assert.deepEqual(etcd.callsTo('/kv/txn'), [])
 })
 

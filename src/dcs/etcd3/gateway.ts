@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { atMost, type Division, divide, leastTryMs, Pauses, timeLeftMs } from '../../http/budget.ts'
+import { atMost, type Division, divide, isCancelled, leastTryMs, Pauses, timeLeftMs } from '../../http/budget.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
@@ -58,20 +58,19 @@ export class Gateway {
   async call(path: string, body: JsonObject, budget: Budget, effort: Effort): Promise<CallOutcome> {
     this.#refreshWhenDue()
     const { clock, random } = this.#deps
-    const progress: Progress = { doubtful: false, wasSilent: false, reason: 'no time left', loginsTried: new Set() }
+    const progress: Progress = { doubtful: false, wasSilent: false, reason: null, loginsTried: new Set() }
     const pauses = new Pauses(random)
     for (;;) {
       const outcome = await this.#pass(path, body, budget, progress)
       if (outcome) return outcome
-      if (!budget.signal.aborted || clock.now() >= budget.deadline) this.#doubtToken(progress)
+      if (!isCancelled(clock, budget)) this.#doubtToken(progress)
       const pauseMs = pauses.next()
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       this.#rediscover(budget)
       await clock.sleep(pauseMs, budget.signal)
     }
-    // A caller who no longer wants to know says nothing about the store.
-    if (!budget.signal.aborted || clock.now() >= budget.deadline) this.failedHard()
-    return { kind: 'unreachable', reason: progress.reason, doubtful: progress.doubtful }
+    if (!isCancelled(clock, budget)) this.failedHard()
+    return { kind: 'unreachable', reason: progress.reason ?? 'no time left', doubtful: progress.doubtful }
   }
 
   /** A rebuilt or restored etcd does not refuse an old token: it waits for the Raft index in it, and the request hangs. */
@@ -101,8 +100,9 @@ export class Gateway {
       if (attempt.kind === 'lost') {
         progress.doubtful ||= attempt.sent
         progress.wasSilent ||= attempt.sent
-        progress.reason = `${endpoint}: ${attempt.reason}`
-        if (budget.signal.aborted && clock.now() < budget.deadline) return null
+        const cancelled = isCancelled(clock, budget)
+        if (progress.reason === null || !cancelled) progress.reason = `${endpoint}: ${attempt.reason}`
+        if (cancelled) return null
         this.#complain(endpoint, attempt.reason)
         if (attempt.behind) behind += 1
         continue
@@ -205,6 +205,6 @@ interface Progress {
   doubtful: boolean
   /** A server took a request and gave no usable answer. */
   wasSilent: boolean
-  reason: string
+  reason: string | null
   readonly loginsTried: Set<string>
 }

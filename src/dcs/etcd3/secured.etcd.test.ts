@@ -12,7 +12,7 @@ import {
   whenHealthy,
 } from '../../../test/support/etcd-process.ts'
 import { type MadeStore, makeStore, type StoreWish, TIMING } from '../../../test/support/etcd-store.ts'
-import { budget, until } from '../../../test/support/real.ts'
+import { budget, startUntilLogged, until } from '../../../test/support/real.ts'
 
 const opened: MadeStore[] = []
 
@@ -154,12 +154,12 @@ describe('etcd with TLS', { skip: hasEtcd() ? false : 'etcd is not installed' },
 
   test('a server of another authority, or a client without a certificate, is waited for with the reason', async () => {
     const stranger = open({ ...section(), cacert: files.stranger.cert })
-    const outcome = await stranger.store.start(budget(500).signal)
+    const outcome = await startUntilLogged(stranger, /waiting on etcd/)
     assert.ok(outcome.kind === 'stopped')
     assert.match(outcome.reason, /certificate|issuer|self/)
     const { cert: _, key: __, ...bare } = section()
     assert.equal((await open(bare).store.start(budget(500).signal)).kind, 'stopped')
-    const missing = await open({ ...section(), cacert: '/no/such/file' }).store.start(budget(500).signal)
+    const missing = await startUntilLogged(open({ ...section(), cacert: '/no/such/file' }), /waiting on etcd/)
     assert.ok(missing.kind === 'stopped' && missing.reason.includes('cannot read /no/such/file: ENOENT'))
   })
 })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { after, afterEach, beforeEach, test } from 'node:test'
 import { FakeKubernetes, type Fault } from '../../../test/support/fake-kubernetes.ts'
 import { httpLies, keepsItsLock } from '../../../test/support/lies.ts'
-import { budget, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
+import { budget, LogBook, startUntilLogged, systemClock, systemRandom } from '../../../test/support/real.ts'
 import { HttpRelay } from '../../../test/support/relays.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { lsn } from '../../cluster/lsn.ts'
@@ -325,6 +325,6 @@ test('a pod without the labels of its cluster is told at the start', async () =>
     KUBECONFIG: server.kubeconfig(folder),
   })
   opened.push(store)
-  assert.equal((await store.start(budget(100).signal)).kind, 'stopped')
+  assert.equal((await startUntilLogged({ store, log }, /waiting on/)).kind, 'stopped')
   assert.ok(log.has('the pod a lacks the labels cluster-name=demo'))
 })

@@ -142,13 +142,15 @@ export class ClientBackend implements Backend {
     if (typeof files === 'string') return { kind: 'fatal', text: `raft: ${files}` }
     const client = await RaftClient.create({ addresses, password, tls: files }, this.#deps)
     this.#client = client
+    let earlier: string | null = null
     for (;;) {
       const deadline = later(clock.now(), START_PAUSE_MS)
       const time = clock.deadline(deadline, signal)
       const asked = await client.ask({ do: 'membership' }, { deadline, signal: time.signal })
       time.done()
       if (asked.kind === 'answer') return { kind: 'ready' }
-      if (signal.aborted) return { kind: 'stopped', reason: asked.reason }
+      if (signal.aborted) return { kind: 'stopped', reason: earlier ?? asked.reason }
+      earlier = asked.reason
       log.info('waiting on raft')
       await clock.sleep(PAUSE_MS * 10, signal)
       if (signal.aborted) return { kind: 'stopped', reason: asked.reason }

@@ -17,9 +17,13 @@ export async function waitForStore(
   connect: (budget: Budget) => Promise<StartOutcome>,
 ): Promise<StartOutcome> {
   let toldAt: Instant = LONG_AGO
+  let last: StartOutcome | null = null
   for (;;) {
     const outcome = await withBudget(clock, timing.retryTimeoutMs, signal, connect)
     if (outcome.kind !== 'stopped') return outcome
+    // A cancelled attempt says nothing about the DCS.
+    if (signal.aborted && last) return last
+    last = outcome
     if (elapsedMs(toldAt, clock.now()) >= TELL_WAITING_MS) {
       log.warning(`${store} cannot be used yet: ${withHint(outcome.reason, 'of the DCS')}`)
       log.info(`waiting on ${store}`)

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
 import { type Certificates, makeCertificates } from '../../../test/support/certificates.ts'
 import { keepsItsLock, rawLies } from '../../../test/support/lies.ts'
-import { budget, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
+import { budget, LogBook, startUntilLogged, systemClock, systemRandom } from '../../../test/support/real.ts'
 import { TcpRelay } from '../../../test/support/relays.ts'
 import { ZooKeeperServer, zooKeeperJars } from '../../../test/support/zookeeper.ts'
 import type { JsonObject } from '../../cluster/json.ts'
@@ -243,7 +243,9 @@ describe('zookeeper, three servers', { skip }, () => {
     await first().stop()
     await first().start()
     await until('a has the lock', async () => (await a.acquire(budget(3000))).kind === 'done')
-    const none = await make('exhibitor', 'b', { section, kind: 'exhibitor' }).start(budget(500).signal)
+    const second = new LogBook()
+    const store = make('exhibitor', 'b', { section, log: second, kind: 'exhibitor' })
+    const none = await startUntilLogged({ store, log: second }, /waiting on/)
     assert.ok(none.kind === 'stopped' && none.reason.includes('no Exhibitor on 127.0.0.1'), JSON.stringify(none))
   })
 })

@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LogBook, systemClock } from '../../../test/support/real.ts'
+import { waitForStore } from './waiting.ts'
+
+test('an attempt that the caller cancels does not hide why the DCS could not be used', async () => {
+  const caller = new AbortController()
+  const reasons = ['self-signed certificate', 'cancelled']
+  const clock = { ...systemClock, sleep: async () => {} }
+  const timing = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
+  const outcome = await waitForStore('etcd', { clock, log: new LogBook(), timing }, caller.signal, async () => {
+    if (reasons.length === 1) caller.abort()
+    return { kind: 'stopped', reason: reasons.shift() ?? '' }
+  })
+  assert.deepEqual(outcome, { kind: 'stopped', reason: 'self-signed certificate' })
+})
