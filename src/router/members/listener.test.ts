@@ -1,11 +1,24 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
-import { ROUTING } from '../../api/testing/fake-agent.ts'
-import { printRoutingPicture } from '../../cluster/routing.ts'
+import { printRoutingPicture, type RoutingPicture } from '../../cluster/routing.ts'
 import type { HttpClient } from '../../http/client.ts'
 import { MemberListener } from './listener.ts'
 
+const ROUTING: RoutingPicture = {
+  seq: 'a-1',
+  scope: 'orders',
+  member: 'db2',
+  systemIdentifier: '7',
+  epoch: 0,
+  server: 'writable',
+  timeline: 2,
+  reads: false,
+  host: '127.0.0.1',
+  port: 5432,
+  members: {},
+  handover: null,
+}
 const PICTURE = { status: 200, body: JSON.stringify(printRoutingPicture(ROUTING)) }
 /** An older agent takes an unknown path for a health check. */
 const OF_OLDER_AGENT = { status: 503, body: '{"state": "running"}' }
