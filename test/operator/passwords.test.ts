@@ -111,7 +111,7 @@ behaviour(
     await shop.editSecret('shop.agents', { 'router-password': 'fourth' })
     await shows('pg/shop', '.status.reason', /pod shop-pooler-\S+ lacks the new router-password/)
     await run(`delete pod ${otherThan(leader)}`)
-    await becomes('the answers', async () => String((await answersToRouter('fourth')).toSorted()), '200,401')
+    await becomes('the answers', async () => String(await answersToRouter('fourth')), /^(200,401|401,200)$/)
     await shows('pg/shop', '.status.readyInstances', '2')
     await run(`delete pod ${leader}`)
     await shows('pg/shop', '.status.currentPrimary', otherThan(leader))
