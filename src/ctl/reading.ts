@@ -36,22 +36,33 @@ export function groupOrConfigured(session: Session, given: number | null): numbe
  * Reads a cluster; in Citus mode without a group the whole formation.
  * @throws {StoreAway} when the store does not answer: with what the members say
  */
-export async function readSnapshot(session: Session, cluster: string, group: number | null): Promise<Snapshot> {
+export async function readSnapshot(
+  session: Session,
+  cluster: string,
+  group: number | null,
+  limitMs = STORE_LIMIT_MS,
+): Promise<Snapshot> {
   try {
-    return await snapshotOf(session, cluster, group)
+    return await snapshotOf(session, { cluster, group }, limitMs)
   } catch (error) {
     throw error instanceof StoreAway ? await askWithoutStore(session, { cluster, group }, error) : error
   }
 }
 
-async function snapshotOf(session: Session, cluster: string, group: number | null): Promise<Snapshot> {
+/** For commands that only report. Those that act need the DCS, and wait through an election or a stall. */
+export function readSnapshotOrMembers(session: Session, cluster: string, group: number | null): Promise<Snapshot> {
+  const canAskMembers = ownAgents(session, cluster, group).length > 0
+  return readSnapshot(session, cluster, group, canAskMembers ? STORE_PATIENCE_MS : STORE_LIMIT_MS)
+}
+
+async function snapshotOf(session: Session, { cluster, group }: Place, limitMs: number): Promise<Snapshot> {
   if (group === null && session.config.citus !== null) {
-    const found = await askStore(session, { cluster, group }, (store, budget) => store.loadGroups(budget))
+    const found = await askStore(session, { cluster, group }, (store, budget) => store.loadGroups(budget), limitMs)
     const views = [...found].sort(([a], [b]) => a - b).map(([number, view]) => groupOf(number, view))
     const main = views.find(({ number }) => number === 0) ?? groupOf(0, EMPTY_VIEW)
     return { cluster, extent: 'formation', groups: [main, ...views.filter((one) => one !== main)] }
   }
-  const view = await askStore(session, { cluster, group }, (store, budget) => store.load(budget))
+  const view = await askStore(session, { cluster, group }, (store, budget) => store.load(budget), limitMs)
   return { cluster, extent: group === null ? 'cluster' : 'group', groups: [groupOf(group, view)] }
 }
 
@@ -64,9 +75,13 @@ export interface Place {
 type Question<T> = (store: ClusterStore, budget: Budget) => Promise<StoreOutcome<T>>
 
 /** Asks the store and insists on an answer. */
-export async function askStore<T>(session: Session, place: Place, ask: Question<T>): Promise<T> {
-  const canAskMembers = ownAgents(session, place.cluster, place.group).length > 0
-  const outcome = await tryStore(session, place, ask, canAskMembers ? STORE_PATIENCE_MS : STORE_LIMIT_MS)
+export async function askStore<T>(
+  session: Session,
+  place: Place,
+  ask: Question<T>,
+  limitMs = STORE_LIMIT_MS,
+): Promise<T> {
+  const outcome = await tryStore(session, place, ask, limitMs)
   if (outcome.kind === 'done') return outcome.value
   throw new StoreAway(
     `${session.stores.description} did not answer: ${withHint(outcome.reason, session.stores.section)}`,

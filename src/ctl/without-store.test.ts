@@ -97,3 +97,12 @@ test('before the first members have founded a group, list says what is missing',
   assert.match(err, /^The Raft group does not exist yet: .* Start their agents\.$/m)
   assert.doesNotMatch(err, /0 of 0/)
 })
+
+test('a slow DCS is waited for, except by the commands that can ask the members instead', async () => {
+  const world = lonely()
+  world.storeAnswers = testWorld({}).storeAnswers
+  world.storeTakesMs = 9000
+  for (const command of ['list', 'topology']) assert.match((await world.run(command)).err, /State reported by each/)
+  assert.match((await world.run('why')).out, /did not answer/)
+  assert.equal((await world.run('resume')).err, 'Error: Cluster is not paused\n')
+})

@@ -22,6 +22,11 @@ async function configure(change: Record<string, unknown>): Promise<void> {
   await sleep(TIMING.loopWait * 1000 + 500)
 }
 
+async function maintenance(command: 'pause' | 'resume'): Promise<void> {
+  const { code, stdout, stderr } = await ctl(cluster, [command, cluster.scope, '--wait'])
+  assert.equal(code, 0, `${stdout}${stderr}`)
+}
+
 before(async () => {
   cluster = await Cluster.create({
     checkout: process.cwd(),
@@ -147,15 +152,14 @@ told('11 pause: nothing is started, nobody is promoted, and a resume puts everyt
   await sleep(3 * TIMING.loopWait * 1000)
   assert.equal(leader.postmasterPid() === null || (await leader.report())?.state === 'stopped', true)
   assert.equal(await cluster.store.get(cluster.key('leader')), null)
-  const resumed = await ctl(cluster, ['resume', cluster.scope, '--wait'])
-  assert.equal(resumed.code, 0, resumed.stderr)
+  await maintenance('resume')
   const next = await cluster.healthy(HEAL_MS)
   assert.equal(await timeline(next), before + 1)
 })
 
 told('11 pause: a running primary keeps its lock and its clients through the end and start of its agent', async () => {
   const leader = await cluster.healthy(HEAL_MS)
-  assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
+  await maintenance('pause')
   const before = leader.postmasterPid()
   const exit = await leader.stop(STEP_MS)
   assert.equal(exit?.code, 0)
@@ -165,18 +169,18 @@ told('11 pause: a running primary keeps its lock and its clients through the end
   await leader.start()
   assert.equal(await cluster.healthy(HEAL_MS), leader)
   assert.equal(leader.postmasterPid(), before)
-  assert.equal((await ctl(cluster, ['resume', cluster.scope, '--wait'])).code, 0)
+  await maintenance('resume')
   await assertLeads(cluster, leader)
 })
 
 told('11 a primary whose agent ended in pause stays the only one when the cluster is resumed without it', async () => {
   const leader = await cluster.healthy(HEAL_MS)
-  assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
+  await maintenance('pause')
   const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
   assert.equal((await leader.stop(STEP_MS))?.code, 0)
   await sleep((TIMING.ttl + 3) * 1000)
   assert.equal(await cluster.store.get(cluster.key('leader')), null)
-  assert.equal((await ctl(cluster, ['resume', cluster.scope, '--wait'])).code, 0)
+  await maintenance('resume')
   const others = cluster.members.filter((member) => member !== leader)
   const postmaster = before.postmaster ?? assert.fail('no postmaster')
   await sleep(3 * TIMING.loopWait * 1000)

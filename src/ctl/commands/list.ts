@@ -1,7 +1,7 @@
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, text, variadic, withDefault } from '../cli/options.ts'
 import { requireKnownSite } from '../known-site.ts'
-import { clusterName, readSnapshot } from '../reading.ts'
+import { clusterName, readSnapshotOrMembers } from '../reading.ts'
 import { silentMembers } from '../silent-members.ts'
 import type { Snapshot } from '../snapshot.ts'
 import { FORMATS } from '../table/format.ts'
@@ -28,7 +28,7 @@ export default defineCommand({
       const snapshots: Snapshot[] = []
       let output = options.timestamp ? `${printSeconds(clock.wallMs())}\n` : ''
       for (const name of names) {
-        const snapshot = await readSnapshot(session, name, options.group)
+        const snapshot = await readSnapshotOrMembers(session, name, options.group)
         snapshots.push(snapshot)
         const silent = options.format === 'pretty' ? silentMembers(session, snapshot) : ''
         output += await memberTable(snapshot, { ...options, width: session.terminal.width })

@@ -1,6 +1,6 @@
 import { defineCommand } from '../cli/command.ts'
 import { integer, variadic } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../reading.ts'
+import { clusterName, readSnapshotOrMembers } from '../reading.ts'
 import { silentMembers } from '../silent-members.ts'
 import { memberTable } from '../table/member-table.ts'
 import { WATCH_OPTIONS, watched } from '../watch.ts'
@@ -15,7 +15,7 @@ export default defineCommand({
     const render = async (): Promise<string> => {
       let text = ''
       for (const name of names) {
-        const snapshot = await readSnapshot(session, name, options.group)
+        const snapshot = await readSnapshotOrMembers(session, name, options.group)
         const silent = silentMembers(session, snapshot)
         text += await memberTable(snapshot, { tree: true, width: session.terminal.width })
         text += await silent

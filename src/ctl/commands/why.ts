@@ -6,7 +6,7 @@ import { findStories, lastThatMatters } from '../../diagnostics/incidents/storie
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
 import { CtlError } from '../errors.ts'
-import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
+import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { allTargets, type Snapshot } from '../snapshot.ts'
 import { type MemberAddress, readJournals } from '../why/journals.ts'
@@ -86,7 +86,7 @@ interface PresentState {
 /** What the reader wants to know first: how it is now. Without the store, as the members that answer say. */
 async function presentState(session: Session, name: string, group: number | null): Promise<PresentState> {
   try {
-    const snapshot = await readSnapshot(session, name, group)
+    const snapshot = await readSnapshotOrMembers(session, name, group)
     const members = allTargets(snapshot).map((target) => ({ name: target.name, apiUrl: target.member.data.apiUrl }))
     if (members.length === 0) throw new CtlError(`${name} cluster doesn't have any members`)
     return {

@@ -29,6 +29,8 @@ export interface TestWorld {
   storeAnswers: 'done' | 'refused' | 'unknown'
   /** Which kind of store it is. */
   storeSection: string
+  /** A read with less time than this fails. */
+  storeTakesMs: number
   /** Answers of members, asked in the order of the calls. */
   answer: (sent: Sent) => MemberAnswer
   /** What the operator types; nothing more is the end of input. */
@@ -79,6 +81,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
     clusters: new Map(Object.entries(clusters)),
     storeAnswers: 'done',
     storeSection: 'etcd3',
+    storeTakesMs: 0,
     answer: () => ({ kind: 'not sent', reason: 'connect ECONNREFUSED' }),
     input: [],
     browse: async () => {},
@@ -182,8 +185,8 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
       open: async (cluster, group) => {
         const name = group === null ? cluster : `${cluster}/${group}`
         return {
-          load: async () =>
-            test.storeAnswers === 'unknown'
+          load: async ({ deadline }) =>
+            test.storeAnswers === 'unknown' || deadline - clock.now() < test.storeTakesMs
               ? { kind: 'unknown', reason: 'timed out' }
               : { kind: 'done', value: read(name) },
           loadGroups: async () => {
