@@ -100,7 +100,7 @@ test('before the first members have founded a group, list says what is missing',
 
 test('a slow DCS is waited for, except by the commands that can ask the members instead', async () => {
   const world = lonely()
-  world.storeAnswers = testWorld({}).storeAnswers
+  world.storeAnswers = 'done'
   world.storeTakesMs = 9000
   for (const command of ['list', 'topology']) assert.match((await world.run(command)).err, /State reported by each/)
   assert.match((await world.run('why')).out, /did not answer/)

@@ -302,7 +302,7 @@ test('a caller who gives up does not make the copy doubtful, nor the log loud', 
   assert.equal(outcome.kind, 'unknown')
   assert.equal(made.log.lines.filter((line) => line.startsWith('warning')).length, 0)
   etcd.calls.splice(0)
-  assert.equal((await made.store.load(budget(5000))).kind, 'done')
+  assert.equal((await made.store.load(budget(500))).kind, 'done')
   assert.deepEqual(etcd.callsTo('/kv/txn'), [])
 })
 
