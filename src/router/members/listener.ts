@@ -58,9 +58,7 @@ export class MemberListener {
   constructor(url: string, parts: ListenerParts) {
     this.#url = new URL('/routing', url).href
     this.#parts = parts
-    this.#patroni = new PatroniMember(url, parts, (picture) =>
-      this.#set({ picture, isHeard: true, isTried: true, refuses: false }),
-    )
+    this.#patroni = new PatroniMember(url, parts, (picture) => this.#hear(picture))
   }
 
   get seen(): MemberSeen {
@@ -77,7 +75,7 @@ export class MemberListener {
       if (picture) {
         pauseMs = AGAIN_MS
         this.#complain('')
-        this.#set({ picture, isHeard: true, isTried: true, refuses: false })
+        this.#hear(picture)
         continue
       }
       if (answer.kind === 'response' && this.#patroni.isOne(answer)) {
@@ -100,7 +98,7 @@ export class MemberListener {
     const isRefused = answer.kind === 'response' && (answer.status === 401 || answer.status === 403)
     const picture = isRefused ? await this.#askWithoutCredentials(signal) : null
     if (signal.aborted) return
-    if (picture) return this.#set({ picture, isHeard: true, isTried: true, refuses: false })
+    if (picture) return this.#hear(picture)
     this.#set({ ...this.#seen, isHeard: false, isTried: true })
     await this.#probe(signal)
   }
@@ -176,6 +174,10 @@ export class MemberListener {
     const { picture } = this.#seen
     if (picture?.server !== 'writable') return
     this.#set({ ...this.#seen, refuses: await refusesConnections(picture, this.#parts.clock, signal) })
+  }
+
+  #hear(picture: RoutingPicture): void {
+    this.#set({ picture, isHeard: true, isTried: true, refuses: false })
   }
 
   #set(seen: MemberSeen): void {
