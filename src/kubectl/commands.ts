@@ -1,7 +1,7 @@
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { BACKUP } from '../operator/core/backups/kinds.ts'
 import { isOpen, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
-import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { printMoment } from '../operator/core/moments.ts'
 import { ordinalOf, RESTARTED_AT } from '../operator/core/names.ts'
 import {
@@ -10,7 +10,7 @@ import {
   SWITCHOVER_REQUEST,
 } from '../operator/core/steps/switchover-request.ts'
 import { BACKUPS, CLUSTERS, type Kubectl } from './kubectl.ts'
-import { isObserved, statusText } from './status.ts'
+import { statusText } from './status.ts'
 
 /** What a command works with. A command that fails rejects with a sentence for the user. */
 export interface Invocation {

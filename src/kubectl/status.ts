@@ -1,7 +1,7 @@
 import type { JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
-import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ago, byteText } from '../terminal/backup-text.ts'
 import { prettyTable } from '../terminal/pretty.ts'
@@ -16,11 +16,6 @@ export interface StatusFacts {
 }
 
 const BACKUPS_SHOWN = 5
-
-/** The operator has looked at the manifest as it is now. */
-export function isObserved(cluster: JsonObject): boolean {
-  return valueAt(cluster, 'status', 'observedGeneration') === valueAt(cluster, 'metadata', 'generation')
-}
 
 /** The screen of `kubectl matriarch status`. */
 export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): string {

@@ -1,10 +1,10 @@
 import type { Json, JsonObject } from '../cluster/json.ts'
 import type { ManagedCluster } from '../diagnostics/kubernetes/overview.ts'
 import type { MemberState } from '../diagnostics/status/state.ts'
-import { listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ordinalOf } from '../operator/core/names.ts'
-import { isObserved, podState } from './status.ts'
+import { podState } from './status.ts'
 
 /** Kubernetes knows only a part of what an agent reports of a member. */
 export type ListedCluster = Omit<ManagedCluster, 'members'> & { readonly members: readonly Partial<MemberState>[] }

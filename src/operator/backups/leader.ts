@@ -1,7 +1,7 @@
 import { type MatriarchClient, RefusedError } from '../../client/client.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { parseReport, type ReportOutcome } from '../core/backups/report.ts'
-import { mapAt, textAt, valueAt } from '../core/fields.ts'
+import { isObserved, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { agentsSecret } from '../core/names.ts'
 import { hasRestTls } from '../core/objects/connections.ts'
 import { hasAddress } from '../core/origin/place.ts'
@@ -49,8 +49,7 @@ export async function askForReport(scope: Scope, cluster: JsonObject, leader: Le
     { apiVersion: 'apps/v1', kind: 'StatefulSet' },
     textAt(cluster, 'metadata', 'name'),
   )
-  const isSeen = valueAt(cluster, 'status', 'observedGeneration') === valueAt(cluster, 'metadata', 'generation')
-  return isSeen && !hasAddress(await readPlace(scope, mapAt(set, 'spec', 'template')))
+  return isObserved(cluster) && !hasAddress(await readPlace(scope, mapAt(set, 'spec', 'template')))
     ? { kind: 'refused', reason: NO_PLACE }
     : { kind: 'unknown', reason: 'the leader makes no backups yet' }
 }

@@ -22,3 +22,8 @@ export function listAt(object: Json | undefined, ...path: readonly string[]): re
   const value = valueAt(object, ...path)
   return Array.isArray(value) ? (value as readonly Json[]) : []
 }
+
+/** Its controller has looked at the object as it is now, so its status is of this generation. */
+export function isObserved(object: Json): boolean {
+  return valueAt(object, 'status', 'observedGeneration') === valueAt(object, 'metadata', 'generation')
+}

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
-import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { isObserved, listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { DATA_MOUNT } from '../core/manifest/manifest.ts'
 import { podCount } from '../core/names.ts'
 import { withInheritance } from '../core/objects/metadata.ts'
@@ -83,8 +83,7 @@ export async function keepStatefulSet(
   }
   if (applied.kind !== 'done') return troubleOf(reference, applied)
   const { object } = applied
-  const isSeen = valueAt(object, 'status', 'observedGeneration') === valueAt(object, 'metadata', 'generation')
-  return { replicas, revision: isSeen ? textAt(object, 'status', 'updateRevision') : null, olderImages }
+  return { replicas, revision: isObserved(object) ? textAt(object, 'status', 'updateRevision') : null, olderImages }
 }
 
 /** Kubernetes checks much of a template only when it makes a pod of it. By then the old pod is gone. */

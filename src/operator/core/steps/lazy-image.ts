@@ -1,5 +1,5 @@
 import { type JsonObject, parseJson } from '../../../cluster/json.ts'
-import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
+import { isObserved, listAt, mapAt, textAt } from '../fields.ts'
 
 /** On the StatefulSet: the digest of its template without images, and the earlier revisions that had the same. */
 export const IMAGE_REVISIONS = 'operator.matriarch/image-revisions'
@@ -27,8 +27,7 @@ export function sameButForImages(
 ): readonly string[] {
   const noted = parseJson(textAt(set, 'metadata', 'annotations', IMAGE_REVISIONS))
   if (textAt(noted, 'digest') !== digest) return []
-  const isObserved = valueAt(set, 'status', 'observedGeneration') === valueAt(set, 'metadata', 'generation')
-  const known = [...listAt(noted, 'revisions'), ...(isObserved ? [textAt(set, 'status', 'updateRevision')] : [])]
+  const known = [...listAt(noted, 'revisions'), ...(isObserved(set) ? [textAt(set, 'status', 'updateRevision')] : [])]
   const running = pods.map((pod) => textAt(pod, 'metadata', 'labels', 'controller-revision-hash'))
   return [...new Set(running)].filter((revision) => known.includes(revision)).sort()
 }

@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../../cluster/json.ts'
-import { listAt, textAt, valueAt } from '../fields.ts'
+import { isObserved, listAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from './pod-trouble.ts'
 import type { Wait } from './rollout.ts'
 
@@ -9,16 +9,12 @@ const AFTER_GRACE_MS = 60_000
 /** The old pods stay ready until new ones are, so the number of ready pods does not show a rolling update that is stuck. */
 export function isRolling(deployment: JsonObject): boolean {
   const count = (...path: readonly string[]): number => Number(valueAt(deployment, ...path) ?? 0)
-  return (
-    count('status', 'observedGeneration') < count('metadata', 'generation') ||
-    count('status', 'replicas') > count('status', 'updatedReplicas')
-  )
+  return !isObserved(deployment) || count('status', 'replicas') > count('status', 'updatedReplicas')
 }
 
 /** Of a Deployment that `isRolling`. Its `progressDeadlineSeconds` is the deadline. */
 export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[]): Wait {
-  const isSeen = valueAt(deployment, 'status', 'observedGeneration') === valueAt(deployment, 'metadata', 'generation')
-  const conditions = isSeen ? listAt(deployment, 'status', 'conditions') : []
+  const conditions = isObserved(deployment) ? listAt(deployment, 'status', 'conditions') : []
   const refusal = conditions.find((one) => textAt(one, 'type') === 'ReplicaFailure' && textAt(one, 'status') === 'True')
   const troubles = pods.flatMap((pod) => {
     const trouble = podTrouble(pod)
