@@ -121,6 +121,10 @@ export class EtcdProcess {
     return (await post(`${this.url}/v3/kv/range`, body)) === 200
   }
 
+  async isLeader(): Promise<boolean> {
+    return /^etcd_server_is_leader 1$/m.test(await get(`${this.url}/metrics`))
+  }
+
   /** How many calls of each kind the server has begun to serve. */
   async calls(): Promise<Record<string, number>> {
     const text = await get(`${this.url}/metrics`)

@@ -128,11 +128,8 @@ export class FakeEtcd {
       if (fault.kind === 'half') response.end((answer?.body ?? '{"header":{"revision":"1","x').slice(0, 27))
       return
     }
-    if (path.endsWith('/watch')) {
-      this.#watch(call, response)
-      return
-    }
     const send = (): void => {
+      if (path.endsWith('/watch')) return this.#watch(call, response)
       const answer = path === '/version' ? { status: 200, body: JSON.stringify(this.version) } : this.#answer(call)
       response.writeHead(answer.status, { 'content-type': 'application/json' }).end(answer.body)
     }

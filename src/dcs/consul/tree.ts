@@ -230,7 +230,7 @@ export class ConsulTree implements Tree {
       return this.#applied(write, id, lease, present?.version ?? null)
     }
     const mirror = this.#parts.member?.mirror
-    if (mirror?.ready && mirror.cache.get(key)?.version !== present?.version) mirror.drop(`${key} is not as believed`)
+    if (mirror?.cache.get(key)?.version !== present?.version) mirror?.contradict(`${key} is not as believed`)
     return { kind: 'not-applied', present, lease }
   }
 

@@ -256,7 +256,7 @@ export class Etcd2Tree implements Tree {
     const verdict = readVerdict(answer)
     if (verdict.kind !== 'node' && verdict.kind !== 'missing') return { kind: 'unknown', reason: unexpected(verdict) }
     const present = verdict.kind === 'node' ? (readNode(prefix, verdict.node)?.to ?? null) : null
-    if (mirror?.ready && mirror.cache.get(key)?.version !== present?.version) mirror.drop(`${key} is not as believed`)
+    if (mirror?.cache.get(key)?.version !== present?.version) mirror?.contradict(`${key} is not as believed`)
     const isAsWanted = present?.text === to?.text
     if (isAsWanted && to && lives) {
       // How long it still lives is not known: it has to begin anew before anybody counts on it.

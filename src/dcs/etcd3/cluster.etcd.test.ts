@@ -124,13 +124,18 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
 
   test('a race while the leader of the servers is killed has at most one winner, and he knows it', async () => {
     const racers = await Promise.all(['a', 'b', 'c'].map((name) => join(name)))
+    const leads = await Promise.all(servers.map((server) => server.isLeader()))
+    const etcdLeader = servers[leads.indexOf(true)] ?? assert.fail('etcd has no leader')
     const racing = Promise.all(racers.map(({ store }) => store.acquire(budget(6000))))
-    await servers[0]?.kill()
+    await etcdLeader.kill()
     const outcomes = await racing
     const winners = racers.filter((_, i) => outcomes[i]?.kind === 'done')
     assert.ok(winners.length <= 1)
-    const { leader } = await view(racers[0] as MadeStore, 10_000)
-    if (winners[0]) assert.equal(leader?.name, ['a', 'b', 'c'][racers.indexOf(winners[0])])
+    if (!winners[0]) return
+    const name = ['a', 'b', 'c'][racers.indexOf(winners[0])]
+    // A racer without an answer learns of the winner by its watch, at no certain time.
+    const answered = racers.filter((_, i) => outcomes[i]?.kind !== 'unknown')
+    for (const member of [...answered, await join('d')]) assert.equal((await view(member, 10_000)).leader?.name, name)
   })
 
   test('a member at rest costs one keep-alive for each cycle, the leader one read besides, and nothing else', async () => {

@@ -106,6 +106,18 @@ test('3.2 a watch that begins in the compacted past is begun anew with a list', 
   assert.equal((await view(a)).leader?.name, 'd')
 })
 
+test('a member that is refused the lock while its watch opens sees the holder in its next load', async () => {
+  const { etcd, a } = await setUp()
+  // etcd says "created" first and sends the changes since the list later.
+  etcd.deaf.add(0)
+  etcd.fault = ({ path }) => (path.endsWith('/watch') ? { kind: 'slow', ms: 300 } : null)
+  etcd.endWatches()
+  await until('the keys are listed and the watch is requested', () => etcd.callsTo('/watch').length === 2)
+  etcd.state.put(`${P}leader`, 'b')
+  assert.deepEqual(await a.store.acquire(budget(3000)), { kind: 'refused', reason: 'b has the leader key' })
+  assert.equal((await view(a)).leader?.name, 'b')
+})
+
 test('while there is no watch a load waits for it, and says unknown when the budget is over', async (t) => {
   const { etcd, a } = await setUp()
   etcd.fault = (call) => (call.path.endsWith('/watch') ? { kind: 'hang' } : null)

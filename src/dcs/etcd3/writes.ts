@@ -116,11 +116,11 @@ export class Writes {
   /** The store has something else than we believe: the copy in memory may be wrong about more than this key. */
   #doubtCopy({ key, when }: Write, present: KeyValue | null): void {
     const mirror = this.#member?.mirror
-    if (!mirror?.ready) return
+    if (!mirror) return
     const { keys } = mirror.cache
     const isOther = (keys.get(key)?.version ?? null) !== (present?.modRevision ?? null)
     if (isOther || when.some((conditions) => conditions.every((condition) => holds(condition, keys))))
-      mirror.drop(`${key} is not as believed`)
+      mirror.contradict(`${key} is not as believed`)
   }
 }
 

@@ -72,6 +72,8 @@ export class Mirror {
   /** The watch in force; aborted to begin anew. */
   #round = new AbortController()
   #ready = false
+  /** The list of this round may be older than an answer that came since. */
+  #contradicted = false
   /** Somebody was told that the store is away: worth telling when it is back. */
   #wasAway = false
   /** Since when the store is known to have a newer revision than the copy. */
@@ -104,6 +106,12 @@ export class Mirror {
     this.#deps.log.debug(`${this.#deps.store} watch dropped: ${why}`)
     this.#ready = false
     this.#round.abort()
+  }
+
+  /** A refused write has shown that the copy is outdated. Unlike `drop`, this also counts while a watch is opening. */
+  contradict(why: string): void {
+    this.#contradicted = true
+    this.drop(why)
   }
 
   /** What was known belongs to a store that is no more. */
@@ -187,11 +195,12 @@ export class Mirror {
   /** Lists, then watches until something ends it. */
   async #follow(signal: AbortSignal): Promise<RoundEnd> {
     const { clock, timing } = this.#deps
+    this.#contradicted = false
     const listed = await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.#list(budget))
     if (signal.aborted) return DROPPED
     if (typeof listed === 'string') return trouble(listed)
     const sink: Sink = {
-      began: () => this.#becomeReady(),
+      began: () => (this.#contradicted ? this.#round.abort() : this.#becomeReady()),
       changed: (changes, complete) => this.#absorb(changes, complete),
       listed: (listing) => void this.#takeOver(listing),
     }
