@@ -194,10 +194,12 @@ describe('etcd by version 2 of its API, secured', { skip }, () => {
       }
 
       const hosts = [`127.0.0.1:${server.clientPort}`]
-      const a = await open({ hosts, username: 'root', password: 'secret' }, 'a')
-      assert.equal((await a.store.acquire(budget(3000))).kind, 'done')
+      // API v2 runs bcrypt for every request, at a fixed cost: on a busy CPU that takes more than a second.
+      const timing = { ...TIMING, retryTimeoutMs: 15_000 }
+      const a = await open({ hosts, username: 'root', password: 'secret' }, 'a', timing)
+      assert.equal((await a.store.acquire(budget(timing.retryTimeoutMs))).kind, 'done')
       assert.equal((await view(a)).leader?.name, 'a')
-      const b = makeStore({ kind: 'etcd', section: { hosts, username: 'root', password: 'my guess' }, timing: TIMING })
+      const b = makeStore({ kind: 'etcd', section: { hosts, username: 'root', password: 'my guess' }, timing })
       const giveUp = new AbortController()
       const starting = b.store.start(giveUp.signal)
       await until('the reason is told', async () => b.log.has('refuses it to this user'))

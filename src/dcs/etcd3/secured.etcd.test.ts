@@ -43,7 +43,7 @@ const missing = hasEtcd() ? (hasEtcdctl() ? false : 'etcdctl is not installed') 
 describe('etcd with authentication', { skip: missing }, () => {
   let server: EtcdProcess
   before(async () => {
-    const [first] = await startCluster(1, ['--auth-token-ttl', '2'])
+    const [first] = await startCluster(1, ['--auth-token-ttl', '2', '--bcrypt-cost', '4'])
     server = first as EtcdProcess
     enableAuthentication(server)
   })
