@@ -84,6 +84,17 @@ test('1.6 when all hang the call ends with its budget', HANG_LIMIT, async () => 
   assert.equal((await loading).kind, 'unknown')
 })
 
+test('an attempt that the caller cancels does not hide why the one before it failed', HANG_LIMIT, async () => {
+  const [etcd, clock, caller] = [await cluster(2), new ManualClock(), new AbortController()]
+  const store = await clientOn(clock, etcd)
+  const body = JSON.stringify({ error: 'etcdserver: no leader', code: 14 })
+  etcd.fault = () => (etcd.callsTo('/kv/txn').length === 1 ? { kind: 'status', status: 503, body } : { kind: 'hang' })
+  const loading = store.load(budgetOf(clock, 900, caller.signal))
+  await untilCalls(etcd, 2)
+  caller.abort()
+  assert.match(JSON.stringify(await loading), /unknown.*etcdserver: no leader/)
+})
+
 test('1.6 when all hang a renewal of the lock ends with its budget', HANG_LIMIT, async () => {
   const [etcd, clock] = [await cluster(3), new ManualClock()]
   const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING, clock })

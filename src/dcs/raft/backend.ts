@@ -151,7 +151,7 @@ export class ClientBackend implements Backend {
       if (asked.kind === 'answer') return { kind: 'ready' }
       if (signal.aborted) return { kind: 'stopped', reason: earlier ?? asked.reason }
       earlier = asked.reason
-      log.info('waiting on raft')
+      log.info(`waiting on raft: ${asked.reason}`)
       await clock.sleep(PAUSE_MS * 10, signal)
       if (signal.aborted) return { kind: 'stopped', reason: asked.reason }
     }

@@ -83,10 +83,10 @@ describe('raft', () => {
     open,
   }))
 
-  const client = async (partners: readonly string[], password = PASSWORD): Promise<Store> => {
+  const client = async (partners: readonly string[], password = PASSWORD, given = deps): Promise<Store> => {
     const bind = { host: null, port: 0 }
     const options = { selfAddress: null, bind, partners, dataDir: '.', password, tls: null }
-    return createRaft(options, identity('ctl', 'ctl', 'client'), deps)
+    return createRaft(options, identity('ctl', 'ctl', 'client'), given)
   }
 
   test('raft: a client reads the latest state and writes through any member, and takes no lock', async () => {
@@ -118,5 +118,17 @@ describe('raft', () => {
     const started = await nobody.start(budget(2500).signal)
     assert.match(JSON.stringify(started), /ECONNREFUSED/)
     await nobody.close()
+  })
+
+  test('raft: a client logs why it waits, and a cancelled retry does not replace that reason', async (t) => {
+    const [log, caller] = [new LogBook(), new AbortController()]
+    const deadline: typeof systemClock.deadline = (...limit) => {
+      if (log.has('waiting on raft')) caller.abort()
+      return systemClock.deadline(...limit)
+    }
+    const store = await client([NOBODY], PASSWORD, { ...deps, log, clock: { ...systemClock, deadline } })
+    t.after(() => store.close())
+    assert.match(JSON.stringify(await store.start(caller.signal)), /stopped.*ECONNREFUSED/)
+    assert.match(log.lines.join('\n'), /waiting on raft: .*ECONNREFUSED/)
   })
 })
