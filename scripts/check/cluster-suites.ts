@@ -105,13 +105,14 @@ export function runAcceptance(run: Run, dcs: string, files: readonly string[]): 
 export function runDcs(run: Run, dcs: 'consul' | 'kubernetes' | 'zookeeper'): Promise<Counts> {
   const [adapter, life] = [testsWith(dcs), named('test/acceptance/life')]
   const pods = dcs === 'kubernetes' ? tests('test/kubernetes') : []
-  return withDcs(run, dcs, [...adapter, ...life, ...pods], async (env) =>
-    sum(
-      await run.tests(adapter, { minutes: 8, atOnce: 1, env }),
-      await runAcceptance(run, dcs, life),
-      await run.tests(pods, { minutes: 15, atOnce: 1, env }),
-    ),
-  )
+  return withDcs(run, dcs, [...adapter, ...life, ...pods], async (env) => {
+    // Both mostly wait for leases to expire, so they share the CPUs well.
+    const both = await Promise.all([
+      run.tests([...adapter, ...pods], { minutes: 20, atOnce: 1, env }),
+      runAcceptance(run, dcs, life),
+    ])
+    return sum(...both)
+  })
 }
 
 /** What the chart makes; asked for by name, the tests with clusters too. */
