@@ -13,14 +13,17 @@ import type { RevocableLock } from '../../src/ports/peer-lease.ts'
 export interface StoreUnderTest {
   readonly clock: Clock
   /** Connects a member to the tree of that name; the same name again is the same tree. Closed by the suite. */
-  readonly open: (tree: string, member: string) => Promise<Dcs & RevocableLock>
+  readonly open: (tree: string, member: string, ttlMs: number) => Promise<Dcs & RevocableLock>
   /** Lets so much time pass for the store and the members. */
   readonly pass: (ms: number) => Promise<void>
-  /** The least ttl that the store accepts. */
+  /** For the rules about expiry: short, because they wait for it. */
   readonly ttlMs: number
   /** Rules of the suite, by title, that this store cannot keep, each with the reason. */
   readonly exceptions?: Readonly<Record<string, string>>
 }
+
+/** For rules that renew nothing: their keys must not expire on a slow machine. */
+export const LASTING_TTL_MS = 30_000
 
 /**
  * What every store adapter must do, whatever it speaks (spec dcs.md 1.3 to 1.9). Each rule uses a tree of its own.
@@ -36,6 +39,7 @@ export function storeContract(name: string, make: () => Promise<StoreUnderTest>)
         return
       }
       const opened: Dcs[] = []
+      const ttlMs = ABOUT_EXPIRY.has(run) ? store.ttlMs : LASTING_TTL_MS
       const tree = `contract-${title.replace(/[^a-z0-9]+/gi, '-').slice(0, 40)}-${Math.round(store.clock.wallMs())}`
       const world: World = {
         store,
@@ -46,7 +50,7 @@ export function storeContract(name: string, make: () => Promise<StoreUnderTest>)
           return { deadline, signal: time.signal }
         },
         member: async (member) => {
-          const dcs = await store.open(tree, member)
+          const dcs = await store.open(tree, member, ttlMs)
           opened.push(dcs)
           return dcs
         },
@@ -67,6 +71,8 @@ interface World {
 }
 
 type Rule = (world: World) => Promise<void>
+
+const ABOUT_EXPIRY: ReadonlySet<Rule> = new Set([lockExpiry, memberExpiry, touchKeeps])
 
 const RULES: readonly (readonly [string, Rule])[] = [
   ['1.2 a missing tree is an empty view, not an error', missingTree],
@@ -431,7 +437,7 @@ async function documents(w: World): Promise<void> {
 
 async function deleteCluster(w: World): Promise<void> {
   const a = await w.member('a')
-  const other = await w.store.open(`other-${Math.round(w.store.clock.wallMs())}`, 'a')
+  const other = await w.store.open(`other-${Math.round(w.store.clock.wallMs())}`, 'a', LASTING_TTL_MS)
   try {
     value(await other.writeConfig({ ttl: 30 }, null, w.budget()))
     value(await a.writeConfig({ ttl: 30 }, null, w.budget()))

@@ -2,15 +2,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lockOwner } from '../../src/cluster/view.ts'
 import type { Store } from '../../src/dcs/tree/store.ts'
+import { LASTING_TTL_MS } from './dcs-contract.ts'
 import { budget } from './real.ts'
 
 /** What the members of a Citus formation need of a store whose keys lie in folders (spec stores.md 8). */
-export function groupsContract(name: string, open: (tree: string, member: string) => Promise<Store>): void {
+export function groupsContract(
+  name: string,
+  open: (tree: string, member: string, ttlMs: number) => Promise<Store>,
+): void {
   test(`${name}: 8 the groups of a formation are apart, and are read together from above`, async () => {
     const tree = `formation-${Date.now()}`
     const stores: Store[] = []
     const opened = async (path: string, member: string): Promise<Store> => {
-      const store = await open(path, member)
+      const store = await open(path, member, LASTING_TTL_MS)
       stores.push(store)
       return store
     }

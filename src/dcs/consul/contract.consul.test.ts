@@ -7,12 +7,10 @@ import { Consul, consulBinary } from '../../../test/support/consul.ts'
 import { storeContract } from '../../../test/support/dcs-contract.ts'
 import { groupsContract } from '../../../test/support/groups-contract.ts'
 import { budget, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
-import type { JsonObject } from '../../cluster/json.ts'
 import type { Store } from '../tree/store.ts'
 import { createConsul, parseConsulOptions } from './index.ts'
 
 const TTL_MS = 3000
-const TIMING = { ttlMs: TTL_MS, loopWaitMs: 600, retryTimeoutMs: 3000 }
 const binary = consulBinary()
 
 describe('consul', { skip: binary === null ? 'Consul is not there: node scripts/consul.mjs says why' : false }, () => {
@@ -30,9 +28,10 @@ describe('consul', { skip: binary === null ? 'Consul is not there: node scripts/
     rmSync(folder, { recursive: true, force: true })
   })
 
-  const open = async (tree: string, name: string, more: JsonObject = {}, timing = TIMING): Promise<Store> => {
-    const parsed = parseConsulOptions({ host: `127.0.0.1:${server.port}`, ...more })
+  const open = async (tree: string, name: string, ttlMs: number): Promise<Store> => {
+    const parsed = parseConsulOptions({ host: `127.0.0.1:${server.port}` })
     assert.ok(parsed.kind === 'options')
+    const timing = { ttlMs, loopWaitMs: 600, retryTimeoutMs: 3000 }
     const identity = { name, scope: tree, group: null, prefix: `/service/${tree}/`, mode: 'member', timing } as const
     const deps = { clock: systemClock, random: systemRandom, log, userAgent: 'test' }
     const store = createConsul(parsed.options, identity, deps)

@@ -16,12 +16,12 @@ describe('etcd 3', { skip: hasEtcd() ? false : 'etcd is not installed' }, () => 
   })
   after(() => Promise.all(servers.map((server) => server.remove())))
 
-  const open = async (tree: string, member: string): Promise<Store> => {
+  const open = async (tree: string, member: string, ttlMs: number): Promise<Store> => {
     const made = await startedStore({
       section: { hosts: servers.map(({ clientPort }) => `127.0.0.1:${clientPort}`) },
       name: member,
       prefix: `/service/${tree}/`,
-      timing: { ...TIMING, ttlMs: TTL_MS, loopWaitMs: 500 },
+      timing: { ...TIMING, ttlMs, loopWaitMs: 500 },
     })
     return made.store
   }

@@ -15,10 +15,10 @@ storeContract('etcd3 on pretended servers', async () => {
   servers.push(etcd)
   return {
     clock: systemClock,
-    ttlMs: 1000,
+    ttlMs: 2000,
     pass: (ms) => systemClock.sleep(ms, budget(ms + 1000).signal),
-    open: async (tree, member) => {
-      const timing = { ...TIMING, ttlMs: 1000, loopWaitMs: 300 }
+    open: async (tree, member, ttlMs) => {
+      const timing = { ...TIMING, ttlMs, loopWaitMs: 300 }
       const made = await startedStore({
         section: { hosts: etcd.hosts },
         name: member,

@@ -198,7 +198,7 @@ describe('kubernetes', { skip }, () => {
 
   for (const useEndpoints of [false, true]) {
     /** Pods have one name in the whole namespace; members of two clusters may share theirs. */
-    const open = async (tree: string, member: string): Promise<Store> => {
+    const open = async (tree: string, member: string, ttlMs: number): Promise<Store> => {
       const scope = tree.toLowerCase()
       const namespace = `${useEndpoints ? 'e' : 'c'}-${scope}`.slice(0, 60).replace(/-$/, '')
       await server.ask('POST', '/api/v1/namespaces', { metadata: { name: namespace } })
@@ -218,7 +218,7 @@ describe('kubernetes', { skip }, () => {
         group: null,
         prefix: `/service/${tree}/`,
         mode: 'member',
-        timing: TIMING,
+        timing: { ...TIMING, ttlMs },
       } as const
       const deps = { clock: systemClock, random: systemRandom, log, userAgent: 'test' }
       const store = createKubernetes(parsed.options, identity, deps, { KUBECONFIG: await server.kubeconfig() })

@@ -67,10 +67,10 @@ describe('raft', () => {
   const on = (node: RaftNode, who: StoreIdentity): Store =>
     new TreeDcs(new RaftTree(shared(node), who, deps), who, deps.log)
 
-  const open = async (tree: string, member: string): Promise<Store> => {
+  const open = async (tree: string, member: string, ttlMs: number): Promise<Store> => {
     // Each member of a tree on another node: one of them leads, the others pass on.
     const node = nodes[member.charCodeAt(0) % nodes.length] as RaftNode
-    const store = on(node, identity(tree, member, 'member'))
+    const store = on(node, { ...identity(tree, member, 'member'), timing: { ...TIMING, ttlMs } })
     assert.equal((await store.start(budget(5000).signal)).kind, 'ready')
     return store
   }

@@ -11,7 +11,6 @@ import type { Store } from '../tree/store.ts'
 import { createZooKeeper, parseZooKeeperOptions } from './index.ts'
 
 const TTL_MS = 3000
-const TIMING = { ttlMs: TTL_MS, loopWaitMs: 600, retryTimeoutMs: 3000 }
 const jars = zooKeeperJars()
 const skip = jars === null ? 'ZooKeeper is not there: ./check --only zookeeper says why' : false
 
@@ -30,11 +29,12 @@ describe('zookeeper', { skip }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  const open = async (tree: string, name: string): Promise<Store> => {
+  const open = async (tree: string, name: string, ttlMs: number): Promise<Store> => {
     const parsed = parseZooKeeperOptions({ hosts: `127.0.0.1:${server.port}` }, 'zookeeper')
     assert.ok(parsed.kind === 'options')
     const prefix = `/service/${tree}/`
-    const identity = { name, scope: tree, group: null, prefix, mode: 'member', timing: TIMING } as const
+    const timing = { ttlMs, loopWaitMs: 600, retryTimeoutMs: 3000 }
+    const identity = { name, scope: tree, group: null, prefix, mode: 'member', timing } as const
     const deps = { clock: systemClock, random: systemRandom, log, userAgent: 'test' }
     const store = createZooKeeper(parsed.options, identity, deps)
     assert.deepEqual(await store.start(budget(10_000).signal), { kind: 'ready' }, log.lines.join('\n'))
