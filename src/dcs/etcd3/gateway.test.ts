@@ -303,12 +303,15 @@ test('a server that stays away is mentioned now and then, not with each attempt'
 
 test('a caller who gives up does not make the copy doubtful, nor the log loud', async () => {
   const etcd = await cluster(1)
-  const made = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING })
+  const made = await startedStore({ section: { hosts: etcd.hosts }, timing: { ...TIMING, retryTimeoutMs: 10_000 } })
   opened.push(made.store)
-  await made.store.load(budget(2000))
-  etcd.fault = (call) => (call.path.endsWith('/kv/put') ? { kind: 'hang' } : null)
+  await made.store.load(budget(10_000))
   const stop = new AbortController()
-  setTimeout(() => stop.abort(), 50)
+  etcd.fault = (call) => {
+    if (!call.path.endsWith('/kv/put')) return null
+    stop.abort()
+    return { kind: 'hang' }
+  }
   const outcome = await made.store.writeConfig({}, null, { deadline: budget(5000).deadline, signal: stop.signal })
   assert.equal(outcome.kind, 'unknown')
   assert.equal(made.log.lines.filter((line) => line.startsWith('warning')).length, 0)

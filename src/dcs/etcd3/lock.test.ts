@@ -116,8 +116,9 @@ for (const [title, fault] of NOTHING_SAID) {
     const etcd = await cluster()
     const a = await member(etcd)
     etcd.fault = on('/kv/txn', fault)
-    const outcome = await a.store.acquire(budget(700))
     const forbidden = title === 'permission denied' || title === 'an invalid token'
+    // A refusal ends the call at once; the other faults use up the budget.
+    const outcome = await a.store.acquire(budget(forbidden ? 10_000 : 700))
     assert.equal(outcome.kind, forbidden ? 'refused' : 'unknown')
   })
 }
