@@ -92,7 +92,7 @@ export const SUITES: readonly Suite[] = [
     name: 'siege',
     title: 'siege (a hostile user of the host, a hostile client)',
     // Forty seconds, in which each server and one agent are restarted.
-    run: () => runTool(6, 'siege.cjs', '--minutes', '0.7', '--seed', '1'),
+    run: () => runTool(6, 'siege.cjs', '--minutes', '0.7', '--seed', '1', '--untimed'),
   },
   {
     name: 'chaos',

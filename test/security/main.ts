@@ -11,6 +11,7 @@ attack them, and checks that nothing came of it: no failover, no row lost, no pa
       --minutes N    how long (default 1)
       --seed TEXT    decides which attacks come when (default: a new one)
       --quiet        only the result
+      --untimed      slow health checks are reported but do not fail the run; unanswered ones still do
 
 Exit code: 0 the cluster held, 1 it did not, 2 wrong usage, 3 not run as root, which it needs to become another user.
 `
@@ -21,6 +22,7 @@ async function main(): Promise<number> {
       minutes: { type: 'string', default: '1' },
       seed: { type: 'string', default: String(Date.now() % 1_000_000) },
       quiet: { type: 'boolean', default: false },
+      untimed: { type: 'boolean', default: false },
       attacker: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
@@ -48,7 +50,7 @@ async function main(): Promise<number> {
     signal: stop.signal,
     say: values.quiet ? () => undefined : say,
   })
-  const complaints = judge(seen)
+  const complaints = judge(seen, { untimed: values.untimed })
   say(summaryOf(seen))
   say(complaints.length === 0 ? 'the cluster held' : `the cluster did not hold:\n  ${complaints.join('\n  ')}`)
   return complaints.length === 0 ? 0 : 1

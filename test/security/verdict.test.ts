@@ -17,6 +17,11 @@ test('a cluster that held gives no complaint', () => {
   assert.deepEqual(judge(HELD), [])
 })
 
+test('an untimed run accepts a slow health check, but not an unanswered one', () => {
+  const complaints = judge({ ...HELD, healthChecksMs: [3, 101, null] }, { untimed: true })
+  assert.deepEqual(complaints, ['1 health checks had no answer'])
+})
+
 const CASES: readonly (readonly [string, Partial<Observations>, RegExp])[] = [
   ['a lost row', { lost: 1 }, /1 of 1000 acknowledged rows are lost/],
   ['a failover', { primaries: ['n1', 'n2'], timelines: [1, 2] }, /the primary moved: n1, n2/],

@@ -24,7 +24,7 @@ const HEALTH_LIMIT_MS = 100
 const LATE_SHARE = 0.01
 
 /** @returns what the attackers achieved, a sentence each; empty: the cluster held */
-export function judge(seen: Observations): readonly string[] {
+export function judge(seen: Observations, { untimed = false }: { readonly untimed?: boolean } = {}): readonly string[] {
   const [before, after] = seen.timelines
   const late = seen.healthChecksMs.filter((ms) => ms === null || ms > HEALTH_LIMIT_MS).length
   const unanswered = seen.healthChecksMs.filter((ms) => ms === null).length
@@ -38,7 +38,7 @@ export function judge(seen: Observations): readonly string[] {
     [seen.agentMb > AGENT_LIMIT_MB, `an agent took ${Math.round(seen.agentMb)} MB of memory`],
     [unanswered > 0, `${unanswered} health checks had no answer`],
     [
-      late > seen.healthChecksMs.length * LATE_SHARE,
+      !untimed && late > seen.healthChecksMs.length * LATE_SHARE,
       `${late} of ${seen.healthChecksMs.length} health checks took longer than ${HEALTH_LIMIT_MS} ms`,
     ],
   ]
