@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemberProblems, PROBLEM_CODES, parseProblems, problemsJson } from './member-problem.ts'
+import { MemberProblems, PROBLEM_CODES, PROBLEMS, parseProblems, problemsJson } from './member-problem.ts'
 
 test('a problem is told once, replaced by a newer text, and gone when it is mended', () => {
   const problems = new MemberProblems()
@@ -35,4 +35,9 @@ test('problems in the store are bounded, whatever stands there', () => {
   assert.equal(read.length, PROBLEM_CODES.length)
   assert.equal(read[0]?.code, 'other')
   assert.match(read[0]?.text ?? '', /^ \[31mx{295}…$/)
+})
+
+test('every code has a meaning and a remedy, in whole sentences', () => {
+  for (const [code, { meaning, remedy }] of Object.entries(PROBLEMS))
+    for (const text of [meaning, remedy]) assert.match(text, /^\S.+ .+\.$/, code)
 })

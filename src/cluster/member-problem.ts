@@ -1,64 +1,150 @@
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { inOneLine } from './values.ts'
 
+/** A row of docs/problems.md (`npm run generate`), in Markdown. */
+interface ProblemEntry {
+  readonly meaning: string
+  /** Advises nothing destructive without saying what proves it safe. */
+  readonly remedy: string
+}
+
 /**
  * What can be wrong with a member so that a person has to mend it. Published in the member key and by `GET /patroni`, as
  * `problems`; each code has one part of the agent that reports and clears it.
  */
-export const PROBLEM_CODES = [
-  /** A value of the dynamic configuration cannot be used. */
-  'dynamic_configuration',
-  /** PostgreSQL refuses lines of pg_hba.conf or pg_ident.conf. */
-  'access_file_refused',
-  /** PostgreSQL refuses values of parameters. */
-  'parameter_refused',
-  /** postgresql.auto.conf defeats synchronous mode or the configured access rules. */
-  'parameter_overridden',
-  /** The agent cannot log in to its own PostgreSQL. */
-  'cannot_log_in',
-  /** The agent cannot log in to the leader's PostgreSQL. */
-  'cannot_reach_leader',
-  'cannot_rewind',
-  'cannot_copy',
-  'cannot_start',
-  /** The data directory cannot be read, or holds no whole database. */
-  'data_unusable',
-  /** PostgreSQL cannot hand its WAL to the archive. */
-  'archive_fails',
-  /** PostgreSQL ends when its disk is full. */
-  'disk_full',
-  /** No backup can be made, or one that was made cannot be restored. */
-  'backup_fails',
-  /** The coordinator of a Citus formation does not know the servers of a group as they are now. */
-  'citus_nodes',
-  /** Nothing would end this primary if its agent were killed. */
-  'no_lease_guard',
-  /** It keeps the old data after an upgrade in place, and its server is stopped. */
-  'way_back',
-  /** A step of an upgrade in place fails again and again. */
-  'upgrade_stuck',
-  /** The other side of an upgrade does not follow, and its slots keep WAL here. */
-  'upgrade_unfollowed',
-  /** The last router has gone, or one cannot control its PgBouncer. */
-  'router_fails',
-  /** A shutdown of PostgreSQL takes long: the text says what it waits for. */
-  'shutdown_waits',
-  /** Killed processes of PostgreSQL hang in I/O. */
-  'processes_hang',
-  /** The DCS is older than the data, and this member does not take the lock. */
-  'dcs_outdated',
-  /** The DCS answers reads, and writes fail. */
-  'dcs_write_fails',
-  /** The consumer of a logical slot cannot get every change. It lasts until the gap is acknowledged. */
-  'slot_gap',
-  /** A wanted replication slot cannot be created, or an unwanted one is the last copy. */
-  'slot_unusable',
-  /** For minutes this standby could not have served a logical slot after a promotion. */
-  'slot_not_ready',
-  /** From a newer agent. */
-  'other',
-] as const
-export type ProblemCode = (typeof PROBLEM_CODES)[number]
+export const PROBLEMS = {
+  dynamic_configuration: {
+    meaning: 'A value in the dynamic configuration is invalid, so the agent does not use it.',
+    remedy: 'Correct the named key with `matriarchctl edit-config`.',
+  },
+  access_file_refused: {
+    meaning: 'PostgreSQL rejects lines of `pg_hba.conf` or `pg_ident.conf`.',
+    remedy: 'Correct the named line in `postgresql.pg_hba` or `postgresql.pg_ident`.',
+  },
+  parameter_refused: {
+    meaning: 'PostgreSQL rejects the value of a parameter.',
+    remedy: 'Correct the named parameter with `matriarchctl edit-config`, or in the file that sets it.',
+  },
+  parameter_overridden: {
+    meaning: '`postgresql.auto.conf` overrides synchronous mode or the configured access rules.',
+    remedy: 'On that member, run `ALTER SYSTEM RESET` for the named parameters and reload.',
+  },
+  cannot_log_in: {
+    meaning: 'The agent cannot log in to its own PostgreSQL. Clients may still be able to.',
+    remedy: 'Check `postgresql.authentication.superuser` and `pg_hba.conf` on that member.',
+  },
+  cannot_reach_leader: {
+    meaning: 'The replica receives no WAL although the leader runs.',
+    remedy:
+      "Read the replica's PostgreSQL log. Repair the network, `pg_hba.conf` or the replication password. Only if the log says that the WAL was removed, and no archive has it, [reinitialize](#before-you-reinitialize) the replica.",
+  },
+  cannot_rewind: {
+    meaning: 'The member cannot follow the leader, and `pg_rewind` failed or is not possible.',
+    remedy:
+      'Remove the obstacle that the text names. A diverged member may hold [commits that the leader lacks](diverged-wal.md), so copy its data directory before you [reinitialize](#before-you-reinitialize) it.',
+  },
+  cannot_copy: {
+    meaning: 'The agent cannot clone a new replica.',
+    remedy:
+      "The text has the error of the last replica method. Check the leader's `pg_hba.conf`, the replication password and free disk space. The agent retries.",
+  },
+  cannot_start: {
+    meaning: 'PostgreSQL does not start.',
+    remedy:
+      'Correct what the text or the PostgreSQL log names. The agent retries. A failed start alone does not show that the data are damaged.',
+  },
+  data_unusable: {
+    meaning: 'The data directory is unreadable, or `pg_controldata` finds no database in it.',
+    remedy:
+      'Check the mount, the permissions, `postgresql.bin_dir` and the kernel log. [Reinitialize](#before-you-reinitialize) only if the data are damaged.',
+  },
+  archive_fails: {
+    meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
+    remedy: 'The PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
+  },
+  disk_full: {
+    meaning: 'The disk of the data or the WAL is full or nearly full. PostgreSQL stops when it is full.',
+    remedy:
+      'Enlarge the volume or move other files away. Look for failing archiving and inactive replication slots. Never delete files in `pg_wal`.',
+  },
+  backup_fails: {
+    meaning: 'A backup, its restore test or the expiry of old backups failed.',
+    remedy:
+      "The text has the tool's error. Correct that, then take a new [backup](backups.md). Keep the older backups until it succeeds.",
+  },
+  citus_nodes: {
+    meaning: 'The Citus coordinator cannot update its list of nodes.',
+    remedy: "The text has the reason. Check that the coordinator can log in to that [group's](citus.md) primary.",
+  },
+  no_lease_guard: {
+    meaning:
+      'The lease guard does not run, so nothing would stop this primary if its agent were killed. That risks split-brain.',
+    remedy: 'Correct what the text names, or configure a [watchdog](failover-timing.md).',
+  },
+  way_back: {
+    meaning:
+      'After an in-place upgrade, this member keeps the old data for a rollback. Its PostgreSQL is stopped, and it is no failover candidate.',
+    remedy:
+      'Test the new version. Then `matriarchctl upgrade finish` ends the [upgrade](upgrade.md), after which no rollback is possible.',
+  },
+  upgrade_stuck: {
+    meaning: 'A step of an in-place upgrade keeps failing.',
+    remedy:
+      "The text has the step's error. Correct that, and the agent retries. Delete neither data directory during the [upgrade](upgrade.md).",
+  },
+  upgrade_unfollowed: {
+    meaning: 'The other cluster of a major version upgrade does not replicate, and its slots retain WAL here.',
+    remedy:
+      'Start or repair the other cluster, and watch the free disk space until the [upgrade](upgrade.md) continues.',
+  },
+  router_fails: {
+    meaning:
+      'The last router has gone, or a router cannot control its PgBouncer. Clients may see errors in a switchover.',
+    remedy: 'Check the service and the log of the [router](routing.md) and of its PgBouncer.',
+  },
+  shutdown_waits: {
+    meaning: 'A shutdown of PostgreSQL is taking long.',
+    remedy:
+      'The text says [what it waits for](operations.md). Repair that rather than kill PostgreSQL, whose last WAL may not have reached a replica yet.',
+  },
+  processes_hang: {
+    meaning:
+      'Killed PostgreSQL processes hang in I/O (state D). The agent does not start or rewind PostgreSQL until they exit.',
+    remedy: 'Check the storage and the kernel log, or reboot the host.',
+  },
+  dcs_outdated: {
+    meaning:
+      'The DCS is older than the data, as after a restore from a snapshot, so this member does not take the leader lock.',
+    remedy:
+      'Start all members, so that they can compare their WAL. A [manual failover](dcs-failures.md) loses the commits that only an absent member has.',
+  },
+  dcs_write_fails: {
+    meaning: 'The DCS answers reads but fails writes, so no failover is possible.',
+    remedy: "The text has the DCS's error. Check its [quota, disk and permissions](dcs-failures.md).",
+  },
+  slot_gap: {
+    meaning: 'The consumer of a logical replication slot cannot get every change.',
+    remedy:
+      'Run `matriarchctl status`. If it names a member with an intact copy of the slot, switch over to it. Otherwise [acknowledge the gap](cdc.md) and resynchronize the consumer.',
+  },
+  slot_unusable: {
+    meaning:
+      'A configured replication slot cannot be created, or the agent keeps an unconfigured slot because it is the last copy.',
+    remedy:
+      'Correct the entry in `slots`, or switch over to the member that has the slot. Drop a [logical slot](cdc.md) only if no consumer needs it.',
+  },
+  slot_not_ready: {
+    meaning: 'For minutes, this standby has had no usable copy of a logical slot. A failover to it may leave a gap.',
+    remedy:
+      'Check that the [consumer](cdc.md) runs and that `hot_standby_feedback` is on. A failover slot also needs `sync_replication_slots`.',
+  },
+  other: {
+    meaning: 'A member with a newer Matriarch reports a code that this version does not know.',
+    remedy: 'Read the text, and look the code up in the manual of that version.',
+  },
+} satisfies Readonly<Record<string, ProblemEntry>>
+export type ProblemCode = keyof typeof PROBLEMS
+export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
 
 export interface MemberProblem {
   readonly code: ProblemCode

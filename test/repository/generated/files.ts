@@ -5,6 +5,7 @@ import { configurationReference } from './configuration-reference.ts'
 import { crdReference } from './crd-reference.ts'
 import { definitionsFile, installFile, rulesFile } from './installation.ts'
 import { metricsReference } from './metrics-reference.ts'
+import { problemsReference } from './problems-reference.ts'
 import { restReference } from './rest-reference.ts'
 import { rulesReference } from './rules-reference.ts'
 
@@ -40,6 +41,7 @@ export const GENERATED_FILES: readonly GeneratedFile[] = [
   page('docs/cli.md', cliReference),
   page('docs/rest-api.md', restReference),
   page('docs/metrics.md', metricsReference),
+  page('docs/problems.md', problemsReference),
   page('docs/crds.md', crdReference),
 ]
 
