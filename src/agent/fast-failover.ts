@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto'
 import { inOneLine } from '../cluster/values.ts'
 import type { Config } from '../config/types.ts'
 import type { PeerLeasePorts } from '../ha/fast-failover/context.ts'
-import { overriding } from '../ha/fast-failover/overriding.ts'
 import type { PeerGuard } from '../ports/peer-lease.ts'
 import { hasGuard } from './guard.ts'
 import type { AgentParts } from './parts.ts'
@@ -37,7 +36,12 @@ export function peerLeasePorts(
 
 /** The virtual IP lasts as long as the peer lease. */
 function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
-  return overriding(guard, {
+  return {
+    inherit: () => guard.inherit(),
+    isWatching: () => guard.isWatching(),
+    hasExpired: () => guard.hasExpired(),
+    expiredForMs: () => guard.expiredForMs(),
+    kill: () => guard.kill(),
     async bind(until, killAfterMs) {
       const failure = await guard.bind(until, killAfterMs)
       if (failure === null) address.holdUntil(until)
@@ -52,7 +56,7 @@ function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
       await address.holdForGood()
       await guard.unbind()
     },
-  })
+  }
 }
 
 function localObstacle({ watchdog, citus }: Config, isGuarded: boolean): string | null {

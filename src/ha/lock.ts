@@ -2,6 +2,7 @@ import type { Asked } from '../cluster/journal-event.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { Status } from '../cluster/status.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
+import type { Budget } from '../ports/clock.ts'
 import type { Lease, StoreOutcome } from '../ports/dcs.ts'
 import { noteGivenBack } from './leadership/free-lock.ts'
 import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from './lease.ts'
@@ -37,13 +38,20 @@ function remember(
   return outcome.kind
 }
 
+function createKey(
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'fastFailover'>,
+  write: (budget: Budget) => Promise<StoreOutcome<Lease>>,
+): Promise<StoreOutcome<Lease>> {
+  return inStore(c, (budget) => c.fastFailover?.gateCreation(budget, () => write(budget)) ?? write(budget))
+}
+
 /**
  * Only as long as the store has the very `sync` key and `status` that the election was decided by, and the very record of
  * those whose consent a primary without a store has: our view of them may be old. Only a leader writes `status`: another
  * one than was read is the word of a leader that we have not heard of.
  */
 export async function acquireLock(
-  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal'>,
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const { sync, status, failsafe } = c.view
   const basis = {
@@ -51,7 +59,7 @@ export async function acquireLock(
     status: status.version,
     ...(c.settings.failsafeMode ? { failsafe: failsafe?.version ?? null } : {}),
   }
-  const answer = remember(c, 'acquire lock', await inStore(c, (budget) => c.dcs.acquire(budget, basis)))
+  const answer = remember(c, 'acquire lock', await createKey(c, (budget) => c.dcs.acquire(budget, basis)))
   if (answer === 'done') {
     noteLockTaken(c.memory)
     restartRetention(c)
@@ -65,19 +73,24 @@ export async function acquireLock(
  * vanished is ours only while the lease runs: after it somebody else may have been leader, and be gone again.
  */
 export async function renewLock(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal'>,
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'>,
   status?: Status,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const mayCreate = isLeader(c)
   if (!mayCreate) noteLeaseLapsed(c.memory)
-  const answer = remember(c, 'renew lock', await inStore(c, (budget) => c.dcs.renew(c.view, budget, mayCreate, status)))
+  const outcome = await inStore(c, (budget) => {
+    const renew = (isAllowed: boolean): Promise<StoreOutcome<Lease>> =>
+      c.dcs.renew(c.view, budget, isAllowed && mayCreate, status)
+    return c.fastFailover?.gateRenewal(budget, renew) ?? renew(true)
+  })
+  const answer = remember(c, 'renew lock', outcome)
   if (answer === 'done') await guardLease(c)
   return answer
 }
 
 /** Keeps the lock, and then tells the others how far the WAL and the slots are. */
 export async function renewLockWithStatus(
-  c: StatusScope & Pick<Cycle, 'fence' | 'journal'>,
+  c: StatusScope & Pick<Cycle, 'fence' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const answer = await renewLock(c, await statusForRenewal(c))
   if (answer === 'done') await publishStatus(c)
@@ -86,9 +99,9 @@ export async function renewLockWithStatus(
 
 /** Writes the leader key whoever has it: the end of a bootstrap, when nobody else can. */
 export async function takeLock(
-  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'journal'>,
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
-  const answer = remember(c, 'take lock', await inStore(c, (budget) => c.dcs.take(budget)))
+  const answer = remember(c, 'take lock', await createKey(c, (budget) => c.dcs.take(budget)))
   if (answer === 'done') noteLockTaken(c.memory)
   return answer
 }

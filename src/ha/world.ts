@@ -56,7 +56,7 @@ export interface Ha extends World {
   readonly actions: LongActions
   readonly mutex: Mutex
   readonly alarm: Alarm
-  /** Absent where nothing runs beside the cycle, as in a replay. */
+  /** Absent where nothing runs beside the cycle. */
   readonly fastFailover?: FastFailoverHooks
   /** Runs the next cycle at once. */
   readonly wake: () => void

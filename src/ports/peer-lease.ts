@@ -2,7 +2,7 @@ import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../cl
 import type { Version } from '../cluster/stored.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Budget } from './clock.ts'
-import type { StoreOutcome } from './dcs.ts'
+import type { Lease, StoreOutcome } from './dcs.ts'
 
 /** The leader key as the arbiter of fast failover: of a rewrite and a revocation of the same version, at most one is `done`. */
 export interface RevocableLock {
@@ -52,4 +52,10 @@ export interface FastFailoverHooks {
   lostVoters(): readonly string[]
   /** Disarms, because the peer guard would not know a new postmaster. @returns false: the lock may be revoked */
   allowsLaunch(): Promise<boolean>
+  /** The former leader, for the few seconds in which a revocation proves that its server is fenced; else `null`. */
+  revokedLeader(): string | null
+  /** Runs `write`, which creates the leader key, once no peer lease binds this member's server. */
+  gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
+  /** Runs `renew`, and passes on its success only if the leader key cannot have been revoked. */
+  gateRenewal(budget: Budget, renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
 }

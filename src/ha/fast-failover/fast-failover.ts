@@ -1,22 +1,20 @@
 import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
-import { type Dcs, DONE, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
+import { DONE, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { FastFailoverHooks } from '../../ports/peer-lease.ts'
 import { isLeader } from '../lease.ts'
 import type { Ha } from '../world.ts'
 import type { PeerLeaseContext, PeerLeasePorts } from './context.ts'
-import { overriding } from './overriding.ts'
 import { PrimarySide } from './primary-side.ts'
 import { ReplicaSide } from './replica-side.ts'
-import { answeringForRevoked } from './revocation.ts'
 
 const STILL_BOUND = { kind: 'unknown', reason: 'fast failover could not be disarmed in time' } as const
 const REVOKED = { kind: 'refused', reason: 'the peer lease expired and the leader key is lost' } as const
 
 /** Fast failover in one agent (docs/development/peer-lease.md): both sides of the protocol, and where they meet the cycle. */
 export class FastFailover implements FastFailoverHooks {
-  /** The decision maker to run: its lock operations respect the peer lease. */
+  /** The decision maker to run, with these hooks. */
   readonly ha: Ha
   readonly #c: PeerLeaseContext
   readonly #primary: PrimarySide
@@ -35,12 +33,7 @@ export class FastFailover implements FastFailoverHooks {
       this.#lost = 'in this cycle'
     })
     this.#replica = new ReplicaSide(this.#c)
-    this.ha = {
-      ...ha,
-      ...answeringForRevoked(ha, this.#replica.revokedLeader),
-      dcs: this.#gated(ha.dcs),
-      fastFailover: this,
-    }
+    this.ha = { ...ha, fastFailover: this }
     ports.onSessionLost?.(() => this.#suspectCrash())
   }
 
@@ -81,6 +74,10 @@ export class FastFailover implements FastFailoverHooks {
     return this.#primary.lostVoters
   }
 
+  revokedLeader(): string | null {
+    return this.#replica.revokedLeader()
+  }
+
   async allowsLaunch(): Promise<boolean> {
     if (!(await this.#primary.disarm('PostgreSQL is starting', this.#deadline()))) return false
     // In pause an operator may start a primary without the lock.
@@ -114,17 +111,8 @@ export class FastFailover implements FastFailoverHooks {
     return !this.#primary.isBound && this.#lost === null
   }
 
-  #gated(dcs: Dcs): Dcs {
-    return overriding(dcs, {
-      acquire: (budget, ...more) => this.#create(budget, () => dcs.acquire(budget, ...more)),
-      take: (budget, ...more) => this.#create(budget, () => dcs.take(budget, ...more)),
-      renew: (view, budget, mayCreate, ...more) =>
-        this.#renew(budget, (isAllowed) => dcs.renew(view, budget, isAllowed && mayCreate, ...more)),
-    })
-  }
-
   /** A bound primary never creates the leader key: its disarm would then succeed although the key had been revoked. */
-  async #create(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
+  async gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
     if (this.#isUninvolved) return write()
     if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return STILL_BOUND
     // This cycle still believes in the server that was killed.
@@ -134,13 +122,13 @@ export class FastFailover implements FastFailoverHooks {
     return outcome
   }
 
-  async #renew(
+  async gateRenewal(
     budget: Budget,
     renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>,
   ): Promise<StoreOutcome<Lease>> {
     const wasBound = this.#primary.isBound
     const outcome = await renew(this.#isUninvolved)
-    if (outcome.kind === 'refused' && wasBound) return this.#create(budget, () => renew(isLeader(this.#c)))
+    if (outcome.kind === 'refused' && wasBound) return this.gateCreation(budget, () => renew(isLeader(this.#c)))
     if (outcome.kind !== 'done' || this.#isUninvolved) return outcome
     const confirmed = await this.#confirmRenewal(budget)
     return confirmed.kind === 'done' ? outcome : confirmed

@@ -1,8 +1,6 @@
 import type { Version } from '../../cluster/stored.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 import type { LeaderKey } from '../../cluster/view.ts'
-import type { Ha } from '../world.ts'
-import { overriding } from './overriding.ts'
 import type { Vote } from './vote.ts'
 
 /** The last leader key that this member and the other voters revoked. */
@@ -26,28 +24,4 @@ export function revocationOf(vote: Vote, last: LeaderKey | null, now: Instant): 
 export function fencedLeader(revocation: Revocation | null, last: LeaderKey | null, now: Instant): string | null {
   if (!revocation || now >= revocation.until) return null
   return last?.name === revocation.leader && revocation.versions.some((one) => one === last.version) ? last.name : null
-}
-
-/** The leader race asks the former leader whether it has stopped, and waits for a silent one. A revocation is that answer. */
-export function answeringForRevoked(
-  ha: Pick<Ha, 'peers' | 'recovery'>,
-  revokedLeader: () => string | null,
-): Pick<Ha, 'peers' | 'recovery'> {
-  return {
-    peers: overriding(ha.peers, {
-      statuses(members, budget) {
-        const name = revokedLeader()
-        const others = members.filter((member) => member.name !== name)
-        const asked = ha.peers.statuses(others, budget)
-        if (name === null || others.length === members.length) return asked
-        return asked.then((answers) => [...answers, { kind: 'unreachable', name, stopped: true }])
-      },
-    }),
-    recovery: overriding(ha.recovery, {
-      roleOf: (server, ...more) =>
-        server.kind === 'member' && server.member.name === revokedLeader()
-          ? Promise.resolve('not-running')
-          : ha.recovery.roleOf(server, ...more),
-    }),
-  }
 }

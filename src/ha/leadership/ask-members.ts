@@ -65,7 +65,7 @@ export async function askMembersUntil(
   return answers
 }
 
-function noteAnswers(c: Pick<Cycle, 'journal'>, answers: readonly PeerStatus[]): void {
+export function noteAnswers(c: Pick<Cycle, 'journal'>, answers: readonly PeerStatus[]): void {
   for (const answer of answers) {
     c.journal.record({
       kind: 'asked',

@@ -50,6 +50,8 @@ export type OwnServer =
 export interface RaceFacts extends OwnFacts {
   /** `null`: PostgreSQL does not say how far it is. */
   readonly position: WalPosition | null
+  /** The former leader, if fast failover has just fenced its server: it counts as stopped and is not asked. */
+  readonly revokedLeader?: string | null
   /** One answer of each member that was asked. */
   readonly answers: readonly PeerStatus[]
   /** Since when another member has been about to start its server; `null`: none is. */

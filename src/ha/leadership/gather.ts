@@ -6,7 +6,7 @@ import { isPrimary, type Look, observation, standbyTimeline, walPosition } from 
 import { isQuorumActive } from '../sync/active.ts'
 import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
-import { askInRace, askMembers, askMembersUntil } from './ask-members.ts'
+import { askInRace, askMembersUntil, noteAnswers } from './ask-members.ts'
 import { areAnswersEnough } from './enough-answers.ts'
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
@@ -19,7 +19,9 @@ import type { SuccessorSearch } from './successors.ts'
 import { unattendedServer } from './unattended-server.ts'
 
 /** What the facts of an election are gathered from. */
-export type ElectionSources = SuccessorSearch & Look & Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery'>
+export type ElectionSources = SuccessorSearch &
+  Look &
+  Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery' | 'fastFailover'>
 
 /** What this member knows without asking the others. */
 export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
@@ -68,7 +70,8 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
   const { primarySeen, startSeenAt } = c.memory.freeLock
-  const before: RaceFacts = { ...own, position, unattended: null, answers: [], primarySeen, startSeenAt }
+  const revokedLeader = c.fastFailover?.revokedLeader() ?? null
+  const before: RaceFacts = { ...own, position, revokedLeader, unattended: null, answers: [], primarySeen, startSeenAt }
   const asking = askOthers(c, before)
   const handedOver = asking.then(
     (said) => stoppedLeader(own, said),
@@ -105,15 +108,29 @@ export async function ownPosition(
 }
 
 /** @param own with no answers yet */
-function askOthers(
+async function askOthers(
   c: Pick<Cycle, 'settings' | 'clock' | 'signal' | 'journal' | 'peers'>,
   own: RaceFacts,
 ): Promise<readonly PeerStatus[]> {
-  const others = otherMembers(own)
-  if (own.request) {
-    const members = others.flatMap(({ address }) => address ?? [])
-    return askMembersUntil(c, members, (answers) => areAnswersEnough({ ...own, answers }))
+  const all = membersToAsk(own)
+  const members = all.filter(({ name }) => name !== own.revokedLeader)
+  const revoked = all
+    .filter(({ name }) => name === own.revokedLeader)
+    .map(({ name }): PeerStatus => ({ kind: 'unreachable', name, stopped: true }))
+  noteAnswers(c, revoked)
+  if (!own.request) {
+    const former = asksFailsafeRecord(own) ? null : formerLeader(own)
+    return [...(await askInRace(c, members, former)), ...revoked]
   }
+  const isEnough = (said: readonly PeerStatus[]): boolean =>
+    areAnswersEnough({ ...own, answers: [...revoked, ...said] })
+  if (revoked.length > 0 && isEnough([])) return revoked
+  return [...revoked, ...(await askMembersUntil(c, members, isEnough))]
+}
+
+function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
+  const others = otherMembers(own)
+  if (own.request) return others.flatMap(({ address }) => address ?? [])
   const former = formerLeader(own)
   // A member with the tag nofailover says nothing that counts, unless it still is the primary or gives a vote.
   const counting = withEveryCommit(own, others).filter(
@@ -121,12 +138,12 @@ function askOthers(
   )
   // Keys that may come from a snapshot do not say which members have the commits.
   const rivals = (own.trust.isConfirmed ? counting : others).flatMap(({ address }) => address ?? [])
-  if (!asksFailsafeRecord(own)) return askInRace(c, rivals, former)
+  if (!asksFailsafeRecord(own)) return rivals
   const recorded = Object.entries(failsafeMembers(own.view) ?? {})
     .filter(([name]) => name !== own.name)
     .map(([name, apiUrl]): PeerAddress => ({ name, apiUrl }))
   const known = new Set(recorded.map(({ name }) => name))
-  return askMembers(c, [...recorded, ...rivals.filter(({ name }) => !known.has(name))])
+  return [...recorded, ...rivals.filter(({ name }) => !known.has(name))]
 }
 
 function isQuorumVoter(own: OwnFacts, name: string): boolean {

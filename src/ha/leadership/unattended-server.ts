@@ -25,7 +25,10 @@ const LEFT_IN_PAUSE_MS = 3000
  * @returns `null`: nothing suggests that there is one
  */
 export async function unattendedServer(
-  c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,
+  c: Pick<
+    Cycle,
+    'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql' | 'fastFailover'
+  >,
   handedOver: Promise<string | null> = Promise.resolve(null),
 ): Promise<UnattendedServer | null> {
   // Remembered: a member that stands back stops streaming, and with that the sign is gone.
@@ -63,9 +66,11 @@ function unlessHandedOver(
 }
 
 function roleOf(
-  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery'>,
+  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery' | 'fastFailover'>,
   { sign, server }: Suspect,
 ): Promise<ServerRole> {
+  const isRevoked = server.kind === 'member' && server.member.name === c.fastFailover?.revokedLeader()
+  if (isRevoked) return Promise.resolve('not-running')
   const limitMs = sign === 'left-in-pause' ? insideCycleMs(c, LEFT_IN_PAUSE_MS) : FORMER_LEADER_MS
   return withBudget(c.clock, limitMs, c.signal, (budget) => c.recovery.roleOf(server, budget.signal))
 }

@@ -38,7 +38,8 @@ export class CycleRecorder {
       return answer
     }
     const actions = this.#recorded('actions', ha.actions)
-    this.ha = { ...ha, ...(ports as Partial<World>), actions, identity }
+    const hooks = ha.fastFailover && { fastFailover: this.#recorded('fastFailover', ha.fastFailover) }
+    this.ha = { ...ha, ...(ports as Partial<World>), ...hooks, actions, identity }
   }
 
   /** @param result how the cycle ended, for comparison */

@@ -70,6 +70,10 @@ class Answers {
     }
   }
 
+  hasPort(port: string): boolean {
+    return [...this.#queues.keys()].some((name) => name.startsWith(`${port}.`))
+  }
+
   kindOf(name: string): string | null {
     return this.#queues.get(name)?.kind ?? null
   }
@@ -129,6 +133,8 @@ function replayedWorld(recording: CycleRecording, answers: Answers): World {
     ...Object.fromEntries(RECORDED.map((name) => [name, port(name)])),
     // Recordings of earlier versions have no probes.
     ...(answers.kindOf('probes.read') === null ? { probes: NO_PROBES } : {}),
+    // Earlier versions recorded the effect of these hooks as answers of `dcs`, `peers` and `recovery`.
+    ...(answers.hasPort('fastFailover') ? { fastFailover: port('fastFailover') } : {}),
     routers: NO_ROUTERS,
     coordinator: NO_COORDINATOR,
     name: typeof recording['name'] === 'string' ? recording['name'] : '',

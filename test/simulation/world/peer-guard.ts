@@ -1,9 +1,9 @@
 import { type Instant, LONG_AGO } from '../../../src/cluster/time.ts'
-import { overriding } from '../../../src/ha/fast-failover/overriding.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { PeerGuard } from '../../../src/ports/peer-lease.ts'
 import type { Timer } from '../engine/scheduler.ts'
 import type { PgServer } from '../pg/server.ts'
+import { overriding } from './filters.ts'
 import type { Host } from './host.ts'
 
 type Machine = Pick<Host, 'clock' | 'server' | 'guard'>
