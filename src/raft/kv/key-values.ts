@@ -37,6 +37,11 @@ export class KeyValues {
     this.#index = index
   }
 
+  /** The image of a state that has only these keys. */
+  static imageOf(keys: readonly KeyValue[]): string {
+    return JSON.stringify({ format: 1, keys, leases: [], sessions: [] } satisfies Image)
+  }
+
   get index(): number {
     return this.#index
   }

@@ -2,11 +2,14 @@ import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { majority } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
+import { foundingImage } from '../replica/group.ts'
 import { addressOf } from '../replica/identity.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import { withinMs } from './limits.ts'
-import { type MembershipReport, parseMembershipReport, type Request } from './requests.ts'
+import { folderName } from './options.ts'
+import { areOfDifferentGroups } from './outsiders.ts'
+import { type MembershipReport, membershipReport, parseMembershipReport, type Request } from './requests.ts'
 
 /** Why a member has not arrived yet, for those who wait. */
 export type Arrival = { readonly kind: 'arrived' } | { readonly kind: 'on the way'; readonly reason: string }
@@ -14,12 +17,21 @@ export type Arrival = { readonly kind: 'arrived' } | { readonly kind: 'on the wa
 interface JoiningDeps {
   readonly id: NodeId
   readonly partners: readonly string[]
+  /** The ID of the group, should this member found it. */
+  readonly newGroup: string
   readonly driver: Driver
   readonly clock: Clock
   readonly log: Log
   readonly call: (address: string, request: Request, budget: Budget) => Promise<CallOutcome>
 }
 
+interface Answers {
+  /** Of members without a log, or with one of this member's group. */
+  readonly reports: readonly MembershipReport[]
+  readonly foreign: readonly MembershipReport[]
+}
+
+const IF_LOST = 'If most Raft logs are lost for good, see "A lost majority" in docs/raft.md'
 const ROUND_MS = 300
 const ANSWER_MS = 1000
 /** A member that belongs to a group by its own log waits so long for the leader before it asks around. */
@@ -29,11 +41,13 @@ const PATIENCE_ROUNDS = 10
  * How a member without data finds its group. If anybody knows of a group, it asks to be admitted there. If a majority
  * of the configured members has no data either, the one with the lowest address founds the group with those that it
  * has heard of; the others join it. A founder alone, or with a minority, waits: the group may exist without it.
+ * A member with a log joins only the group of that log.
  */
 export class Joining {
   readonly #deps: JoiningDeps
   #settled = false
   #hasJoined = false
+  #silence: string | null = null
   /** Partners' addresses at which this member's own address answers: they lead back here, or the files have it twice. */
   #mirrors: readonly string[] = []
   #arrival: Arrival = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
@@ -79,33 +93,42 @@ export class Joining {
     const isFresh = voters.length + learners.length === 0
     if (voters.includes(id) && raft.leader !== null) return null
     if (driver.failure !== null) return driver.failure
-    if (voters.includes(id) && round % PATIENCE_ROUNDS !== PATIENCE_ROUNDS - 1) return 'raft: waiting for a leader'
-    const reports = await this.#ask(signal)
+    if (voters.includes(id) && round % PATIENCE_ROUNDS !== PATIENCE_ROUNDS - 1)
+      return round > 0 && this.#arrival.kind === 'on the way' ? this.#arrival.reason : 'raft: waiting for a leader'
+    const { reports, foreign } = await this.#ask(signal)
     const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
     if (group) return this.#join(group, signal)
-    if (reports.some((report) => report.voters.length > 0)) return 'raft: the group has no leader at the moment'
-    return isFresh ? this.#found(reports) : 'raft: waiting for a majority of the group'
+    if (foreign.length > 0) return stayingOut(id, foreign)
+    const withLog = reports.filter((report) => report.voters.length > 0)
+    if (withLog.length > 0) return `raft: the group of ${addressesOf(withLog)} has no leader at the moment. ${IF_LOST}`
+    if (!isFresh) return `raft: waiting for a majority of the group. ${IF_LOST}`
+    // A founder's snapshot may have arrived while this member asked.
+    return raft.log.lastIndex > 0 ? 'raft: waiting for a leader' : this.#found(reports)
   }
 
   /** A member that hears no leader any more may have been removed; nobody tells it otherwise. */
   async explainSilence(signal: AbortSignal): Promise<void> {
     const { id, log } = this.#deps
-    const reports = await this.#ask(signal)
-    const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
-    if (!group || group.voters.includes(id) || group.learners.includes(id)) return
-    const members = group.voters.map(addressOf).join(', ')
-    log.warning(`raft: this member does not belong to the group of ${members} any more; a restart lets it join again`)
+    const reason = causeOfSilence(id, await this.#ask(signal))
+    if (reason !== null && reason !== this.#silence) log.warning(reason)
+    this.#silence = reason
+  }
+
+  /** Why this member takes no part in a group; `null`: it does, or the cause is not known. */
+  get waiting(): string | null {
+    if (this.#arrival.kind === 'on the way') return this.#arrival.reason
+    return this.#deps.driver.replica.raft.leader === null ? this.#silence : null
   }
 
   /** @returns what each of the others says, once, however many names in the configuration lead to it */
-  async #ask(signal: AbortSignal): Promise<MembershipReport[]> {
+  async #ask(signal: AbortSignal): Promise<Answers> {
     const { clock, call, id, driver, partners } = this.#deps
     const { voters, learners } = driver.replica.raft.log.membership
     const addresses = new Set([...partners, ...[...voters, ...learners].map(addressOf)])
     addresses.delete(addressOf(id))
     const time = withinMs(clock, ANSWER_MS, signal)
     const asked = [...addresses].map(async (address) => {
-      const outcome = await call(address, { do: 'membership' }, time.budget)
+      const outcome = await call(address, { do: 'membership', asker: membershipReport(driver.replica) }, time.budget)
       const report = outcome.kind === 'answer' ? parseMembershipReport(outcome.body) : null
       return report && { address, report }
     })
@@ -115,15 +138,19 @@ export class Joining {
       addressOf(report.id) === addressOf(id)
     this.#mirrors = answers.filter(isSelf).map(({ address }) => address)
     const others = answers.filter((answer) => !isSelf(answer)).map(({ report }) => report)
-    return [...new Map(others.map((report) => [addressOf(report.id), report])).values()]
+    const all = [...new Map(others.map((report) => [addressOf(report.id), report])).values()]
+    const own = membershipReport(driver.replica)
+    const foreign = all.filter((report) => areOfDifferentGroups(own, report))
+    return { reports: all.filter((report) => !foreign.includes(report)), foreign }
   }
 
   async #join(group: MembershipReport, signal: AbortSignal): Promise<string | null> {
-    const { clock, call, id } = this.#deps
+    const { clock, call, id, driver } = this.#deps
     if (group.voters.includes(id)) return 'raft: waiting to hear from the leader'
     this.#hasJoined = true
     const time = withinMs(clock, 2 * ANSWER_MS, signal)
-    const outcome = await call(addressOf(group.id), { do: 'join', id, hops: 1 }, time.budget)
+    const asker = membershipReport(driver.replica)
+    const outcome = await call(addressOf(group.id), { do: 'join', id, asker, hops: 1 }, time.budget)
     time.done()
     if (outcome.kind !== 'answer') return `raft: joining the group of ${addressOf(group.id)}: ${outcome.reason}`
     const { failed } = outcome.body
@@ -131,7 +158,7 @@ export class Joining {
   }
 
   #found(reports: readonly MembershipReport[]): string {
-    const { id, partners, driver, log } = this.#deps
+    const { id, partners, driver, log, newGroup } = this.#deps
     const self = addressOf(id)
     const configured = [...new Set([self, ...partners])].sort()
     const fresh = reports.filter((report) => configured.includes(addressOf(report.id)))
@@ -143,13 +170,30 @@ export class Joining {
       return `${missing}; what answers at ${mirror} calls itself ${self}, as this member does: compare raft.self_addr there, and set raft.bind_addr where members share a host`
     }
     const [founder] = configured
-    if (founder !== self) return `raft: waiting for ${founder} to found the group`
+    if (founder !== self)
+      return `raft: waiting for ${founder} to found the group. If that host is lost, take it out of raft.partner_addrs`
     const voters = [id, ...fresh.map((report) => report.id)]
     log.info(`raft: founding a group of ${voters.map(addressOf).join(', ')}`)
-    const snapshot = { index: 1, term: 1, membership: { voters, learners: [] }, data: '' }
+    const snapshot = { index: 1, term: 1, membership: { voters, learners: [] }, data: foundingImage(newGroup) }
     driver.step({ from: id, to: id, term: 1, body: { kind: 'snapshot', snapshot } })
     driver.replica.raft.campaign()
     driver.kick()
     return 'raft: waiting for the first election'
   }
+}
+
+function addressesOf(reports: readonly MembershipReport[]): string {
+  return reports.map(({ id }) => addressOf(id)).join(', ')
+}
+
+function stayingOut(id: NodeId, foreign: readonly MembershipReport[]): string {
+  return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it; see "Another group's log" in docs/raft.md`
+}
+
+function causeOfSilence(id: NodeId, { reports, foreign }: Answers): string | null {
+  const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
+  if (!group) return foreign.length > 0 ? stayingOut(id, foreign) : null
+  if (group.voters.includes(id) || group.learners.includes(id)) return null
+  const members = group.voters.map(addressOf).join(', ')
+  return `raft: this member does not belong to the group of ${members} any more; a restart lets it join again`
 }

@@ -7,8 +7,10 @@ import { type TestContext, test } from 'node:test'
 import { budget, freePorts, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
 import { Session } from '../client/session.ts'
 import type { Message, Ready } from '../core/types.ts'
+import { foundingImage } from '../replica/group.ts'
 import { makeNodeId } from '../replica/identity.ts'
 import { StorageError } from '../storage/files.ts'
+import { Mesh } from '../transport/mesh.ts'
 import { Driver } from './driver.ts'
 import { RaftNode } from './node.ts'
 import { folderName } from './options.ts'
@@ -280,4 +282,67 @@ test('whoever waits for a leader leaves nothing behind at each attempt', async (
   assert.equal(await alone.whenCurrent(budget(1500)), 'raft: no leader elected')
   await pause(10)
   assert.deepEqual(warnings, [])
+})
+
+/** A group of three with a key is stopped, two members lose their disks, and they found a new group. */
+async function foundBesideSurvivor(t: TestContext): Promise<{ group: Group; rebuilt: RaftNode; survivor: number }> {
+  const ports = (await freePorts(3)).toSorted((one, other) => one - other)
+  const [first = 0, second = 0, survivor = 0] = ports
+  const group = new Group(t, ports)
+  for (const port of ports) await group.start(port)
+  await until('all have a vote', () => group.allArrived)
+  await put(group.nodes.get(survivor) as RaftNode, 'k', 'real')
+  for (const port of ports.toReversed()) await group.stop(port)
+  for (const port of [first, second]) rmSync(group.folderOf(port), { recursive: true })
+  const rebuilt = await group.start(first)
+  await group.start(second)
+  await until('a new group is founded', () => group.allArrived)
+  await put(rebuilt, 'k', 'empty')
+  return { group, rebuilt, survivor }
+}
+
+test('a member with the log of an earlier group stays out, keeps its files and is known to the new group', async (t) => {
+  const { group, rebuilt, survivor } = await foundBesideSurvivor(t)
+  const folder = group.folderOf(survivor)
+  const files = () => readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'hex')])
+  const before = files()
+  const node = await group.start(survivor)
+  const reason = () => JSON.stringify(node.arrival)
+  await until('it has decided', () => /arrived|stays out/.test(reason()))
+  assert.match(reason(), /stays out: its log is of another group.*may hold the real data/)
+  assert.deepEqual(rebuilt.outsiders, [`127.0.0.1:${survivor}`])
+  const { voters, learners } = rebuilt.replica.raft.log.membership
+  assert.equal(voters.length + learners.length, 2)
+  await group.stop(survivor)
+  assert.deepEqual(files(), before)
+
+  rmSync(folder, { recursive: true })
+  const joined = await group.start(survivor)
+  await until('without its log it joins', () => group.allArrived)
+  assert.equal(await get(joined, 'k'), 'empty')
+  assert.equal(joined.replica.group, rebuilt.replica.group)
+  assert.deepEqual(rebuilt.outsiders, [])
+})
+
+test('a member that two founders count on follows the first, and takes neither entries nor writes of the second', async (t) => {
+  const [port = 0, absent = 0] = await freePorts(2)
+  const node = await new Group(t, [port, absent]).start(port)
+  const to = node.replica.raft.status.id
+  const address = `127.0.0.1:${port}`
+  const found = async (group: string, index: number) => {
+    const id = makeNodeId(`127.0.0.1:${absent}`, group)
+    const quiet = { onMessage() {}, onRequest() {}, onLost() {} }
+    const self = { kind: 'member', id } as const
+    const mesh = new Mesh({ self, secret: null, tls: null, clock: systemClock, log, group: () => group, ...quiet })
+    t.after(() => mesh.close())
+    await mesh.call(address, { do: 'membership' }, budget(5000))
+    const snapshot = { index, term: index, membership: { voters: [id, to], learners: [] }, data: foundingImage(group) }
+    assert.ok(mesh.send({ from: id, to, term: index, body: { kind: 'snapshot', snapshot } }))
+    return mesh.call(address, { do: 'submit', command: { kind: 'open' }, hops: 0 }, budget(5000))
+  }
+  await found('first', 1)
+  assert.match(JSON.stringify(await found('second', 5)), /belongs to another group/)
+  await until('the first snapshot is applied', () => node.replica.group !== null)
+  assert.equal(node.replica.group, 'first')
+  assert.equal(node.replica.raft.log.lastIndex, 1)
 })

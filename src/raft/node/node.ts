@@ -1,8 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import type { Budget } from '../../ports/clock.ts'
+import { type Budget, withBudget } from '../../ports/clock.ts'
+import { Session } from '../client/session.ts'
 import { type Message, type NodeId } from '../core/types.ts'
 import type { Command } from '../kv/command.ts'
+import { proposalOf } from '../replica/group.ts'
 import { addressOf, makeNodeId } from '../replica/identity.ts'
 import type { ChangeListener, Submitted } from '../replica/replica.ts'
 import { Storage } from '../storage/storage.ts'
@@ -14,6 +16,7 @@ import { Driver } from './driver.ts'
 import { type Arrival, Joining } from './joining.ts'
 import { atMost } from './limits.ts'
 import { folderName, type NodeDeps, type NodeOptions } from './options.ts'
+import { Outsiders } from './outsiders.ts'
 import { isPortFree } from './port.ts'
 import { parseSubmitAnswer, printRequest, type Request } from './requests.ts'
 import { Service } from './service.ts'
@@ -28,9 +31,8 @@ const AGAIN_PAUSE_MS = 50
 const LOOK_EVERY_MS = 1000
 /** How long a leader that stops waits for its successor. */
 const HAND_ON_MS = 500
-/** A leader missed for so many looks is asked for, and again after so many. */
-const EXPLAIN_AFTER = 6
-const EXPLAIN_LOOKS = 60
+/** A missed leader is asked for after every so many looks. */
+const EXPLAIN_LOOKS = 6
 
 /** A member of a group: everything from the disk to the network, and the keys in it. */
 export class RaftNode implements KeyAccess {
@@ -39,6 +41,10 @@ export class RaftNode implements KeyAccess {
   readonly #driver: Driver
   readonly #mesh: Mesh
   readonly #joining: Joining
+  readonly #outsiders: Outsiders
+  readonly #newGroup = randomBytes(8).toString('hex')
+  /** The group of this member's first snapshot, which counts until that is applied. */
+  #firstGroup: string | null = null
   readonly #end = new AbortController()
   readonly #leaderListeners = new Set<(leader: NodeId | null) => void>()
   #tasks: readonly Promise<void>[] = []
@@ -65,7 +71,10 @@ export class RaftNode implements KeyAccess {
       },
       opened.restored,
     )
+    this.#outsiders = new Outsiders(clock)
     const service = new Service(this.#driver, {
+      outsiders: this.#outsiders,
+      waiting: () => this.#joining.waiting,
       clock,
       call: (address, request, budget) => this.#mesh.call(address, printRequest(request), budget),
       isConnected: (address) => this.#mesh.isConnected(address),
@@ -76,13 +85,15 @@ export class RaftNode implements KeyAccess {
       ...trust,
       clock,
       log,
-      onMessage: (message: Message) => this.#driver.step(message),
-      onRequest: (body, answer) => void service.answer(body).then(answer),
+      group: () => this.#group,
+      onMessage: (message, group) => this.#onMessage(message, group),
+      onRequest: (body, answer, group) => void service.answer(body, this.#isOtherGroup(group)).then(answer),
       onLost: (address) => this.#onLost(address),
     })
     this.#joining = new Joining({
       id: opened.storage.id,
       partners: options.partners,
+      newGroup: this.#newGroup,
       driver: this.#driver,
       clock,
       log,
@@ -116,7 +127,7 @@ export class RaftNode implements KeyAccess {
       return { kind: 'impossible', text: `raft: cannot listen at ${bind.host ?? '*'}:${bind.port}: ${problem}` }
     }
     node.#driver.start()
-    node.#tasks = [node.#joining.run(node.#end.signal), node.#look()]
+    node.#tasks = [node.#joining.run(node.#end.signal), node.#look(), node.#ensureGroupId()]
     return { kind: 'started', node }
   }
 
@@ -132,6 +143,11 @@ export class RaftNode implements KeyAccess {
   /** Whether the group took this member in since its start. */
   get hasJoined(): boolean {
     return this.#joining.hasJoined
+  }
+
+  /** The addresses of members that stay out because they have the log of another group. */
+  get outsiders(): readonly string[] {
+    return this.#outsiders.addresses()
   }
 
   /** Leaves the group, which goes on with one voter less. @returns `null`, or why that is not sure */
@@ -334,6 +350,33 @@ export class RaftNode implements KeyAccess {
     time.done()
   }
 
+  get #group(): string | null {
+    return this.replica.group ?? (this.replica.raft.log.lastIndex > 0 ? this.#firstGroup : null)
+  }
+
+  /** Without an ID on both sides the check at admission has to do: Raft takes only messages to this member's node ID. */
+  #isOtherGroup(group: string | null): boolean {
+    return group !== null && this.#group !== null && group !== this.#group
+  }
+
+  #onMessage(message: Message, group: string | null): void {
+    if (this.#isOtherGroup(group)) return
+    if (this.replica.raft.log.lastIndex === 0) this.#firstGroup = group
+    this.#driver.step(message)
+  }
+
+  /** A group that an earlier release founded gets its ID from the first member that knows of IDs. */
+  async #ensureGroupId(): Promise<void> {
+    const { clock } = this.#deps
+    const { signal } = this.#end
+    const session = new Session(this)
+    while (!signal.aborted && this.replica.group === null) {
+      if (this.#joining.isSettled)
+        await withBudget(clock, ATTEMPT_MS, signal, (budget) => session.transact(proposalOf(this.#newGroup), budget))
+      await clock.sleep(LOOK_EVERY_MS, signal)
+    }
+  }
+
   #onLeader(leader: NodeId | null): void {
     this.#leadership.abort()
     this.#leadership = new AbortController()
@@ -355,7 +398,7 @@ export class RaftNode implements KeyAccess {
     const { signal } = this.#end
     for (let silentLooks = 0; !signal.aborted; ) {
       silentLooks = this.#joining.isSettled && this.replica.raft.leader === null ? silentLooks + 1 : 0
-      if (silentLooks % EXPLAIN_LOOKS === EXPLAIN_AFTER) await this.#joining.explainSilence(signal)
+      if (silentLooks > 0 && silentLooks % EXPLAIN_LOOKS === 0) await this.#joining.explainSilence(signal)
       const { voters, learners } = this.replica.raft.log.membership
       const members = [...voters, ...learners].map(addressOf)
       const known = members.length === 0 || !this.#joining.isSettled ? [...members, ...this.#options.partners] : members

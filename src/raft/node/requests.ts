@@ -3,14 +3,18 @@ import { type NodeId, nodeId } from '../core/types.ts'
 import { parseCommand } from '../kv/check-command.ts'
 import type { Command, Result } from '../kv/command.ts'
 import type { KeyValue } from '../kv/history.ts'
+import type { Replica } from '../replica/replica.ts'
 
-/** What members and clients ask of a member. `hops`: how often it may still be passed on to the leader. */
+/**
+ * What members and clients ask of a member. `hops`: how often it may still be passed on to the leader. `asker`: a member
+ * introduces itself; clients and releases without group IDs do not.
+ */
 export type Request =
-  | { readonly do: 'membership' }
+  | { readonly do: 'membership'; readonly asker?: MembershipReport | null }
   | { readonly do: 'status' }
   | { readonly do: 'submit'; readonly command: Command; readonly hops: number }
   | { readonly do: 'read'; readonly prefix: string }
-  | { readonly do: 'join'; readonly id: NodeId; readonly hops: number }
+  | { readonly do: 'join'; readonly id: NodeId; readonly asker: MembershipReport | null; readonly hops: number }
   | { readonly do: 'add' | 'remove' | 'transfer'; readonly address: string; readonly hops: number }
 
 export function printRequest(request: Request): JsonObject {
@@ -20,9 +24,10 @@ export function printRequest(request: Request): JsonObject {
 export function parseRequest(json: JsonObject): Request | null {
   const { do: what, command, prefix, id, address } = json
   const hops = json['hops'] === 1 ? 1 : 0
+  const asker = isObject(json['asker']) ? parseMembershipReport(json['asker']) : null
   switch (typeof what === 'string' ? what : '') {
     case 'membership':
-      return { do: 'membership' }
+      return { do: 'membership', asker }
     case 'status':
       return { do: 'status' }
     case 'submit': {
@@ -32,7 +37,7 @@ export function parseRequest(json: JsonObject): Request | null {
     case 'read':
       return typeof prefix === 'string' ? { do: 'read', prefix } : null
     case 'join':
-      return typeof id === 'string' ? { do: 'join', id: nodeId(id), hops } : null
+      return typeof id === 'string' ? { do: 'join', id: nodeId(id), asker, hops } : null
     case 'add':
     case 'remove':
     case 'transfer':
@@ -48,10 +53,16 @@ export interface MembershipReport {
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
   readonly leader: NodeId | null
+  readonly group: string | null
+}
+
+export function membershipReport({ raft, group }: Replica): MembershipReport {
+  const { id, membership, leader } = raft.status
+  return { id, voters: membership.voters, learners: membership.learners, leader, group }
 }
 
 export function parseMembershipReport(json: JsonObject): MembershipReport | null {
-  const { id, voters, learners, leader } = json
+  const { id, voters, learners, leader, group } = json
   if (typeof id !== 'string' || (leader !== null && typeof leader !== 'string')) return null
   if (!isTexts(voters) || !isTexts(learners)) return null
   return {
@@ -59,6 +70,7 @@ export function parseMembershipReport(json: JsonObject): MembershipReport | null
     voters: voters.map(nodeId),
     learners: learners.map(nodeId),
     leader: leader === null ? null : nodeId(leader),
+    group: typeof group === 'string' ? group : null,
   }
 }
 

@@ -7,13 +7,23 @@ import { addressOf, admission, memberAt } from '../replica/identity.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import { withinMs } from './limits.ts'
-import { parseMembershipReport, parseRequest, type Request } from './requests.ts'
+import type { Outsiders } from './outsiders.ts'
+import {
+  type MembershipReport,
+  membershipReport,
+  parseMembershipReport,
+  parseRequest,
+  type Request,
+} from './requests.ts'
 
 interface ServiceDeps {
   readonly clock: Clock
   readonly call: (address: string, request: Request, budget: Budget) => Promise<CallOutcome>
   readonly isConnected: (address: string) => boolean
   readonly startedAt: Instant
+  readonly outsiders: Outsiders
+  /** Why this member takes no part in a group; `null`: it does. */
+  readonly waiting: () => string | null
 }
 
 type LeaderRequest = Extract<Request, { readonly hops: number }>
@@ -31,13 +41,14 @@ export class Service {
     this.#deps = deps
   }
 
-  async answer(body: JsonObject): Promise<JsonObject> {
+  async answer(body: JsonObject, isFromOtherGroup: boolean): Promise<JsonObject> {
     const request = parseRequest(body)
     if (!request) return { failed: 'the request cannot be understood' }
     if (this.#driver.failure !== null) return { failed: this.#driver.failure, again: this.#driver.failure }
+    if (isFromOtherGroup && request.do !== 'membership') return notNow('this member belongs to another group')
     switch (request.do) {
       case 'membership':
-        return this.#membership()
+        return this.#membership(request.asker ?? null)
       case 'status':
         return this.#status()
       case 'read':
@@ -51,13 +62,14 @@ export class Service {
     }
   }
 
-  #membership(): JsonObject {
-    const { membership, leader, id } = this.#driver.replica.raft.status
-    return { id, voters: membership.voters, learners: membership.learners, leader }
+  #membership(asker: MembershipReport | null): JsonObject {
+    const own = membershipReport(this.#driver.replica)
+    if (asker) this.#deps.outsiders.meet(own, asker)
+    return { ...own }
   }
 
   #status(): JsonObject {
-    const { raft } = this.#driver.replica
+    const { raft, group } = this.#driver.replica
     const { id, role, term, leader, membership, committed, applied, firstIndex, lastIndex, followers } = raft.status
     const members = [...membership.voters, ...membership.learners].map((one) => {
       const address = addressOf(one)
@@ -72,6 +84,8 @@ export class Service {
     })
     return {
       self: addressOf(id),
+      group,
+      waiting: this.#deps.waiting(),
       role,
       term,
       leader: leader === null ? null : addressOf(leader),
@@ -119,7 +133,7 @@ export class Service {
           })
         })
       case 'join':
-        return this.#admit(request.id)
+        return this.#join(request.id, request.asker)
       case 'add':
         return this.#add(request.address)
       case 'remove':
@@ -129,9 +143,27 @@ export class Service {
     }
   }
 
-  #admit(id: NodeId): JsonObject {
-    const { raft } = this.#driver.replica
-    const next = admission(raft.log.membership, id)
+  /** A release without group IDs asks to join whatever log it has. */
+  async #join(id: NodeId, asker: MembershipReport | null): Promise<JsonObject> {
+    const report = asker ?? (await this.#reportFrom(addressOf(id)))
+    if (typeof report === 'string') return notNow(report)
+    return report.id === id ? this.#admit(report) : notNow(`another member answers at ${addressOf(id)}`)
+  }
+
+  /** @returns a text: why there is none */
+  async #reportFrom(address: string): Promise<MembershipReport | string> {
+    const time = withinMs(this.#deps.clock, LIMIT_MS / 2)
+    const outcome = await this.#deps.call(address, { do: 'membership' }, time.budget)
+    time.done()
+    if (outcome.kind !== 'answer') return outcome.reason
+    return parseMembershipReport(outcome.body) ?? `${address} does not answer as a member does`
+  }
+
+  #admit(report: MembershipReport): JsonObject {
+    const { replica } = this.#driver
+    if (this.#deps.outsiders.meet(membershipReport(replica), report))
+      return { failed: `${addressOf(report.id)} belongs to another group` }
+    const next = admission(replica.raft.log.membership, report.id)
     if (next.kind !== 'change') return { done: next.kind }
     return this.#change(next.change)
   }
@@ -139,27 +171,15 @@ export class Service {
   /** The address must answer: it is part of the group only by the life of its data. */
   async #add(address: string): Promise<JsonObject> {
     const known = memberAt(this.#driver.replica.raft.log.membership, address)
-    const time = withinMs(this.#deps.clock, LIMIT_MS / 2)
-    const outcome = await this.#deps.call(address, { do: 'membership' }, time.budget)
-    time.done()
-    if (outcome.kind !== 'answer') {
+    const report = await this.#reportFrom(address)
+    if (typeof report === 'string') {
       return known
         ? { failed: `${address} belongs to the group already` }
-        : { failed: `${address} must be running to be added: ${outcome.reason}` }
+        : { failed: `${address} must be running to be added: ${report}` }
     }
-    const report = parseMembershipReport(outcome.body)
-    if (!report) return { failed: `${address} does not answer as a member does` }
     if (report.id === known) return { failed: `${address} belongs to the group already` }
     if (addressOf(report.id) !== address) return { failed: `the member there has the address ${addressOf(report.id)}` }
-    if (report.voters.length > 0 && !report.voters.some((id) => this.#knows(id))) {
-      return { failed: `${address} belongs to another group` }
-    }
-    return this.#admit(report.id)
-  }
-
-  #knows(id: NodeId): boolean {
-    const { voters, learners } = this.#driver.replica.raft.log.membership
-    return voters.includes(id) || learners.includes(id)
+    return this.#admit(report)
   }
 
   #remove(address: string): JsonObject {

@@ -5,6 +5,7 @@ import { type Command, printCommand, type Result } from '../kv/command.ts'
 import type { KeyChange } from '../kv/history.ts'
 import { KeyValues } from '../kv/key-values.ts'
 import { LeaseClock } from '../kv/lease-clock.ts'
+import { GROUP_KEY } from './group.ts'
 
 export type Submitted =
   | { readonly kind: 'applied'; readonly index: number; readonly result: Result }
@@ -52,6 +53,7 @@ export class Replica {
   #kvs: KeyValues
   #nextRead: number
   #snapshotAt: number
+  #snapshotHasGroup: boolean
   /** Leases whose end has been proposed in this term. */
   #ending = new Map<string, number>()
   #endingTerm = 0
@@ -62,12 +64,18 @@ export class Replica {
     const { snapshot } = restored
     this.#kvs = new KeyValues(snapshot?.data || null, snapshot?.index ?? 0)
     this.#snapshotAt = this.#kvs.index
+    this.#snapshotHasGroup = this.group !== null
     this.#nextRead = options.firstRead
     this.#leases.look(this.#kvs.leases, options.now())
   }
 
   get kvs(): Pick<KeyValues, 'get' | 'withPrefix' | 'changesAfter' | 'index' | 'leases' | 'image'> {
     return this.#kvs
+  }
+
+  /** The group ID; `null`: this member has no log, or one from a release without IDs. */
+  get group(): string | null {
+    return this.#kvs.get(GROUP_KEY)?.value ?? null
   }
 
   onChange(listener: ChangeListener): () => void {
@@ -164,6 +172,7 @@ export class Replica {
     this.#kvs = new KeyValues(snapshot.data || null, snapshot.index)
     this.#leases.reset()
     this.#snapshotAt = snapshot.index
+    this.#snapshotHasGroup = this.group !== null
   }
 
   #apply(index: number, term: number, command: string | null): void {
@@ -213,10 +222,13 @@ export class Replica {
 
   #compact(): Snapshot | null {
     const { index } = this.#kvs
-    if (index - this.#snapshotAt < this.#options.snapshotEvery) return null
+    // After a restart only the snapshot is applied until a leader speaks, and the ID decides which leader may.
+    const hasNewGroup = !this.#snapshotHasGroup && this.group !== null
+    if (!hasNewGroup && index - this.#snapshotAt < this.#options.snapshotEvery) return null
     // A later snapshot of the leader has arrived meanwhile, and will be handed out next.
     if (this.raft.log.term(index) === undefined) return null
     this.#snapshotAt = index
+    this.#snapshotHasGroup = this.group !== null
     this.raft.compact(index, this.#kvs.image(), this.#options.keepEntries)
     return this.raft.snapshot
   }

@@ -19,8 +19,10 @@ export interface MeshOptions extends Trust {
   readonly secret: Buffer | null
   readonly clock: Clock
   readonly log: Log
-  readonly onMessage: (message: Message) => void
-  readonly onRequest: (body: JsonObject, answer: (body: JsonObject) => void) => void
+  /** The group ID goes with every packet, not with the greeting: a connection outlasts the moment that a member gets its ID. */
+  readonly group?: () => string | null
+  readonly onMessage: (message: Message, sendersGroup: string | null) => void
+  readonly onRequest: (body: JsonObject, answer: (body: JsonObject) => void, sendersGroup: string | null) => void
   /** The connection by which messages went to that address is gone. */
   readonly onLost: (address: string) => void
 }
@@ -86,7 +88,7 @@ export class Mesh {
   /** Messages may be lost; whoever sends them knows that. @returns whether there was a connection to take it */
   send(message: Message): boolean {
     const address = addressOf(message.to)
-    return this.#caller(address).send(printPacket({ kind: 'raft', message }))
+    return this.#caller(address).send(printPacket({ kind: 'raft', message, group: this.#group() }))
   }
 
   /** Opens connections to these addresses and keeps them open; all others are closed. */
@@ -109,7 +111,7 @@ export class Mesh {
     if (!link) return { kind: 'not-sent', reason: `${address}: ${caller.trouble}` }
     const number = this.#nextCall
     this.#nextCall += 1
-    if (!link.send(printPacket({ kind: 'request', number, body }))) {
+    if (!link.send(printPacket({ kind: 'request', number, body, group: this.#group() }))) {
       return { kind: 'not-sent', reason: `${address} does not read what it is sent` }
     }
     caller.noteSent()
@@ -144,6 +146,10 @@ export class Mesh {
     this.#door?.close()
     const server = this.#server
     if (server) await new Promise<void>((resolve) => server.close(() => resolve()))
+  }
+
+  #group(): string | undefined {
+    return this.#options.group?.() ?? undefined
   }
 
   #caller(address: string): Caller {
@@ -210,14 +216,15 @@ export class Mesh {
         // Nobody speaks for another.
         if (link.peer.kind !== 'member' || link.peer.id !== from) return
         this.#callers.get(addressOf(from))?.noteHeard()
-        this.#options.onMessage(packet.message)
+        this.#options.onMessage(packet.message, packet.group ?? null)
         return
       }
-      case 'request':
-        this.#options.onRequest(packet.body, (body) => {
-          link.send(printPacket({ kind: 'answer', number: packet.number, body }))
-        })
+      case 'request': {
+        const answer = (body: JsonObject): void =>
+          void link.send(printPacket({ kind: 'answer', number: packet.number, body }))
+        this.#options.onRequest(packet.body, answer, packet.group ?? null)
         return
+      }
       case 'answer': {
         const waiting = this.#waiting.get(packet.number)
         if (waiting?.link === link) waiting.done({ kind: 'answer', body: packet.body })

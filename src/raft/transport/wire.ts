@@ -10,20 +10,25 @@ import {
   type Snapshot,
 } from '../core/types.ts'
 
-/** What a text between members, or of a client, says. */
+/** What a text between members, or of a client, says. `group`: the sender's group ID, if it has one. */
 export type Packet =
-  | { readonly kind: 'raft'; readonly message: Message }
-  | { readonly kind: 'request'; readonly number: number; readonly body: JsonObject }
+  | { readonly kind: 'raft'; readonly message: Message; readonly group?: string | undefined }
+  | {
+      readonly kind: 'request'
+      readonly number: number
+      readonly body: JsonObject
+      readonly group?: string | undefined
+    }
   | { readonly kind: 'answer'; readonly number: number; readonly body: JsonObject }
 
 export function printPacket(packet: Packet): string {
   switch (packet.kind) {
     case 'raft': {
       const { from, to, term, body } = packet.message
-      return JSON.stringify({ r: [from, to, term, body] })
+      return JSON.stringify({ r: [from, to, term, body], g: packet.group })
     }
     case 'request':
-      return JSON.stringify({ q: packet.number, b: packet.body })
+      return JSON.stringify({ q: packet.number, b: packet.body, g: packet.group })
     case 'answer':
       return JSON.stringify({ a: packet.number, b: packet.body })
   }
@@ -33,12 +38,13 @@ export function printPacket(packet: Packet): string {
 export function parsePacket(text: string): Packet | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { r, q, a, b } = json
-  if (isObject(b) && isCount(q)) return { kind: 'request', number: q, body: b }
+  const { r, q, a, b, g } = json
+  const sender = typeof g === 'string' ? { group: g } : {}
+  if (isObject(b) && isCount(q)) return { kind: 'request', number: q, body: b, ...sender }
   if (isObject(b) && isCount(a)) return { kind: 'answer', number: a, body: b }
   if (!Array.isArray(r)) return null
   const message = parseMessage(r as readonly Json[])
-  return message && { kind: 'raft', message }
+  return message && { kind: 'raft', message, ...sender }
 }
 
 function parseMessage([from, to, term, body]: readonly Json[]): Message | null {

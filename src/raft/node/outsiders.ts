@@ -1,0 +1,44 @@
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Clock } from '../../ports/clock.ts'
+import { addressOf } from '../replica/identity.ts'
+import type { MembershipReport } from './requests.ts'
+
+/** An outsider that runs asks again every few seconds. */
+const REMEMBERED_MS = 60_000
+const REMEMBERED_MAX = 32
+
+/**
+ * Whether two members have logs of different groups. All groups count indexes and terms from 1, so Raft itself would take
+ * one log for the other. Where an ID is missing, a common node ID proves a common history: node IDs are random.
+ */
+export function areOfDifferentGroups(one: MembershipReport, other: MembershipReport): boolean {
+  if (one.group !== null && other.group !== null) return one.group !== other.group
+  const ours = [...one.voters, ...one.learners]
+  const theirs = [...other.voters, ...other.learners]
+  return ours.length > 0 && theirs.length > 0 && !ours.some((id) => theirs.includes(id))
+}
+
+/** Members that have lately come to this one with the log of another group. */
+export class Outsiders {
+  readonly #clock: Clock
+  readonly #heardAt = new Map<string, Instant>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** @returns whether `other` is an outsider */
+  meet(own: MembershipReport, other: MembershipReport): boolean {
+    const address = addressOf(other.id)
+    const isOutsider = areOfDifferentGroups(own, other)
+    this.#heardAt.delete(address)
+    if (isOutsider && this.addresses().length < REMEMBERED_MAX) this.#heardAt.set(address, this.#clock.now())
+    return isOutsider
+  }
+
+  addresses(): readonly string[] {
+    const now = this.#clock.now()
+    for (const [address, at] of this.#heardAt) if (elapsedMs(at, now) > REMEMBERED_MS) this.#heardAt.delete(address)
+    return [...this.#heardAt.keys()].sort()
+  }
+}
