@@ -35,6 +35,21 @@ test('init writes private files with shared passwords, for the PostgreSQL that i
     assert.equal(statSync(join(directory, 'orders', name)).mode & 0o077, 0, name)
 })
 
+test('init writes strict mode, and a synchronous standby for each host that Raft can lose', () => {
+  const written = (out: string, ...more: string[]) => {
+    const { stdout } = init('--out', out, ...more)
+    const { dcs } = parse(read(`${out}/db2/patroni.yml`)).bootstrap
+    return { stdout, settings: [dcs.synchronous_mode_strict, dcs.synchronous_node_count] }
+  }
+  const [three, five] = [written('three'), written('five', 'db4=192.0.2.14', 'db5=192.0.2.15')]
+  assert.deepEqual(three.settings, [true, 1])
+  assert.match(three.stdout, /waits for 1 of the 2 replicas.*A failover needs 2 of them.*writes stop/s)
+  assert.deepEqual(five.settings, [true, 2])
+  assert.match(five.stdout, /waits for 2 of the 4 replicas.*A failover needs 3 of them/s)
+  assert.deepEqual(written('chosen', '--replication', 'synchronous').settings, [true, 1])
+  assert.deepEqual(written('async', '--replication', 'asynchronous').settings, [undefined, undefined])
+})
+
 test('OpenSSL accepts each certificate for a server and a client, at its own address only', () => {
   assert.equal(init('--out', 'tls').status, 0)
   for (const [host, address] of Object.entries({ db2: '192.0.2.12', db3: '2001:db8::d' })) {

@@ -5,7 +5,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { printYaml } from '../../config/yaml-print.ts'
 import { newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
 import { findPostgres } from '../installed-postgres.ts'
-import { memberFile, type NewCluster, TLS_FILES } from './member-file.ts'
+import { memberFile, type NewCluster, synchronousCount, TLS_FILES } from './member-file.ts'
 import { INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from './options.ts'
 
 /** Content by relative path. */
@@ -103,10 +103,23 @@ function writeNewDirectory(directory: string, files: Files): void {
   }
 }
 
+function replicationText(cluster: NewCluster): string {
+  const { replication, hosts } = cluster
+  if (replication === 'asynchronous') return REPLICATION_MODES.asynchronous
+  const [count, replicas] = [synchronousCount(cluster), hosts.length - 1]
+  const failover =
+    replication === 'quorum' ? `A failover needs ${replicas - count + 1} of them.` : 'Only those can take over.'
+  return [
+    `a commit waits for ${count} of the ${replicas} replicas. ${failover}`,
+    'Strict mode is on: while no replica streams, writes stop, and a primary that has just started refuses clients.',
+    'To write on one copy instead: matriarchctl edit-config --set synchronous_mode_strict=false',
+  ].join(`\n${' '.repeat(16)}`)
+}
+
 function summary(cluster: NewCluster, out: string, { untilMs }: Validity): string {
   return `Wrote ${cluster.hosts.map(({ name }) => join(out, name)).join(', ')}.
   PostgreSQL:   ${cluster.binDir}, data directory ${cluster.dataDir}
-  Replication:  ${cluster.replication}: ${REPLICATION_MODES[cluster.replication]}
+  Replication:  ${cluster.replication}: ${replicationText(cluster)}
   TLS:          valid until ${new Date(untilMs).toISOString().slice(0, 10)}. Clients need ${join(out, TLS_FILES.ca)}. Keep ${join(out, 'ca.key')} off the database hosts.
 
 Copy each directory to its host. There, as root:

@@ -17,6 +17,11 @@ const REPLICATION_USER = 'replicator'
 /** `StateDirectory` of the systemd unit. */
 const STATE_DIR = '/var/lib/matriarch'
 
+/** Every majority of the hosts, which Raft needs anyway, then includes one that has each commit. */
+export function synchronousCount({ hosts }: Pick<NewCluster, 'hosts'>): number {
+  return Math.floor(hosts.length / 2)
+}
+
 /** The `patroni.yml` of one host. */
 export function memberFile(cluster: NewCluster, { name, address }: InitHost): JsonObject {
   const { configDir, hosts, passwords } = cluster
@@ -50,6 +55,9 @@ export function memberFile(cluster: NewCluster, { name, address }: InitHost): Js
     bootstrap: {
       dcs: {
         synchronous_mode: SYNCHRONOUS_MODE[cluster.replication],
+        ...(cluster.replication === 'asynchronous'
+          ? {}
+          : { synchronous_mode_strict: true, synchronous_node_count: synchronousCount(cluster) }),
         fast_failover: cluster.fastFailover,
         maximum_lag_on_failover: 1048576,
         postgresql: {

@@ -5,8 +5,8 @@ import { slotName } from '../../cluster/slot-name.ts'
 
 export const REPLICATION_MODES = {
   asynchronous: 'commits wait for no replica; a failover can lose the last acknowledged commits',
-  synchronous: 'commits wait for one chosen replica, while there is one; only it can take over',
-  quorum: 'commits wait for any one replica, while there is one; a failover needs all replicas',
+  synchronous: 'commits wait for chosen replicas (1 with 3 hosts, 2 with 5); only those can take over',
+  quorum: 'commits wait for any replicas (1 with 3 hosts, 2 with 5); a failover needs a majority of the hosts',
 } as const
 type ReplicationMode = keyof typeof REPLICATION_MODES
 
@@ -37,6 +37,7 @@ replication modes:
 ${Object.entries(REPLICATION_MODES)
   .map(([mode, meaning]) => `  ${mode.padEnd(20)}${meaning}`)
   .join('\n')}
+Both synchronous modes are written as strict: without any replica, writes stop.
 
 options:
   --cluster NAME      name of the cluster
