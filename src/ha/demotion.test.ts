@@ -4,25 +4,28 @@ import { lsn } from '../cluster/lsn.ts'
 import { timeline } from '../cluster/timeline.ts'
 import type { StopRequest } from '../ports/postgres.ts'
 import { runCycle } from './cycle.ts'
-import { type DemotionMode, demote } from './demotion.ts'
+import { demote, demoteCluster } from './demotion.ts'
+import type { DemotionPlan } from './demotion-plan.ts'
 import { shutdown } from './shutdown.ts'
 import { Scene } from './testing/scene.ts'
 import { newCycle } from './view-loading.ts'
 
 /** A primary that is demoted; what happens stands in `calls`. */
-async function demoted(mode: DemotionMode, scene: (s: Scene) => void = () => {}): Promise<Scene> {
+async function demoted(mode: DemotionPlan['mode'], scene: (s: Scene) => void = () => {}): Promise<Scene> {
   const s = new Scene().primary()
   scene(s)
   await s.cycle()
   s.calls.length = 0
   const view = s.ha.memory.store.view
   assert.ok(view)
-  await demote(newCycle(s.ha, view, new AbortController().signal), mode, new AbortController().signal)
+  const { signal } = new AbortController()
+  const cycle = newCycle(s.ha, view, new AbortController().signal)
+  await (mode === 'demote-cluster' ? demoteCluster(cycle, signal) : demote(cycle, mode, signal))
   for (let i = 0; i < 50; i++) await Promise.resolve()
   return s
 }
 
-const CASES: readonly (readonly [DemotionMode, calls: readonly string[]])[] = [
+const CASES: readonly (readonly [DemotionPlan['mode'], calls: readonly string[]])[] = [
   ['offline', ['fence off', 'stop fast', 'start following nobody as replica']],
   [
     'graceful',

@@ -1,15 +1,14 @@
-import { isDemotedBySwap } from '../cluster/cluster-swap.ts'
 import { longAction } from '../cluster/long-action.ts'
-import { primaryStopLimitMs, syncMode } from '../cluster/settings.ts'
+import { syncMode } from '../cluster/settings.ts'
 import { elapsedMs } from '../cluster/time.ts'
-import type { StopMode, StopRequest } from '../ports/postgres.ts'
+import type { StopRequest } from '../ports/postgres.ts'
 import type { ShutdownPositions } from '../ports/postgres-data.ts'
 import { publishShutdownForSwap } from './cluster-swap.ts'
-import { endOfShutdown, objectionAfterStop, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
-import type { SuccessorSearch } from './leadership/successors.ts'
+import { type DemotionMode, type DemotionPlan, demotionPlan } from './demotion-plan.ts'
+import { endOfShutdown } from './handover.ts'
 import { forgetLease, isLeader } from './lease.ts'
-import { releaseLock, renewLock } from './lock.ts'
-import type { OwnMember } from './member-key.ts'
+import { renewLock } from './lock.ts'
+import { LockHandover } from './lock-handover.ts'
 import { requestDivergenceCheck } from './recovery/divergence.ts'
 import { type RepairScope, repairDivergence } from './recovery/repair.ts'
 import { writeLastLsn } from './status.ts'
@@ -19,24 +18,6 @@ import { freshCycle, type StoreReader } from './view-loading.ts'
 import { awaitPromotion } from './waiting.ts'
 import { whileClientsWait } from './waiting-clients.ts'
 import { type Cycle, did, type Ha, holdsLock } from './world.ts'
-/** Why and how a primary is stopped (spec ha.md 10.1). */
-export type DemotionMode = 'offline' | 'graceful' | 'immediate' | 'immediate-nolock' | 'demote-cluster'
-
-interface Manner {
-  readonly stop: StopMode
-  readonly checkpoint: boolean
-  readonly releases: boolean
-  /** Runs beside the loop: takes the cycle's mutex before it touches the leader key. */
-  readonly background: boolean
-}
-
-const MANNERS: Record<DemotionMode, Manner> = {
-  offline: { stop: 'fast', checkpoint: false, releases: false, background: false },
-  graceful: { stop: 'fast', checkpoint: true, releases: true, background: true },
-  immediate: { stop: 'immediate', checkpoint: false, releases: true, background: false },
-  'immediate-nolock': { stop: 'immediate', checkpoint: false, releases: false, background: false },
-  'demote-cluster': { stop: 'fast', checkpoint: false, releases: false, background: true },
-}
 
 /** How long the others get to take a key that was given back, before this member looks at the cluster again. */
 const SUCCESSION_MS = 2000
@@ -48,163 +29,146 @@ export interface DemotionTerms {
   readonly resume?: (because: string) => Promise<void>
 }
 
+/** One demotion while it runs. */
+interface Demotion {
+  readonly plan: DemotionPlan
+  readonly handover: LockHandover
+  readonly signal: AbortSignal
+}
+
 /**
- * Stops being a primary, lets somebody else become one, and comes back as a standby (spec ha.md 10.2).
+ * Stops being a primary, lets somebody else become one, and comes back as a standby (spec ha.md 10.2). Only an operator's
+ * request calls this directly; the agent's own reasons go through step-down.ts.
  * @returns false when the server could not be stopped: then it is what it was
  */
 export async function demote(
   c: Cycle,
   mode: DemotionMode,
   signal: AbortSignal,
-  terms: DemotionTerms = {},
+  { limits, resume }: DemotionTerms = {},
 ): Promise<boolean> {
-  const { settings, recovery, lifecycle, postgres, log, clock, fence } = c
-  const manner = MANNERS[mode]
-  log.info(`Demoting self (${mode})`)
-  did(c, 'demote', { mode })
-  // Who follows by the archive alone needs all of it, and the server may take its time to hand it over.
-  const archives = mode === 'demote-cluster' && (await recovery.isArchiving(signal))
-  const wholeCluster = mode === 'demote-cluster'
-  const release = new EarlyRelease(c, manner, wholeCluster ? 'checkpoint' : 'previous', terms.resume !== undefined)
-  // A standby cluster wants a leader too: whoever has everything may be it while this server comes back.
-  // In a swap the lock stays with the one member that certainly has all WAL, for a rollback.
-  const swaps = wholeCluster && isDemotedBySwap(settings)
-  const publish = ({ checkpoint }: ShutdownPositions): Promise<boolean> =>
-    publishShutdownForSwap({ ...c, signal }, checkpoint)
-  const mayReleaseEarly = wholeCluster ? !archives && !swaps : manner.releases && manner.stop === 'fast'
-  const stopBegun = clock.now()
-  const stop = (hook: Pick<StopRequest, 'beforeSignal'>): ReturnType<typeof lifecycle.stop> =>
-    lifecycle.stop(
-      {
-        mode: manner.stop,
-        checkpoint: manner.checkpoint || swaps,
-        limitMs: archives ? null : primaryStopLimitMs(settings),
-        untilFenced: true,
-        stallLimitMs: stopStallLimitMs(settings),
-        blocksWrites: () => mode === 'graceful' && !release.done,
-        ...terms.limits,
-        onSafePoint: () => fence.disable(),
-        ...(mayReleaseEarly
-          ? { onShutdownCheckpoint: (positions: ShutdownPositions) => release.tryNow(positions, signal) }
-          : {}),
-        ...(swaps ? { onShutdownCheckpoint: publish } : {}),
-        ...hook,
-      },
-      signal,
-    )
-  // Everything else is urgent, or leaves nobody who can be written to.
-  const stopped = await (mode === 'graceful' ? whileClientsWait(c, 'switchover', stop) : stop({}))
-  const tookMs = Math.round(elapsedMs(stopBegun, clock.now()))
-  did(c, 'stop PostgreSQL', { mode: manner.stop, outcome: stopped, tookMs })
-  if (stopped !== 'stopped') {
-    // While it may still take writes the key stays, the guard stays, and commits go on waiting for their standbys.
-    log.error('PostgreSQL could not be stopped for the demotion')
-    return false
+  announce(c, mode)
+  const plan = demotionPlan({ mode, settings: c.settings })
+  const handover = new LockHandover(c, plan, resume !== undefined)
+  const demotion = { plan, handover, signal }
+  if (!(await stopPrimary(c, demotion, limits))) return false
+  const positions = await lastPositions(c, demotion)
+  const objection = resume && !handover.isDone ? await handover.withoutLoss(positions, signal) : null
+  if (resume && objection !== null) {
+    if (isLeader(c) && !signal.aborted) await resume(objection)
+    else c.postgres.becomes('demoted')
+    return true
   }
-  const wanted = (mode === 'graceful' || wholeCluster) && !release.done && !postgres.hasKilledProcesses
-  const positions = wanted ? await endOfShutdown(c, signal) : null
-  if (terms.resume && !release.done) {
-    const objection = await release.withoutLoss(positions, signal)
-    if (objection !== null) {
-      if (isLeader(c) && !signal.aborted) await terms.resume(objection)
-      else postgres.becomes('demoted')
-      return true
-    }
-  }
-  postgres.becomes('demoted')
-  if (swaps && positions) await publish(positions)
-  if (wholeCluster && !release.done) await keepLock(c, positions)
-  else forgetLease(c.memory)
-  if (manner.releases && !release.done) await release.now(positions?.previous ?? null, signal)
-  // The rest needs the data disk. The cycle recovers the server when its processes are gone.
-  if (postgres.hasKilledProcesses) return true
-  if (release.done) await awaitPromotion(c, SUCCESSION_MS, signal)
-  await requestDivergenceCheck(c, signal)
-  if (archives) did(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
-  else if (wholeCluster) log.info('Not archiving latest checkpoint WAL file. Archiving is not configured.')
-  if (syncMode(settings) !== 'off') await setNames(c, null)
-  await comeBack(c, mode, signal)
+  c.postgres.becomes('demoted')
+  await settleLock(c, demotion, positions)
+  if (await prepareRestart(c, demotion)) await comeBack(c, demotion)
   return true
 }
 
-/** The former primary of what is a standby cluster now stays its leader, and says how far it got. */
-async function keepLock(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'log'>,
+/** The primary of a cluster that has become a standby cluster turns into its standby leader. @returns as `demote` */
+export async function demoteCluster(c: Cycle, signal: AbortSignal): Promise<boolean> {
+  const { settings, recovery } = c
+  announce(c, 'demote-cluster')
+  const isArchiving = await recovery.isArchiving(signal)
+  const plan = demotionPlan({ mode: 'demote-cluster', settings, isArchiving })
+  const demotion = { plan, handover: new LockHandover(c, plan, false), signal }
+  if (!(await stopPrimary(c, demotion))) return false
+  const positions = await lastPositions(c, demotion)
+  c.postgres.becomes('demoted')
+  if (plan.atCheckpoint === 'publish for swap' && positions)
+    await publishShutdownForSwap({ ...c, signal }, positions.checkpoint)
+  await settleLock(c, demotion, positions)
+  if (!(await prepareRestart(c, demotion))) return true
+  if (isArchiving)
+    did(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
+  else c.log.info('Not archiving latest checkpoint WAL file. Archiving is not configured.')
+  await comeBack(c, demotion)
+  return true
+}
+
+function announce(c: Pick<Cycle, 'log' | 'journal'>, mode: DemotionPlan['mode']): void {
+  c.log.info(`Demoting self (${mode})`)
+  did(c, 'demote', { mode })
+}
+
+async function stopPrimary(
+  c: Cycle,
+  { plan, handover, signal }: Demotion,
+  limits?: DemotionTerms['limits'],
+): Promise<boolean> {
+  const { lifecycle, clock, fence } = c
+  const atCheckpoint: Record<DemotionPlan['atCheckpoint'], Pick<StopRequest, 'onShutdownCheckpoint'>> = {
+    'release lock': { onShutdownCheckpoint: (positions) => handover.atCheckpoint(positions, signal) },
+    'publish for swap': {
+      onShutdownCheckpoint: ({ checkpoint }) => publishShutdownForSwap({ ...c, signal }, checkpoint),
+    },
+    nothing: {},
+  }
+  const request: StopRequest = {
+    ...plan.stop,
+    untilFenced: true,
+    blocksWrites: () => plan.holdsClients && !handover.isDone,
+    ...limits,
+    onSafePoint: () => fence.disable(),
+    ...atCheckpoint[plan.atCheckpoint],
+  }
+  const stop = (hook: Pick<StopRequest, 'beforeSignal'>): ReturnType<typeof lifecycle.stop> =>
+    lifecycle.stop({ ...request, ...hook }, signal)
+  const begun = clock.now()
+  const outcome = await (plan.holdsClients ? whileClientsWait(c, 'switchover', stop) : stop({}))
+  did(c, 'stop PostgreSQL', { mode: plan.stop.mode, outcome, tookMs: Math.round(elapsedMs(begun, clock.now())) })
+  // While it may still take writes the key stays, the guard stays, and commits go on waiting for their standbys.
+  if (outcome !== 'stopped') c.log.error('PostgreSQL could not be stopped for the demotion')
+  return outcome === 'stopped'
+}
+
+async function lastPositions(c: Cycle, { plan, handover, signal }: Demotion): Promise<ShutdownPositions | null> {
+  const isWanted = plan.lastPosition !== null && !handover.isDone && !c.postgres.hasKilledProcesses
+  return isWanted ? endOfShutdown(c, signal) : null
+}
+
+async function settleLock(
+  c: Cycle,
+  { plan, handover, signal }: Demotion,
   positions: ShutdownPositions | null,
 ): Promise<void> {
-  if ((await renewLock(c)) === 'done' && positions) await writeLastLsn(c, positions.checkpoint)
-}
-
-type Releaser = SuccessorSearch & OwnMember & Pick<Cycle, 'dcs' | 'mutex'>
-
-/** Gives the leader key away while the stopped server is still archiving, once a successor has everything. */
-class EarlyRelease {
-  done = false
-  readonly #c: Releaser
-  readonly #manner: Manner
-  /** Which of the two positions counts as the last one. */
-  readonly #last: keyof ShutdownPositions
-  readonly #isLossless: boolean
-
-  constructor(c: Releaser, manner: Manner, last: keyof ShutdownPositions, isLossless: boolean) {
-    this.#isLossless = isLossless
-    this.#c = c
-    this.#manner = manner
-    this.#last = last
-  }
-
-  async tryNow(positions: ShutdownPositions, signal: AbortSignal): Promise<boolean> {
-    if (this.done) return true
-    if (!(await successorHasCheckpoint(this.#c, positions.checkpoint))) return false
-    await this.now(positions[this.#last], signal)
-    return this.done
-  }
-
-  /** After the stop. @returns why the lock stays */
-  async withoutLoss(positions: ShutdownPositions | null, signal: AbortSignal): Promise<string | null> {
-    const objection = await objectionAfterStop({ ...this.#c, signal }, positions)
-    if (objection !== null) return objection
-    await this.now(positions?.previous ?? null, signal)
-    return this.done ? null : 'the position of the shutdown checkpoint could not be written to the DCS'
-  }
-
-  async now(lastLsn: ShutdownPositions['previous'] | null, signal: AbortSignal): Promise<void> {
-    const c = this.#c
-    const release = async (): Promise<void> => {
-      // That position keeps lagging members out of the race if the successor dies.
-      const isPublished = lastLsn === null || (await writeLastLsn({ ...c, signal }, lastLsn))
-      if (!isPublished && this.#isLossless) return
-      this.done = true
-      c.postgres.becomes('demoted')
-      await releaseLock(c, signal)
-    }
-    // Cancelled: whoever did that holds the mutex, and decides himself what becomes of the lock.
-    await (this.#manner.background ? c.mutex.runUnlessAborted(release, signal) : release())
-  }
-}
-
-async function comeBack(
-  c: RepairScope & StoreReader & Pick<Cycle, 'lifecycle' | 'actions' | 'identity'>,
-  mode: DemotionMode,
-  signal: AbortSignal,
-): Promise<void> {
-  const { lifecycle } = c
-  if (mode === 'immediate' || mode === 'immediate-nolock' || mode === 'offline') {
-    const started = c.actions.begin(longAction('start-after-demotion'), async (begun) => {
-      const fresh = mode === 'offline' ? null : await freshCycle(c, begun)
-      const upstream = fresh ? chooseUpstream(fresh) : null
-      const outcome = await lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, begun)
-      return outcome !== 'failed'
-    })
-    if (started.kind === 'busy')
-      c.log.info(`Starting after demotion is left to the next cycle: ${started.running.text}`)
+  if (plan.lock === 'keep' && !handover.isDone) {
+    if ((await renewLock(c)) === 'done' && positions) await writeLastLsn(c, positions.checkpoint)
     return
   }
+  forgetLease(c.memory)
+  if (plan.lock === 'release' && !handover.isDone) await handover.release(positions, signal)
+}
+
+/** @returns false: the rest needs the data disk, so the cycle recovers the server when its processes are gone */
+async function prepareRestart(c: Cycle, { handover, signal }: Demotion): Promise<boolean> {
+  if (c.postgres.hasKilledProcesses) return false
+  if (handover.isDone) await awaitPromotion(c, SUCCESSION_MS, signal)
+  await requestDivergenceCheck(c, signal)
+  return true
+}
+
+async function comeBack(c: Cycle, { plan, signal }: Demotion): Promise<void> {
+  if (syncMode(c.settings) !== 'off') await setNames(c, null)
+  if (plan.restart !== 'after divergence check') return startAsLongAction(c, plan)
   const fresh = await freshCycle(c, signal)
   if (fresh && (await needsRepair(fresh))) return
   const upstream = fresh ? chooseUpstream(fresh) : null
-  const role = mode === 'demote-cluster' && fresh && holdsLock(fresh) ? 'standby_leader' : 'replica'
-  await lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)
+  const role = plan.lock === 'keep' && fresh && holdsLock(fresh) ? 'standby_leader' : 'replica'
+  await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)
+}
+
+function startAsLongAction(
+  c: RepairScope & StoreReader & Pick<Cycle, 'lifecycle' | 'actions' | 'identity'>,
+  { restart }: DemotionPlan,
+): void {
+  const started = c.actions.begin(longAction('start-after-demotion'), async (begun) => {
+    const fresh = restart === 'without upstream' ? null : await freshCycle(c, begun)
+    const upstream = fresh ? chooseUpstream(fresh) : null
+    const outcome = await c.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, begun)
+    return outcome !== 'failed'
+  })
+  if (started.kind === 'busy') c.log.info(`Starting after demotion is left to the next cycle: ${started.running.text}`)
 }
 
 /** The slot is ours while we demote in the background, so a rewind cannot begin: the next cycle recovers. */

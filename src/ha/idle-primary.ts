@@ -1,10 +1,10 @@
 import { isStarting } from '../cluster/instance.ts'
 import { elapsedMs } from '../cluster/time.ts'
-import { demote } from './demotion.ts'
 import { isFailoverPossible } from './leadership/successors.ts'
 import { observation } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
 import type { Idleness } from './state/idleness.ts'
+import { stepDown } from './step-down.ts'
 import type { Cycle } from './world.ts'
 
 export const NOT_IDLE: Idleness = { since: null }
@@ -14,7 +14,7 @@ export const NOT_IDLE: Idleness = { since: null }
  * gives up only where another member can take over. For a primary that stalls see progress/stalled-primary.ts.
  */
 export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
-  const { memory, settings, postgres, clock, log } = c
+  const { memory, settings, postgres, clock } = c
   const isExempt = settings.paused || settings.standbyCluster !== null || isStarting(postgres.state)
   if (isExempt || !((await observation(c))?.inRecovery ?? isUnpromoted(c))) {
     memory.idleness = NOT_IDLE
@@ -26,8 +26,7 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) return null
   if (!(await isFailoverPossible(c))) return null
   memory.idleness = NOT_IDLE
-  log.warning('PostgreSQL holds the lock and serves no clients, another member can. Demoting self.')
-  await demote(c, 'immediate', c.signal)
+  await stepDown(c, 'serves no clients')
   return result('stopped-idle-primary')
 }
 

@@ -1,6 +1,5 @@
 import { pending } from '../cluster/failover-request.ts'
 import { lockOwner } from '../cluster/view.ts'
-import { demote } from './demotion.ts'
 import { handleRequestAsLeader, hurryForFailover } from './failover-request.ts'
 import { endIdlePrimary } from './idle-primary.ts'
 import { isPrimary, isPrimaryOrPromoting } from './local-server.ts'
@@ -11,6 +10,7 @@ import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion.ts'
 import { follow } from './recovery/follow.ts'
 import { enforceStandbyLeader } from './standby-leader.ts'
+import { stepDown } from './step-down.ts'
 import { storeOutage } from './store-outage.ts'
 import { type Cycle, holdsLock, logLockOwner } from './world.ts'
 
@@ -42,7 +42,7 @@ async function renewalRefused(c: Cycle): Promise<CycleResult> {
   c.log.error('failed to update leader lock')
   if (!(await isPrimaryOrPromoting(c))) return result('not-promoting-renewal-refused')
   if (c.settings.paused) return result('paused-keep-primary-without-renewal')
-  await demote(c, 'immediate-nolock', c.signal)
+  await stepDown(c, 'renewal refused')
   return result('demoted-renewal-refused')
 }
 

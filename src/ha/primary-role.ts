@@ -1,5 +1,4 @@
 import { swapObjectionToPromotion } from './cluster-swap.ts'
-import { demote } from './demotion.ts'
 import { forgetFailsafe } from './failsafe.ts'
 import { maintainHistory } from './history.ts'
 import { whyNotPromoteOnInheritedLock } from './leadership/inherited-lock.ts'
@@ -8,6 +7,7 @@ import { releaseLock, stepAside } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { beginPrePromote, beginPromotion, forgetPrePromote, reserveTimeline } from './promotion.ts'
+import { stepDown } from './step-down.ts'
 import { finishSlowPromotion, freeStuckPromotion } from './stuck-promotion.ts'
 import { prepareSyncForPromotion, syncStep } from './sync/step.ts'
 import type { Cycle } from './world.ts'
@@ -30,7 +30,7 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   if (!settings.paused && !wasFenced && !(await fence.activate(memory.lease.until, memory.lease.termMs))) {
     if (await isPrimaryOrPromoting(c)) {
-      await demote(c, 'immediate', c.signal)
+      await stepDown(c, 'fence cannot be activated')
       return result('demote-fence')
     }
     await stepAside(c, 'fence')

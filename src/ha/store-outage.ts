@@ -1,5 +1,4 @@
 import { isStarting } from '../cluster/instance.ts'
-import { demote, endLongAction } from './demotion.ts'
 import { allMembersConsent, forgetFailsafe, isFailsafeActive } from './failsafe.ts'
 import { isPrimaryOrPromoting, learnTimeline, observation } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
@@ -7,6 +6,7 @@ import { testDiskDuringOutage } from './progress/watch.ts'
 import { comesUpAsPrimary } from './recovery/start.ts'
 import { renewWithinLease } from './remaining-lease.ts'
 import { syncSlotsWithoutStore } from './slots.ts'
+import { stepDown } from './step-down.ts'
 import type { Cycle } from './world.ts'
 
 /**
@@ -42,8 +42,6 @@ export async function storeOutage(c: Cycle): Promise<CycleResult> {
   }
   if (mayWait && c.signal.aborted) return result('store-inaccessible')
   forgetFailsafe(c)
-  log.info('demoting self because DCS is not accessible and I was a leader')
-  await endLongAction(c)
-  await demote(c, 'offline', c.signal)
+  await stepDown(c, 'DCS unreachable')
   return result('demoted-store-inaccessible')
 }

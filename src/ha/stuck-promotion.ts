@@ -1,20 +1,18 @@
 import { syncMode } from '../cluster/settings.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
-import { demote } from './demotion.ts'
 import { noteGivenBack } from './leadership/free-lock.ts'
 import { type SuccessorSearch, successorHas } from './leadership/successors.ts'
 import { observation, walPosition } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
 import { noteHandover, noteReplay } from './promotion.ts'
+import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from './step-down.ts'
 import { nameCaughtUpStandbys } from './sync/handover.ts'
 import type { SyncScope } from './sync/observe.ts'
 import { type Cycle, did, saw } from './world.ts'
 
 /** No client can write meanwhile, so a query that blocks replay gets no longer than this. */
 const BLOCKED_MS = 1000
-/** If promotion is slow on every member (a slow `restore_command`), they must not pass the lock around for ever. */
-const HANDOVER_EVERY_MS = 600_000
 
 /**
  * A promotion ends only after all received WAL is replayed. If replay stands still, this terminates the sessions that block it;
@@ -42,13 +40,12 @@ export async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> 
     c.log.warning(`Terminated the sessions that blocked WAL replay during promotion: pid ${pids.join(', ')}`)
     did(c, 'terminate sessions blocking replay', { pids })
   }
-  const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= HANDOVER_EVERY_MS
+  const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= STALL_STEP_DOWN_INTERVAL_MS
   const limitMs = settings.primaryStallTimeoutMs
   if (!mayHandOver || limitMs === 0 || stalledMs < limitMs || !(await prepareHandover(c, seen))) return null
-  c.log.warning('Promotion is stuck and another member has the same WAL. Demoting self.')
   noteHandover(memory, clock.now())
   noteGivenBack(memory, 'promotion', clock.now())
-  await demote(c, 'immediate', c.signal)
+  await stepDown(c, 'promotion stuck')
   return result('stuck-promotion-handed-over')
 }
 

@@ -1,8 +1,7 @@
 import { roleClass } from '../cluster/instance.ts'
-import type { LongAction, LongActionKind } from '../cluster/long-action.ts'
+import type { LongAction } from '../cluster/long-action.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { isLocked } from '../cluster/view.ts'
-import { demote, endLongAction } from './demotion.ts'
 import { interruptForFailover } from './failover-request.ts'
 import { failOverIfFaster } from './fast-failover/crash-failover.ts'
 import { isFailoverPossible, type SuccessorSearch } from './leadership/successors.ts'
@@ -10,11 +9,9 @@ import { renewLock } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { cancelPromotion } from './promotion.ts'
+import { stepDown } from './step-down.ts'
 import { storeOutage } from './store-outage.ts'
 import { type Cycle, holdsLock, logLockOwner } from './world.ts'
-
-/** Actions that start PostgreSQL. */
-const LAUNCHES: readonly LongActionKind[] = ['restart', 'start-primary']
 
 /** A long action runs: keep the lock meanwhile, or stop being a primary when it is lost (spec ha.md 3.3). */
 export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResult> {
@@ -29,9 +26,7 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
     const failedOver = action.kind === 'start-primary' ? await failOverIfFaster(c, c.actions.since) : null
     if (failedOver) return failedOver
     if (await crashRecoveryIsTooSlow(c, action)) {
-      log.info('Demoting self because crash recovery is taking too long')
-      await c.actions.cancel()
-      await demote(c, 'immediate', c.signal)
+      await stepDown(c, 'crash recovery too slow')
       return result('crash-recovery-too-slow')
     }
     return (await interruptForFailover(c, action)) ?? result('kept-lock-during-action', action.text)
@@ -41,8 +36,7 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
     // `promoted` as well: a promotion that goes on without the lock ends in a second primary.
     if (roleClass(postgres.role) === 'primary') {
       log.info(`Demoting primary during ${action.text}`)
-      if (LAUNCHES.includes(action.kind) || action.kind === 'wait-for-disk') await endLongAction(c)
-      await demote(c, 'immediate-nolock', c.signal)
+      await stepDown(c, 'lock lost during a long action')
       return result('lock-lost-during-action', action.text)
     }
   }

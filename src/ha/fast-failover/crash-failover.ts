@@ -1,10 +1,10 @@
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { memberNamed } from '../../cluster/view.ts'
-import { demote, endLongAction } from '../demotion.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
 import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
+import { stepDown } from '../step-down.ts'
 import type { Cycle } from '../world.ts'
 import { CRASH_RECOVERY_MS, type CrashFacts, prefersFailover, whyPromotionIsFaster } from './crash-plan.ts'
 
@@ -35,8 +35,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
     return null
   }
   c.log.warning(`Fast failover: ${because}, failing over to a synchronous standby`)
-  if (c.actions.running) await endLongAction(c)
-  await demote(c, 'immediate', c.signal)
+  await stepDown(c, 'failover is faster than crash recovery')
   return result('crashed-fail-over')
 }
 

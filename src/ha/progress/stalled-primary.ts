@@ -2,20 +2,18 @@ import { isStarting } from '../../cluster/instance.ts'
 import type { FailoverBlocker } from '../../cluster/progress.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { ProbeAnswer } from '../../ports/peers.ts'
-import { demote, endLongAction } from '../demotion.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
 import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { FailoverPlan } from '../state/progress.ts'
 import { recordStallFailover } from '../status.ts'
+import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from '../step-down.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs } from './stalls.ts'
 import { isDiskStalled, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
 import { askWitnesses } from './witness.ts'
 
-/** If the next primary stalls as well, the cause is probably the load, and each further failover only loses commits. */
-const RATE_LIMIT_MS = 600_000
 const NO_PLAN: FailoverPlan = { at: null, blockedBy: null, sharedAt: null, recordedAt: null }
 
 const BLOCKER_TEXTS: Readonly<Record<FailoverBlocker, string>> = {
@@ -54,8 +52,7 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   const forMs = Math.round(elapsedMs(beganAt, clock.now()))
   log.warning(`Failing over: PostgreSQL has made no progress for ${Math.round(forMs / 1000)} s: ${detail}`)
   decided(c, 'fail over stalled primary', { cause, forMs, detail })
-  if (c.actions.running) await endLongAction(c)
-  await demote(c, 'immediate', c.signal)
+  await stepDown(c, 'stalled')
   return result('stopped-stalled-primary')
 }
 
@@ -89,7 +86,7 @@ function rateLimitLeftMs({ view, settings, clock }: Pick<Cycle, 'view' | 'settin
   const { stallFailoverAt } = view.status
   if (stallFailoverAt === undefined || !settings.limitsStallFailovers) return 0
   const ageMs = clock.wallMs() - stallFailoverAt * 1000
-  return Math.abs(ageMs) < RATE_LIMIT_MS ? RATE_LIMIT_MS - ageMs : 0
+  return Math.abs(ageMs) < STALL_STEP_DOWN_INTERVAL_MS ? STALL_STEP_DOWN_INTERVAL_MS - ageMs : 0
 }
 
 /** `unchecked`: the candidates cannot test their disks (Patroni, an older agent), and may share the storage that hangs. */

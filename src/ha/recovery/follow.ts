@@ -3,11 +3,12 @@ import { longAction } from '../../cluster/long-action.ts'
 import { timeline } from '../../cluster/timeline.ts'
 import { isLocked, leaderMember } from '../../cluster/view.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
-import { demote } from '../demotion.ts'
+import { demoteCluster } from '../demotion.ts'
 import { livingPrimary } from '../leadership/free-lock.ts'
 import { isPrimary, isPrimaryOrPromoting, observation, streamedTimeline } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
+import { stepDown } from '../step-down.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { reloadView } from '../view-loading.ts'
 import { type Cycle, holdsLock } from '../world.ts'
@@ -54,8 +55,8 @@ async function keepPrimaryInPause(
 
 async function demotePrimary(c: Cycle, reason: CycleResult): Promise<CycleResult> {
   if (c.settings.standbyCluster)
-    return beginOrBusy(c, longAction('demote-cluster'), reason, (signal) => demote(c, 'demote-cluster', signal))
-  await demote(c, 'immediate-nolock', c.signal)
+    return beginOrBusy(c, longAction('demote-cluster'), reason, (signal) => demoteCluster(c, signal))
+  await stepDown(c, 'lock not held')
   return reason
 }
 

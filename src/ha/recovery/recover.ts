@@ -4,7 +4,6 @@ import { syncMode } from '../../cluster/settings.ts'
 import { later } from '../../cluster/time.ts'
 import { isLocked } from '../../cluster/view.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
-import { demote } from '../demotion.ts'
 import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { isFailoverPossible, type SuccessorSearch } from '../leadership/successors.ts'
@@ -13,6 +12,7 @@ import { deleteLock, renewLock, stepAside } from '../lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { forgetFailedPromotion } from '../promotion.ts'
+import { stepDown } from '../step-down.ts'
 import { storeOutage } from '../store-outage.ts'
 import { setNames } from '../sync/names.ts'
 import { chooseUpstream, remoteMember } from '../upstream.ts'
@@ -70,8 +70,7 @@ async function recover(c: Cycle): Promise<CycleResult> {
   if (step !== 'start in place') await c.fence.disable()
   switch (step) {
     case 'fail over':
-      c.log.info('Primary crashed. Failing over.')
-      await demote(c, 'immediate', c.signal)
+      await stepDown(c, 'crashed')
       return result('crashed-fail-over')
     case 'pass the lock on':
       forgetFailedPromotion(c.memory)

@@ -1,12 +1,12 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { demote } from '../demotion.ts'
 import { handleRequestAsLeader } from '../failover-request.ts'
 import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { endOfShutdown } from '../handover.ts'
 import { isFailoverPossible } from '../leadership/successors.ts'
 import { deleteLock, renewLock } from '../lock.ts'
 import { type CycleResult, result } from '../messages.ts'
+import { stepDown } from '../step-down.ts'
 import { storeOutage } from '../store-outage.ts'
 import { type Cycle, holdsLock, logLockOwner } from '../world.ts'
 import { noteStartAfterRepair } from './divergence.ts'
@@ -30,8 +30,7 @@ export async function stillStarting(c: Cycle): Promise<CycleResult | null> {
   const lock = holdsLock(c) ? await renewLock(c) : 'refused'
   if (lock === 'unknown') return storeOutage(c)
   if (lock === 'refused') {
-    log.info('Lost lock while starting up. Demoting self.')
-    await demote(c, 'immediate-nolock', c.signal)
+    await stepDown(c, 'lock lost while starting')
     return result('lock-lost-while-starting')
   }
   const failedOver = memory.start.limitMs === null ? await failOverIfFaster(c, postgres.stateSince) : null
@@ -40,8 +39,7 @@ export async function stillStarting(c: Cycle): Promise<CycleResult | null> {
   const leftMs = limitMs - elapsedMs(postgres.stateSince, clock.now())
   if (leftMs > 0) return (await handleRequestAsLeader(c)) ?? result('still-starting', Math.round(leftMs / 1000))
   if (!(await isFailoverPossible(c))) return result('start-too-slow-alone')
-  log.info('Demoting self because primary startup is taking too long')
-  await demote(c, 'immediate', c.signal)
+  await stepDown(c, 'start too slow')
   return result('start-too-slow')
 }
 
