@@ -1088,14 +1088,15 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DynamicConfig'}
-        '400': {$ref: '#/components/responses/ErrorPage400'}
+        '400': {$ref: '#/components/responses/Config400'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '409': {$ref: '#/components/responses/ErrorPage409'}
         '411': {$ref: '#/components/responses/ErrorPage411'}
+        '502': {$ref: '#/components/responses/Config502'}
         '503': {$ref: '#/components/responses/ErrorPage503'}
         default: {$ref: '#/components/responses/ErrorPage500'}
-        '413': {$ref: '#/components/responses/ErrorPage413'}
+        '413': {$ref: '#/components/responses/Config413'}
     put:
       tags: [config]
       operationId: put_config
@@ -1121,13 +1122,13 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DynamicConfig'}
-        '400': {$ref: '#/components/responses/ErrorPage400'}
+        '400': {$ref: '#/components/responses/Config400'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '411': {$ref: '#/components/responses/ErrorPage411'}
-        '502': {$ref: '#/components/responses/ErrorPage502'}
+        '502': {$ref: '#/components/responses/Config502'}
         default: {$ref: '#/components/responses/ErrorPage500'}
-        '413': {$ref: '#/components/responses/ErrorPage413'}
+        '413': {$ref: '#/components/responses/Config413'}
         '503': {$ref: '#/components/responses/StoreUnavailable'}
     x-501-methods: [DELETE, POST]
   /metrics:
@@ -3150,6 +3151,36 @@ components:
       content:
         text/html;charset=utf-8:
           schema: {$ref: '#/components/schemas/ErrorPage'}
+    Config400:
+      description: The body is no JSON object, or it gives an invalid value to a setting that Patroni lacks
+      headers:
+        Server: {$ref: '#/components/headers/Server'}
+        Date: {$ref: '#/components/headers/Date'}
+      content:
+        text/html;charset=utf-8:
+          schema: {$ref: '#/components/schemas/ErrorPage'}
+        text/html:
+          schema: {type: string}
+    Config413:
+      description: The body is larger than 2 MiB, or the DCS rejects the document as too large
+      headers:
+        Server: {$ref: '#/components/headers/Server'}
+        Date: {$ref: '#/components/headers/Date'}
+      content:
+        text/html;charset=utf-8:
+          schema: {$ref: '#/components/schemas/ErrorPage'}
+        text/html:
+          schema: {type: string}
+    Config502:
+      description: The write failed. If the DCS rejected it, the body has its reason
+      headers:
+        Server: {$ref: '#/components/headers/Server'}
+        Date: {$ref: '#/components/headers/Date'}
+      content:
+        text/html;charset=utf-8:
+          schema: {$ref: '#/components/schemas/ErrorPage'}
+        text/html:
+          schema: {type: string}
     StoreUnavailable:
       description: The DCS did not answer within retry_timeout
       headers:

@@ -96,6 +96,55 @@ for (const method of ['PATCH', 'PUT'])
     assert.deepEqual(log.lines.slice(1), [told('whatever: unknown key, it has no effect')])
   })
 
+const INVALID: readonly (readonly [document: JsonObject, told: string])[] = [
+  [
+    { primary_stall_timeout: 19 },
+    'primary_stall_timeout: 19 is not usable; expected: a whole number of seconds, at least 20, or 0 to only report stalls',
+  ],
+  [{ fast_failover_timeout: 0 }, 'fast_failover_timeout: 0 is not usable; expected: a number of seconds from 1 to 10'],
+  [{ fast_failover: 'maybe' }, 'fast_failover: maybe is not usable; expected: true or false'],
+  [{ backup: { keep_full: 'all' } }, 'backup.keep_full: all is not usable; expected: a whole number from 1 on'],
+  [{ routing: 5 }, 'routing: 5 is not usable; expected: a dictionary (key: value)'],
+]
+
+for (const method of ['PATCH', 'PUT']) {
+  test(`${method} /config refuses an invalid value of every setting that Patroni lacks`, async () => {
+    for (const [document, told] of INVALID) {
+      const agent = withConfig({ loop_wait: 5 })
+      assert.equal(shown(await ask(`${method} /config`, document, { agent })), `400 ${told}`)
+      assert.deepEqual(
+        agent.asked.filter(([name]) => name === 'writeConfig'),
+        [],
+      )
+    }
+  })
+
+  test(`${method} /config is not blocked by an invalid value that was stored before`, async () => {
+    for (const [document] of INVALID) {
+      const agent = withConfig(document)
+      assert.equal(
+        (await ask(`${method} /config`, { ...document, pause: true }, { agent, log: keptLog() })).status,
+        200,
+      )
+    }
+  })
+
+  test(`${method} /config passes on why the DCS rejects a document`, async () => {
+    for (const [reason, status] of [
+      ['etcdserver: request is too large', 413],
+      ['config has 1900000 bytes, more than ZooKeeper takes (1 MiB)', 413],
+      ['metadata.annotations: Too long: may not be more than 262144 bytes', 413],
+      ['etcdserver: permission denied', 502],
+    ] as const) {
+      const agent = withConfig({})
+      agent.store.writeConfig = async () => ({ kind: 'refused', reason, isFinal: true })
+      const answer = await ask(`${method} /config`, { a: 1 }, { agent })
+      assert.equal(answer.status, status)
+      assert.ok(answer.body.includes(reason), answer.body)
+    }
+  })
+}
+
 describe('9.2 PUT /config', () => {
   test('the body replaces the key whatever is there', async () => {
     const agent = withConfig({ a: 1 })

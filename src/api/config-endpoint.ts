@@ -1,5 +1,6 @@
 import type { JsonObject } from '../cluster/json.ts'
-import { MINIMUM_GUARDED_TIMING, MINIMUM_STALL_TIMEOUT, parseStallTimeout } from '../cluster/settings.ts'
+import { invalidSettings } from '../cluster/setting-table.ts'
+import { MINIMUM_GUARDED_TIMING } from '../cluster/settings.ts'
 import type { Version } from '../cluster/stored.ts'
 import { shortForm } from '../cluster/values.ts'
 import type { ClusterView } from '../cluster/view.ts'
@@ -27,10 +28,12 @@ export const patchConfig: Handler = (request, call) =>
     const { document, version } = current
     const merged = mergePatch(document, patch)
     if (merged !== document) {
+      const invalid = refuseInvalid(document, merged)
+      if (invalid) return invalid
       const written = await within(call, writeLimitMs(call), (budget) =>
         call.control.dcs.writeConfig(merged, version, budget),
       )
-      if (written.kind === 'refused') return errorPage(409)
+      if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written.reason) : errorPage(409)
       if (written.kind === 'unknown') return storeUnavailable()
       warnOfUnusable(merged, call)
     }
@@ -56,9 +59,12 @@ export const replaceConfig: Handler = (request, call) =>
     const view = await freshView(call)
     if (!view) return storeUnavailable()
     if (!view.config?.valid || !sameDocument(view.config.document, document)) {
+      const invalid = refuseInvalid(view.config?.valid ? view.config.document : {}, document)
+      if (invalid) return invalid
       const written = await within(call, writeLimitMs(call), (budget) =>
         call.control.dcs.writeConfig(document, null, budget),
       )
+      if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)
       if (written.kind !== 'done') return errorPage(502)
       warnOfUnusable(document, call)
     }
@@ -74,11 +80,27 @@ function warnOfUnusable(document: JsonObject, call: Call): void {
     )
 }
 
-/** Patroni has no such key, so no client relies on a bad value being stored. */
-function refuseStallTimeout({ primary_stall_timeout: value = null }: JsonObject): ApiResponse | null {
-  if (value === null || parseStallTimeout(value) !== undefined) return null
-  const expected = `a whole number of seconds, at least ${MINIMUM_STALL_TIMEOUT}, or 0 to only report stalls`
-  return text(400, `primary_stall_timeout: ${shortForm(value)} is not usable; expected: ${expected}`)
+/**
+ * Patroni has none of these keys, so none of its clients relies on a bad value being stored. A value that is stored
+ * already blocks no other change, such as a pause.
+ */
+function refuseInvalid(before: JsonObject, after: JsonObject): ApiResponse | null {
+  const complaints = (document: JsonObject): readonly string[] =>
+    invalidSettings(document)
+      .filter(({ rule }) => rule.isOurs)
+      .map(
+        ({ path, value, rule }) => `${path.join('.')}: ${shortForm(value)} is not usable; expected: ${rule.expected}`,
+      )
+  const old = complaints(before)
+  const added = complaints(after).filter((one) => !old.includes(one))
+  return added.length === 0 ? null : text(400, added.join('\n'))
+}
+
+/** Only its words tell why a DCS rejects a write. */
+const TOO_LARGE = /too (large|long|big)|larger than|answered 413|bytes, more than/i
+
+function rejectedByDcs(reason: string): ApiResponse {
+  return text(TOO_LARGE.test(reason) ? 413 : 502, `The DCS rejected the configuration: ${reason}`)
 }
 
 function writeLimitMs(call: Call): number {
@@ -91,7 +113,7 @@ async function withObject(
   answer: (object: JsonObject) => Promise<ApiResponse>,
 ): Promise<ApiResponse> {
   const body = parseBody(request.body, 'required')
-  if (body.kind === 'object') return refuseStallTimeout(body.object) ?? answer(body.object)
+  if (body.kind === 'object') return answer(body.object)
   call.log.info(`Bad request: ${body.because}`)
   return errorPage(body.status)
 }

@@ -1,6 +1,7 @@
 import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
-import { isTruthy, parseBool, parseInteger, textForm } from './values.ts'
+import { BOOLEAN, type Kind, optional, setting } from './setting.ts'
+import { isTruthy, parseInteger, textForm } from './values.ts'
 
 /**
  * When something is due again and again. All moments are on one grid in UTC, counted from 1970: whoever asks, on whatever host and
@@ -77,8 +78,6 @@ export function nextDueMs(schedule: Schedule, nowMs: number): number {
   return 'timesMs' in schedule ? nearestMs(schedule, nowMs, 1) : lastDueMs(schedule, nowMs) + schedule.everyMs
 }
 
-const DEFAULT_FULL: Schedule = { everyMs: 7 * DAY_MS, offsetMs: 3 * DAY_MS + 120 * MINUTE_MS }
-
 export function isStanza(value: Json): boolean {
   return typeof value === 'string' && /^[A-Za-z0-9][\w.-]{0,127}$/.test(value)
 }
@@ -87,35 +86,97 @@ export function parseBackupTool(value: Json | undefined): BackupToolName | null 
   return BACKUP_TOOLS.find((name) => name === value) ?? null
 }
 
-/** A number of backups or days to keep; `null`: it is none. */
-export function parseKept(value: Json): number | null {
-  const count = parseInteger(value) ?? 0
-  return count >= 1 ? count : null
+const TEXT = { type: 'string' }
+const COUNT: Kind<number> = {
+  parse: (value) => {
+    const count = parseInteger(value) ?? 0
+    return count >= 1 ? count : undefined
+  },
+  expected: 'a whole number from 1 on',
+  schema: { type: 'integer' },
+}
+const SCHEDULE: Kind<Schedule> = {
+  parse: (value) => parseSchedule(value) ?? undefined,
+  expected: SCHEDULE_FORMS,
+  schema: TEXT,
+}
+const TOOL: Kind<BackupToolName> = {
+  parse: (value) => parseBackupTool(value) ?? undefined,
+  expected: BACKUP_TOOLS.join(' or '),
+  schema: TEXT,
+}
+const WORDS: Kind<readonly string[]> = {
+  parse: (value) => (isTruthy(value) ? textForm(value).split(/\s+/).filter(Boolean) : undefined),
+  expected: 'a command',
+  schema: TEXT,
+}
+const STANZA: Kind<string> = {
+  parse: (value) => (value !== undefined && isStanza(value) ? textForm(value) : undefined),
+  expected: 'letters, digits and . _ -',
+  schema: TEXT,
+}
+
+/** Section `backup` of the table in `setting-table.ts`. */
+export const BACKUP_SETTINGS = {
+  tool: setting(TOOL, 'pgbackrest', { meaning: 'Backup tool: `pgbackrest` or `wal-g`.' }),
+  command: optional(WORDS, {
+    meaning: 'Starts the tool, which has its own file for the repository.',
+    otherwise: 'the name of the tool',
+  }),
+  keep_full: optional(COUNT, {
+    meaning: 'WAL-G retention: full backups to keep. Without this and `keep_days` nothing is deleted.',
+    instead: 'no backup is deleted',
+  }),
+  keep_days: optional(COUNT, { meaning: 'WAL-G retention: PITR window in days.', instead: 'no backup is deleted' }),
+  stanza: optional(STANZA, {
+    meaning: 'Name of the cluster in the repository of pgBackRest.',
+    otherwise: '`scope`',
+    instead: 'it is named as the cluster',
+  }),
+  repository: optional(COUNT, {
+    meaning: 'Number of the pgBackRest repository that gets the backups.',
+    otherwise: 'the lowest',
+  }),
+  external: setting(BOOLEAN, false, {
+    meaning: 'A job of yours makes the scheduled backups; the agents only monitor and test them.',
+  }),
+  full: setting(SCHEDULE, 'sunday 02:00', {
+    meaning: `When a full backup is due: ${SCHEDULE_FORMS}.`,
+    instead: 'it is `sunday 02:00`',
+  }),
+  incremental: optional(SCHEDULE, {
+    meaning: 'Schedule of incremental backups; unset: none.',
+    instead: 'there are none',
+  }),
+  test_restore: optional(SCHEDULE, {
+    meaning: 'Schedule of restore tests on a replica; unset: none.',
+    instead: 'there are none',
+  }),
 }
 
 /** A typing error in one of the two must not delete what it was meant to keep. */
 function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Retention | null {
   if (keep_full === null && keep_days === null) return null
-  const fullBackups = keep_full === null ? 1 : parseKept(keep_full)
-  const days = keep_days === null ? 0 : parseKept(keep_days)
-  return fullBackups === null || days === null ? null : { fullBackups, days }
+  const fullBackups = keep_full === null ? 1 : BACKUP_SETTINGS.keep_full.parse(keep_full)
+  const days = keep_days === null ? 0 : BACKUP_SETTINGS.keep_days.parse(keep_days)
+  return fullBackups === undefined || days === undefined ? null : { fullBackups, days }
 }
 
 /** @returns `null` where nothing is to be backed up. A value that cannot be read is as if it were not set. */
 export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   if (!isObject(section)) return null
-  const { command, stanza } = section
-  const tool = parseBackupTool(section['tool']) ?? 'pgbackrest'
-  const repository = parseKept(section['repository'] ?? null)
+  const rows = BACKUP_SETTINGS
+  const tool = rows.tool.read(section['tool'])
+  const repository = rows.repository.parse(section['repository'])
   return {
     tool,
-    ...(repository === null ? {} : { repository }),
-    ...(parseBool(section['external']) ? { isExternal: true } : {}),
-    command: isTruthy(command) ? textForm(command).split(/\s+/).filter(Boolean) : [tool],
-    stanza: stanza !== undefined && isStanza(stanza) ? textForm(stanza) : null,
-    full: parseSchedule(section['full']) ?? DEFAULT_FULL,
-    incremental: parseSchedule(section['incremental']),
-    testRestore: parseSchedule(section['test_restore']),
+    ...(repository === undefined ? {} : { repository }),
+    ...(rows.external.read(section['external']) ? { isExternal: true } : {}),
+    command: rows.command.parse(section['command']) ?? [tool],
+    stanza: rows.stanza.parse(section['stanza']) ?? null,
+    full: rows.full.read(section['full']),
+    incremental: rows.incremental.parse(section['incremental']) ?? null,
+    testRestore: rows.test_restore.parse(section['test_restore']) ?? null,
     retention: parseRetention(section),
   }
 }

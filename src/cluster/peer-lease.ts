@@ -1,26 +1,14 @@
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { type Version, version } from './stored.ts'
-import { inOneLine, parseBool, parseReal, shortForm, textItems } from './values.ts'
+import { inOneLine, shortForm, textItems } from './values.ts'
 
-/** The settings and messages of fast failover (docs/fast-failover.md). */
+/** The messages of fast failover (docs/fast-failover.md). */
 
-const TIMEOUT_MS = { min: 1000, usual: 1500, max: 10_000 }
+const TIMEOUT_MS = { min: 1000, max: 10_000 }
 const TEXT_MAX = 500
 export const VOTERS_MAX = 16
 
-const isTimeoutMs = (ms: number): boolean => ms >= TIMEOUT_MS.min && ms <= TIMEOUT_MS.max
-
-/** @returns milliseconds; `null`: not a usable `fast_failover_timeout` */
-export function parseFastFailoverTimeout(value: Json | undefined): number | null {
-  const ms = Math.round((parseReal(value, 's') ?? 0) * 1000)
-  return isTimeoutMs(ms) ? ms : null
-}
-
-/** The length of the peer lease by the dynamic configuration; `null`: fast failover is off. */
-export function peerLeaseMs(document: JsonObject): number | null {
-  if (!parseBool(document['fast_failover'])) return null
-  return parseFastFailoverTimeout(document['fast_failover_timeout']) ?? TIMEOUT_MS.usual
-}
+export const isPeerLeaseMs = (ms: number): boolean => ms >= TIMEOUT_MS.min && ms <= TIMEOUT_MS.max
 
 /** `ticket`: chosen by the voter for one epoch, and known only to the agent process that chose it. */
 export type Voter = { readonly name: string; readonly url: string; readonly ticket: string }
@@ -53,7 +41,7 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   const { kind, leader, timeout_ms: timeoutMs, ticket, sequence, lock } = body
   if (kind === 'enroll') {
     if (!isText(leader)) return wrong('leader', 'a member name')
-    if (typeof timeoutMs !== 'number' || !isTimeoutMs(timeoutMs))
+    if (typeof timeoutMs !== 'number' || !isPeerLeaseMs(timeoutMs))
       return wrong('timeout_ms', `a number from ${TIMEOUT_MS.min} to ${TIMEOUT_MS.max}`)
     return { kind, leader, timeout_ms: timeoutMs }
   }

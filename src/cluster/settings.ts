@@ -3,11 +3,18 @@ import { type ClusterSwap, parseClusterSwap } from './cluster-swap.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { parseSlotPositions } from './logical-slots.ts'
 import type { Lsn } from './lsn.ts'
-import { peerLeaseMs } from './peer-lease.ts'
-import { type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
-import { isTruthy, parseBool, parseInteger, parseReal, textForm, textItems } from './values.ts'
+import type { Setting } from './setting.ts'
+import {
+  LEAST_SECONDS,
+  MINIMUM_STALL_TIMEOUT,
+  POSTGRESQL_SETTINGS,
+  ROUTING_SETTINGS,
+  SETTINGS,
+} from './setting-table.ts'
+import type { CrossSiteMode } from './sites.ts'
+import { isTruthy, textForm, textItems } from './values.ts'
 
-export type SyncMode = 'off' | 'on' | 'quorum'
+export type SyncMode = ReturnType<typeof SETTINGS.synchronous_mode.read>
 
 /** Where a standby cluster copies from: section `standby_cluster` of the dynamic configuration (spec ha.md 15.1). */
 export interface StandbyCluster {
@@ -78,8 +85,12 @@ export interface Timing {
   readonly retryTimeout: number
 }
 
-export const DEFAULT_TIMING: Timing = { ttl: 30, loopWait: 10, retryTimeout: 10 }
-export const MINIMUM_TIMING: Timing = { ttl: 20, loopWait: 1, retryTimeout: 3 }
+export const DEFAULT_TIMING: Timing = {
+  ttl: SETTINGS.ttl.read(undefined),
+  loopWait: SETTINGS.loop_wait.read(undefined),
+  retryTimeout: SETTINGS.retry_timeout.read(undefined),
+}
+export const MINIMUM_TIMING: Timing = LEAST_SECONDS
 /** With the lease guard a short lease is safe: what it saves is the time until another member may take over. */
 export const MINIMUM_GUARDED_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
 
@@ -99,7 +110,7 @@ export function adjustedTiming(
   const warnings: string[] = []
   const given = (key: keyof typeof TIMING_KEYS): number => {
     const field = TIMING_KEYS[key]
-    return key in document ? (wholeNumber(document[key]) ?? lastGood[field]) : DEFAULT_TIMING[field]
+    return key in document ? (SETTINGS[key].parse(document[key]) ?? lastGood[field]) : DEFAULT_TIMING[field]
   }
   const raised = (key: string, value: number, least: number): number => {
     if (value >= least) return value
@@ -125,21 +136,6 @@ export function adjustedTiming(
   return { timing: { ttl, loopWait, retryTimeout }, warnings }
 }
 
-/** 68 years. No lease is longer, and no store takes one. */
-const SECONDS_MAX = 2 ** 31 - 1
-
-export function isWholeSeconds(value: Json): boolean {
-  return wholeNumber(value) !== undefined
-}
-
-/** Python's int(): whole numbers and their decimal text; a fraction is cut. */
-function wholeNumber(value: Json | undefined): number | undefined {
-  if (typeof value === 'boolean') return value ? 1 : 0
-  const isText = typeof value === 'string' && /^\s*[-+]?\d+\s*$/.test(value)
-  const number = isText ? Number(value) : typeof value === 'number' ? Math.trunc(value) : Number.NaN
-  return Math.abs(number) <= SECONDS_MAX ? number : undefined
-}
-
 /**
  * Reads the settings out of the dynamic configuration document. A value that cannot be read is as if it were not
  * set: one bad key never stops a cluster.
@@ -151,99 +147,88 @@ export function clusterSettings(
   timing: Timing,
   previous: Pick<ClusterSettings, 'standbyCluster'> | null = null,
 ): ClusterSettings {
-  const integer = (key: string, fallback: number): number => parseInteger(document[key]) ?? fallback
-  const flag = (key: string): boolean => parseBool(document[key]) ?? false
-  const renamed = (key: string, oldKey: string, fallback: number): number =>
-    integer(key in document ? key : oldKey, fallback)
-  const postgresql = document['postgresql']
-  const routing = document['routing']
-  const useSlots = isObject(postgresql) ? parseBool(postgresql['use_slots']) : undefined
+  const read = reader(SETTINGS, document)
+  const routing = reader(ROUTING_SETTINGS, document['routing'])
   return {
     ttlMs: timing.ttl * 1000,
     loopWaitMs: timing.loopWait * 1000,
     retryTimeoutMs: timing.retryTimeout * 1000,
-    paused: flag('pause'),
-    maximumLagOnFailover: integer('maximum_lag_on_failover', 1048576),
-    maximumLagOnSyncnode: integer('maximum_lag_on_syncnode', -1),
-    checkTimeline: flag('check_timeline'),
-    primaryStartTimeoutMs: renamed('primary_start_timeout', 'master_start_timeout', 300) * 1000,
+    paused: read('pause'),
+    maximumLagOnFailover: read('maximum_lag_on_failover'),
+    maximumLagOnSyncnode: read('maximum_lag_on_syncnode'),
+    checkTimeline: read('check_timeline'),
+    primaryStartTimeoutMs: SETTINGS.primary_start_timeout.read(renamed(document, 'start_timeout')) * 1000,
     ...stallSettings(document, timing),
-    primaryStopTimeoutMs: renamed('primary_stop_timeout', 'master_stop_timeout', 0) * 1000,
-    primaryRaceBackoffMs: integer('primary_race_backoff', 0) * 1000,
-    synchronousMode: parseSyncMode(document['synchronous_mode']),
-    synchronousModeStrict: flag('synchronous_mode_strict'),
-    synchronousNodeCount: integer('synchronous_node_count', 1),
-    synchronousCrossSite: parseCrossSiteMode(document['synchronous_cross_site']) ?? 'any',
-    failsafeMode: flag('failsafe_mode'),
+    primaryStopTimeoutMs: SETTINGS.primary_stop_timeout.read(renamed(document, 'stop_timeout')) * 1000,
+    primaryRaceBackoffMs: read('primary_race_backoff') * 1000,
+    synchronousMode: read('synchronous_mode'),
+    synchronousModeStrict: read('synchronous_mode_strict'),
+    synchronousNodeCount: read('synchronous_node_count'),
+    synchronousCrossSite: read('synchronous_cross_site'),
+    failsafeMode: read('failsafe_mode'),
     peerLeaseMs: peerLeaseMs(document),
     failsOverOnCrash: peerLeaseMs(document) !== null && explicitStartTimeout(document) === undefined,
-    maxTimelinesHistory: integer('max_timelines_history', 0),
-    memberSlotsTtlMs: (parseInteger(document['member_slots_ttl'], 's') ?? 1800) * 1000,
+    maxTimelinesHistory: read('max_timelines_history'),
+    memberSlotsTtlMs: read('member_slots_ttl') * 1000,
     standbyCluster:
       isTruthy(document['standby_cluster']) && !isObject(document['standby_cluster'])
         ? (previous?.standbyCluster ?? null)
         : parseStandbyCluster(document['standby_cluster']),
     clusterSwap: parseClusterSwap(document['cluster_swap']),
-    useSlots: useSlots ?? true,
+    useSlots: reader(POSTGRESQL_SETTINGS, document['postgresql'])('use_slots'),
     permanentSlots: permanentSlots(document),
     hasUnreadableSlots: isTruthy(document['slots']) && !isObject(document['slots']),
-    ignoreSlots: Array.isArray(document['ignore_slots']) ? document['ignore_slots'].filter(isObject) : [],
-    acknowledgedSlotGaps: parseSlotPositions(document['acknowledged_slot_gaps']),
-    managesStandbySlots: flag('manage_synchronized_standby_slots'),
-    routingHoldLimitMs: holdLimitMs(isObject(routing) ? routing['hold_limit'] : undefined),
-    routingMaxLagBytes: parseInteger(isObject(routing) ? routing['max_lag'] : undefined, 'B') ?? MAX_LAG_BYTES,
-    routingRequired: requiredRouters(isObject(routing) ? routing['required'] : undefined),
+    ignoreSlots: read('ignore_slots'),
+    acknowledgedSlotGaps: parseSlotPositions(read('acknowledged_slot_gaps')),
+    managesStandbySlots: read('manage_synchronized_standby_slots'),
+    routingHoldLimitMs: routing('hold_limit') * 1000,
+    routingMaxLagBytes: routing('max_lag'),
+    routingRequired: routing('required'),
     backup: parseBackupPlan(document['backup']),
   }
 }
 
-/** Seconds. Storage snapshots and migrations of virtual machines stall a healthy primary for several seconds. */
-export const MINIMUM_STALL_TIMEOUT = 20
+/** The value of each row that has a default. */
+type Values<Rows> = {
+  readonly [K in keyof Rows as Rows[K] extends { readonly read: unknown } ? K : never]: Rows[K] extends {
+    readonly read: (value: never) => infer T
+  }
+    ? T
+    : never
+}
 
-export function parseStallTimeout(value: Json | undefined): number | undefined {
-  const seconds = parseReal(value, 's')
-  if (seconds === undefined || !Number.isInteger(seconds)) return undefined
-  return seconds === 0 || (seconds >= MINIMUM_STALL_TIMEOUT && seconds <= SECONDS_MAX) ? seconds : undefined
+/** Reads the settings of one section by their keys, each with the type of its row. */
+function reader<
+  Rows extends Readonly<Record<string, Setting & { readonly read?: (value: Json | undefined) => unknown }>>,
+>(rows: Rows, section: Json | undefined): <K extends keyof Values<Rows> & string>(key: K) => Values<Rows>[K] {
+  return (key) => rows[key]?.read?.(isObject(section) ? section[key] : undefined) as Values<Rows>[typeof key]
+}
+
+/** The length of the peer lease by the dynamic configuration; `null`: fast failover is off. */
+export function peerLeaseMs(document: JsonObject): number | null {
+  const read = reader(SETTINGS, document)
+  return read('fast_failover') ? Math.round(read('fast_failover_timeout') * 1000) : null
+}
+
+/** The older spelling counts only where the newer key is absent. */
+function renamed(document: JsonObject, name: 'start_timeout' | 'stop_timeout'): Json | undefined {
+  return document[`primary_${name}` in document ? `primary_${name}` : `master_${name}`]
 }
 
 function explicitStartTimeout(document: JsonObject): number | undefined {
-  return parseInteger(document['primary_start_timeout' in document ? 'primary_start_timeout' : 'master_start_timeout'])
+  return SETTINGS.primary_start_timeout.parse(renamed(document, 'start_timeout'))
 }
 
 function stallSettings(
   document: JsonObject,
   { ttl }: Timing,
 ): Pick<ClusterSettings, 'primaryStallTimeoutMs' | 'limitsStallFailovers'> {
-  const stall = parseStallTimeout(document['primary_stall_timeout'])
+  const stall = SETTINGS.primary_stall_timeout.parse(document['primary_stall_timeout'])
   const start = explicitStartTimeout(document)
   return {
     primaryStallTimeoutMs: (stall ?? Math.max(start ?? MINIMUM_STALL_TIMEOUT, ttl)) * 1000,
     limitsStallFailovers: stall !== undefined || start === undefined,
   }
-}
-
-const MAX_LAG_BYTES = 10 * 1024 * 1024
-
-/** Longer than a minute no client waits. */
-const HOLD_LIMIT_MAX_S = 60
-
-export function isHoldLimit(value: Json): boolean {
-  const seconds = parseReal(value, 's')
-  return seconds !== undefined && seconds >= 0 && seconds <= HOLD_LIMIT_MAX_S
-}
-
-function holdLimitMs(value: Json | undefined): number {
-  return value !== undefined && isHoldLimit(value) ? (parseReal(value, 's') ?? 0) * 1000 : 5000
-}
-
-/** A name that is none is kept where it is a text: a router that cannot be there is missed, which says what is wrong. */
-function requiredRouters(value: Json | undefined): readonly string[] {
-  return Array.isArray(value) ? (value as readonly Json[]).filter((one) => typeof one === 'string') : []
-}
-
-function parseSyncMode(value: Json | undefined): SyncMode {
-  if (textForm(value).toLowerCase() === 'quorum') return 'quorum'
-  return parseBool(value) ? 'on' : 'off'
 }
 
 /** Which of the three names of the section of permanent slots is in force. */

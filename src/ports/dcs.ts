@@ -17,6 +17,9 @@ export type StoreOutcome<T = undefined> =
   | { readonly kind: 'refused'; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
+/** `isFinal`: no other client was faster. The DCS rejects the document itself or the writer, so a retry is useless. */
+export type ConfigOutcome = StoreOutcome & { readonly isFinal?: true }
+
 export const DONE: StoreOutcome = { kind: 'done', value: undefined }
 
 /** A lock that was taken or kept. The lease runs from `sentAt`: before the request left, not after it was answered. */
@@ -105,7 +108,7 @@ export interface Dcs {
     version: Version | null,
     budget: Budget,
   ): Promise<StoreOutcome>
-  writeConfig(document: JsonObject, version: Version | null, budget: Budget): Promise<StoreOutcome>
+  writeConfig(document: JsonObject, version: Version | null, budget: Budget): Promise<ConfigOutcome>
   /**
    * @param version `null` here means that there was no key: `refused` when there is one now (spec dcs.md 6.2)
    * @returns the version of the value written, for the next compare-and-set

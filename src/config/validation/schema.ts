@@ -1,6 +1,7 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { CROSS_SITE_MODES, parseCrossSiteMode } from '../../cluster/sites.ts'
+import type { FileRule, Setting } from '../../cluster/setting.ts'
+import { POSTGRESQL_SETTINGS, SETTINGS } from '../../cluster/setting-table.ts'
 import { KEYS } from '../keys/all.ts'
 import { RESERVED_NAME } from '../local.ts'
 import { STORE_KINDS } from '../section-store.ts'
@@ -90,23 +91,29 @@ const serverSettings: Record<string, Check> = {
   ...all(toolOptions, 'rewind basebackup'),
 }
 
+function settingChecks(rows: Readonly<Record<string, Setting>>): Record<string, Check> {
+  return Object.fromEntries(
+    Object.entries(rows).flatMap(([key, row]) => (row.inFile ? [[key, settingCheck(key, row, row.inFile)]] : [])),
+  )
+}
+
+function settingCheck(key: string, { parse, expected }: Setting, rule: FileRule): Check {
+  switch (rule.kind) {
+    case 'whole':
+      return whole(rule.least, Number.POSITIVE_INFINITY, rule)
+    case 'boolean':
+      return boolean
+    case 'boolean-or':
+      return booleanLike(`invalid value for ${key}`, rule.word)
+    case 'text':
+      return text((value) => (parse(value) === undefined ? `expected ${expected}` : null))
+  }
+}
+
 const bootstrap = mapping({
   dcs: needed(
     mapping({
-      ttl: whole(20),
-      loop_wait: whole(1),
-      retry_timeout: whole(3),
-      maximum_lag_on_failover: whole(0),
-      maximum_lag_on_syncnode: whole(-1),
-      member_slots_ttl: whole(0, Number.POSITIVE_INFINITY, { unit: 's' }),
-      primary_start_timeout: whole(0),
-      primary_stop_timeout: whole(0),
-      synchronous_node_count: whole(1),
-      synchronous_mode: booleanLike('invalid value for synchronous_mode', 'quorum'),
-      synchronous_mode_strict: boolean,
-      synchronous_cross_site: text((mode) =>
-        parseCrossSiteMode(mode) ? null : `expected one of ${CROSS_SITE_MODES.join(', ')}`,
-      ),
+      ...settingChecks(SETTINGS),
       postgresql: mapping({
         parameters: mapping({
           max_connections: whole(1, 262143),
@@ -116,7 +123,7 @@ const bootstrap = mapping({
             'max_prepared_transactions max_replication_slots max_wal_senders max_worker_processes',
           ),
         }),
-        use_slots: boolean,
+        ...settingChecks(POSTGRESQL_SETTINGS),
         ...serverSettings,
       }),
       standby_cluster: mapping(

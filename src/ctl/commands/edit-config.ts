@@ -59,6 +59,8 @@ export default defineCommand({
     const written = await tryStore(session, { cluster, group }, (store, budget) =>
       store.writeConfig(after.value, config.version, budget),
     )
+    if (written.kind === 'refused' && 'isFinal' in written)
+      throw new CtlError(`${stores.description} rejected the configuration: ${written.reason}`)
     if (written.kind === 'refused') throw new CtlError('Config modification aborted due to concurrent changes')
     if (written.kind === 'unknown')
       throw new CtlError(

@@ -108,6 +108,7 @@ test('a write that the server refuses for good is refused; one that may have got
   assert.deepEqual(await a.store.writeConfig({}, null, budget(2000)), {
     kind: 'refused',
     reason: 'etcdserver: request is too large',
+    isFinal: true,
   })
   let calls = 0
   etcd.fault = (call) => {

@@ -9,6 +9,7 @@ import { type ClusterView, KEYS, ViewReader, viewFromKeys } from '../../cluster/
 import type { Budget } from '../../ports/clock.ts'
 import type { Effort } from '../../ports/dcs.ts'
 import {
+  type ConfigOutcome,
   type DcsTiming,
   DONE,
   type ElectionBasis,
@@ -173,8 +174,9 @@ export class TreeDcs implements Store {
     return asDone(await this.#put(KEYS.failover, document, unlessChanged(KEYS.failover, seen), 'once', budget))
   }
 
-  async writeConfig(document: JsonObject, seen: Version | null, budget: Budget): Promise<StoreOutcome> {
-    return asDone(await this.#put(KEYS.config, document, unlessChanged(KEYS.config, seen), 'once', budget))
+  async writeConfig(document: JsonObject, seen: Version | null, budget: Budget): Promise<ConfigOutcome> {
+    const outcome = await this.#put(KEYS.config, document, unlessChanged(KEYS.config, seen), 'once', budget)
+    return outcome.kind === 'forbidden' ? { ...asDone(outcome), isFinal: true } : asDone(outcome)
   }
 
   async writeSync(state: SyncWrite, seen: Version | null, budget: Budget): Promise<StoreOutcome<Version | null>> {
