@@ -260,6 +260,45 @@ test('1.1 what is too long, too deep, or grows too large by its aliases is refus
   assert.equal(parseYaml(`k: ${'['.repeat(90)}${']'.repeat(90)}`).kind, 'document')
 })
 
+const repeated = (count: number, line: (i: number) => string): string =>
+  Array.from({ length: count }, (_, i) => line(i)).join('')
+
+for (const [what, text, message] of [
+  ['a list of many tiny items', `x: [${'1,'.repeat(100_000)}]`, /^it has more than 200000 YAML tokens/],
+  [
+    'a long text that aliases repeat',
+    `a: &a ${'x'.repeat(1_000_000)}\ntags: [${'*a,'.repeat(5000)}]`,
+    /^with its aliases it is longer than 8388608 characters$/,
+  ],
+  [
+    'a long key that aliases repeat',
+    `a: &a {? ${'x'.repeat(1_000_000)} : 1}\ntags: [${'*a,'.repeat(5000)}]`,
+    /^with its aliases it is longer than 8388608 characters$/,
+  ],
+  [
+    'a large mapping that is merged again and again',
+    `a: &a\n${repeated(1000, (i) => `  k${i}: 1\n`)}b:\n${'  <<: *a\n'.repeat(300)}`,
+    /^its merge keys \(<<\) copy more than 200000 entries$/,
+  ],
+] as const)
+  test(`${what} is refused before it keeps the agent busy`, () => {
+    const result = parseYaml(text)
+    assert.ok(result.kind === 'error')
+    assert.match(result.message, message)
+  })
+
+test('a pg_hba of 20,000 rules and a kubeconfig of 300 clusters are read', () => {
+  const rules = repeated(20_000, (i) => `  - hostssl db${i} user${i} 192.0.2.${i % 250}/32 scram-sha-256\n`)
+  const clusters = repeated(
+    300,
+    (i) => `- name: c${i}\n  cluster:\n    certificate-authority-data: ${'Q'.repeat(6000)}\n`,
+  )
+  for (const text of [`pg_hba:\n${rules}`, `clusters:\n${clusters}`]) {
+    assert.ok(text.length > 1_000_000)
+    assert.equal(parseYaml(text).kind, 'document')
+  }
+})
+
 test('1.1 whatever the text is, it is read or refused with a message, never thrown at the caller', () => {
   const piece = fc.constantFrom(
     'a',

@@ -5,6 +5,7 @@ import {
   isNode,
   isScalar,
   isSeq,
+  Lexer,
   LineCounter,
   type Node,
   parseDocument,
@@ -52,11 +53,16 @@ const FALSE_BLANK = /^[ -]*(?:\w[\w.-]*:)?[\u00a0\u2007\u202f]/m
 
 /** Nothing that people configure is longer; the agent renews no lease while it reads. */
 const LENGTH_MAX = 2 ** 21
+/** The time to parse grows with the tokens, not with the characters. A line of a list has six, so 30,000 lines fit. */
+const TOKENS_MAX = 200_000
 /** Who walks a deeper document, here or in the library, runs out of stack. */
 const DEPTH_MAX = 100
 const TOO_DEEP = `it is nested deeper than ${DEPTH_MAX} levels`
 /** A small text with aliases of aliases becomes a large tree for everybody who compares or prints it. */
 const ENTRIES_MAX = 1_000_000
+const EXPANDED_LENGTH_MAX = 4 * LENGTH_MAX
+/** An alias shares its value, but a merge key copies it. */
+const MERGED_MAX = 200_000
 
 /**
  * Reads one YAML 1.1 document as PyYAML's safe loader does (spec configuration.md 1.1): its scalars, anchors, aliases
@@ -78,6 +84,8 @@ export function parseYaml(source: string): YamlDocument | YamlError {
   if (text.length > LENGTH_MAX) {
     return { kind: 'error', message: `it is longer than ${LENGTH_MAX} characters`, line: null, key: '' }
   }
+  const excess = tokenExcess(text)
+  if (excess !== null) return { kind: 'error', message: excess, line: null, key: '' }
   let parsed: Document.Parsed
   try {
     parsed = parse(text, lines)
@@ -110,6 +118,19 @@ export function parseYaml(source: string): YamlDocument | YamlError {
   }
 }
 
+/** Why the text is not worth parsing; `null`: it is. The lexer alone is quick, and stops at the limit. */
+function tokenExcess(text: string): string | null {
+  let count = 0
+  let depth = 0
+  for (const token of new Lexer().lex(text)) {
+    if (token === '[' || token === '{') depth += 1
+    if (token === ']' || token === '}') depth -= 1
+    if (depth > DEPTH_MAX) return TOO_DEEP
+    if (++count > TOKENS_MAX) return `it has more than ${TOKENS_MAX} YAML tokens (keys, values, punctuation and spaces)`
+  }
+  return null
+}
+
 function parse(text: string, lineCounter: LineCounter): Document.Parsed {
   return parseDocument(text, {
     version: '1.1',
@@ -136,8 +157,10 @@ const TAG = 'tag:yaml.org,2002:'
 interface Size {
   readonly entries: number
   readonly depth: number
+  /** Characters of its keys and texts. */
+  readonly length: number
 }
-const LEAF: Size = { entries: 1, depth: 0 }
+const leaf = (value: unknown): Size => ({ entries: 1, depth: 0, length: typeof value === 'string' ? value.length : 0 })
 
 /** Turns the syntax tree into data, remembering where each key and item stood. */
 class Reader {
@@ -147,6 +170,7 @@ class Reader {
   readonly #sizes = new WeakMap<object, Size>()
   readonly repeated: { readonly key: string; readonly offset: number }[] = []
   #depth = 0
+  #merged = 0
 
   read(node: Node | null): Json {
     if (node === null) return null
@@ -159,13 +183,17 @@ class Reader {
   /** Counts a list or mapping as whoever walks it will see it: with what its aliases stand for. */
   #measured<T extends object>(value: T, node: Node): T {
     const inner = Object.values(value).map(
-      (one) => (typeof one === 'object' && one !== null && this.#sizes.get(one)) || LEAF,
+      (one) => (typeof one === 'object' && one !== null && this.#sizes.get(one)) || leaf(one),
     )
     const entries = inner.reduce((sum, one) => sum + one.entries, 1)
     const depth = 1 + inner.reduce((deepest, one) => Math.max(deepest, one.depth), 0)
     if (entries > ENTRIES_MAX) throw new Unreadable(`with its aliases it has more than ${ENTRIES_MAX} entries`, node)
     if (depth > DEPTH_MAX) throw new Unreadable(TOO_DEEP, node)
-    this.#sizes.set(value, { entries, depth })
+    const keys = Array.isArray(value) ? [] : Object.keys(value)
+    const length = [...keys, ...inner].reduce((sum, one) => sum + one.length, 0)
+    if (length > EXPANDED_LENGTH_MAX)
+      throw new Unreadable(`with its aliases it is longer than ${EXPANDED_LENGTH_MAX} characters`, node)
+    this.#sizes.set(value, { entries, depth, length })
     return value
   }
 
@@ -235,6 +263,9 @@ class Reader {
     return sources.flatMap((source) => {
       if (typeof source !== 'object' || source === null || Array.isArray(source))
         throw new Unreadable('expected a mapping or a list of mappings for merging', node)
+      this.#merged += Object.keys(source).length
+      if (this.#merged > MERGED_MAX)
+        throw new Unreadable(`its merge keys (<<) copy more than ${MERGED_MAX} entries`, node)
       const places = this.#places.get(source)
       return Object.entries(source).map(([key, item]) => ({ key, value: item, place: places?.get(key) ?? NOWHERE }))
     })
