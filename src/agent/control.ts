@@ -1,6 +1,7 @@
 import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import type { Tags } from '../cluster/tags.ts'
 import { elapsedMs } from '../cluster/time.ts'
+import { bootstrapOnRequest } from '../ha/bootstrap.ts'
 import { isOnDeadTimeline } from '../ha/dead-timeline.ts'
 import { isFailsafeActive, receiveFailsafe } from '../ha/failsafe.ts'
 import { switchoverObstacle } from '../ha/leadership/request-check.ts'
@@ -97,6 +98,7 @@ export function createControl(parts: ControlParts): AgentControl {
       await publishMember(ha, new AbortController().signal)
       return true
     },
+    bootstrap: (budget) => bootstrapOnRequest(ha, budget.signal),
     reinitialize: (request, budget) => reinitialize(ha, request, budget.signal),
     switchoverObstacle: async (view, request, budget) => {
       const because = await switchoverObstacle(ha, view, request, budget.signal)

@@ -1,4 +1,5 @@
-import { isObject } from '../cluster/json.ts'
+import { splitHostPort } from '../cluster/host-port.ts'
+import { isObject, type Json } from '../cluster/json.ts'
 import { isTruthy } from '../cluster/values.ts'
 import type { Section } from './section.ts'
 import type { BootstrapConfig } from './types.ts'
@@ -23,6 +24,23 @@ export function bootstrapConfig(document: Section): BootstrapConfig | null {
     custom,
     initdb: bootstrap.get('initdb') ?? null,
     postBootstrap: bootstrap.text('post_bootstrap') ?? bootstrap.text('post_init'),
+    members: bootstrap.list('members') ?? hostsOfEarlierInit(document),
     pgHba: bootstrap.list('pg_hba') ?? [],
   }
+}
+
+/**
+ * The first `matriarch init` wrote no `bootstrap.members`. Its files name every host as a Raft partner, and use one
+ * `server.crt` for Raft and REST; Patroni's Raft has no certificates.
+ */
+function hostsOfEarlierInit(document: Section): readonly string[] {
+  const at = (section: string, key: string): Json | undefined => {
+    const values = document.get(section)
+    return isObject(values) ? values[key] : undefined
+  }
+  const [cert, partners] = [at('raft', 'cert'), at('raft', 'partner_addrs')]
+  const isFromInit = typeof cert === 'string' && cert.endsWith('/server.crt') && cert === at('restapi', 'certfile')
+  if (!isFromInit || !Array.isArray(partners)) return []
+  const others = (partners as readonly Json[]).filter((one) => one !== at('raft', 'self_addr'))
+  return others.flatMap((one) => (typeof one === 'string' ? [splitHostPort(one, null).host] : []))
 }

@@ -104,6 +104,8 @@ export interface BootstrapConfig {
   readonly custom: JsonObject | null
   readonly initdb: ToolOptions
   readonly postBootstrap: string | null
+  /** Who must be present and empty before a cluster is created. */
+  readonly members: readonly string[]
   readonly pgHba: readonly string[]
 }
 

@@ -5,6 +5,9 @@ import { STRICT_PLACEHOLDER } from '../cluster/standby-names.ts'
 import { isNofailover } from '../cluster/tags.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import { isLocked, isSystemIdentifier, leaderMember } from '../cluster/view.ts'
+import type { RequestAnswer } from '../ports/control.ts'
+import type { StoreOutcome } from '../ports/dcs.ts'
+import { type BootstrapObstacle, bootstrapObstacle } from './earlier-data.ts'
 import { guardLease } from './lease.ts'
 import { isPrimary } from './local-server.ts'
 import { takeLock } from './lock.ts'
@@ -17,8 +20,8 @@ import type { Bootstrapping } from './state/bootstrapping.ts'
 import { storeOutage } from './store-outage.ts'
 import { writeSync } from './sync/key.ts'
 import { setNames } from './sync/names.ts'
-import { reloadView } from './view-loading.ts'
-import { type Cycle, did, inStore, saw } from './world.ts'
+import { freshCycle, reloadView } from './view-loading.ts'
+import { type Cycle, did, type Ha, holdsLock, inStore, saw } from './world.ts'
 
 export const NO_BOOTSTRAP: Bootstrapping = {
   active: false,
@@ -46,7 +49,7 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const nofailover = isNofailover(identity().tags)
   if (view.initialize !== null) change(c.memory, { missingSince: null })
   if (!isLocked(view) && view.initialize === null && !nofailover && bootstrap.isConfigured())
-    return someoneMayHaveData(c) ? result('wait-for-leader') : raceForInitialize(c)
+    return mustWaitForData(c) ? result('wait-for-leader') : raceForInitialize(c)
   const source = isLocked(view) ? chooseCloneSource(c) : copyOfRemote(c)
   if (source) {
     return beginOrBusy(c, longAction('clone', source.text), result('clone', source.text), (signal) =>
@@ -63,20 +66,74 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
 /**
  * A store that was wiped looks like one of a new cluster. Who has the data of the old one writes `initialize` again within a
  * cycle; a new cluster begun before that would take its name, and nobody could join it. So a member that has lost its data
- * waits while another one shows that it has some, and for `ttl` where it knows that there was a cluster.
+ * waits while another one may have some, and for `ttl` where it knows that there was a cluster.
  */
-function someoneMayHaveData(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'journal'>): boolean {
-  const { memory, settings, view, clock } = c
-  const holder = view.members.find(
-    ({ name, data }) => name !== c.name && data.role !== null && data.role !== 'uninitialized',
-  )
+function mustWaitForData(c: DataLook & Pick<Cycle, 'settings' | 'memory' | 'clock' | 'journal' | 'log'>): boolean {
+  const { memory, settings, clock } = c
+  const obstacle = obstacleIn(c)
   const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
   change(memory, { missingSince })
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
-  if (!holder && !mustWait) return false
-  saw(c, 'no initialize key, yet there may be data', { member: holder?.name ?? null })
+  if (!obstacle && !mustWait) return false
+  if (obstacle?.kind !== 'absent')
+    saw(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
   return true
+}
+
+type DataLook = Pick<Cycle, 'name' | 'view' | 'problems' | 'bootstrap'>
+
+function obstacleIn({ name, view, problems, bootstrap }: DataLook): BootstrapObstacle | null {
+  return bootstrapObstacle({
+    name,
+    members: view.members,
+    ownProblems: problems.list,
+    listed: bootstrap.listedMembers(),
+  })
+}
+
+/** `matriarchctl bootstrap`: the operator vouches for the absent members, and for nothing else. */
+export function bootstrapOnRequest(ha: Ha, signal: AbortSignal): Promise<RequestAnswer> {
+  return ha.mutex.run(async () => {
+    const c = await freshCycle(ha, signal)
+    if (!c) return { ok: false, text: 'The DCS does not answer' }
+    const refusal = await refusalOfRequest(c)
+    if (refusal !== null) return { ok: false, text: `No new cluster is created: ${refusal}` }
+    c.log.warning('Creating a new cluster on request, without waiting for absent members')
+    const { text } = await raceForInitialize(c)
+    c.wake()
+    return { ok: c.memory.bootstrap.active, text }
+  })
+}
+
+async function refusalOfRequest(c: Cycle): Promise<string | null> {
+  if (isLocked(c.view) || c.view.initialize !== null) return 'the cluster exists, or is being created'
+  if (c.settings.paused) return 'the cluster is paused'
+  if (!c.bootstrap.isConfigured() || isNofailover(c.identity().tags))
+    return `${c.name} has no section bootstrap, or has the tag nofailover`
+  if (c.actions.running) return `${c.actions.running.text} is in progress`
+  if ((await c.dataDirectory.look()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
+  const obstacle = obstacleIn(c)
+  return obstacle?.kind === 'data' ? obstacle.text : null
+}
+
+/**
+ * Until it has the lock a new cluster holds nothing of value, so it gives way to any sign of an earlier one, in the middle
+ * of a step too. `null`: there is none.
+ */
+export async function yieldToEarlierCluster(c: Cycle): Promise<CycleResult | null> {
+  const { view, memory } = c
+  const isInitialized = isSystemIdentifier(view.initialize)
+  // The members of a standby cluster all copy the same remote data.
+  if (!memory.bootstrap.active || c.settings.standbyCluster || holdsLock(c)) return null
+  const obstacle = isInitialized ? null : obstacleIn(c)
+  if (isLocked(view) || (isInitialized && view.initialize !== memory.bootstrap.systemIdentifier))
+    c.log.error('Another member has initialized the cluster meanwhile')
+  else if (obstacle?.kind === 'data') c.log.error(`Cancelling bootstrap: ${obstacle.text}`)
+  else return null
+  await c.lifecycle.cancelStart()
+  await c.actions.cancel()
+  return cancelBootstrap(c)
 }
 
 /** Exactly one member may initialize: the one that creates the key. */
@@ -85,7 +142,7 @@ async function raceForInitialize(c: Cycle): Promise<CycleResult> {
   const won = await inStore(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
   if (won.kind === 'unknown') return storeOutage(c)
   if (won.kind === 'refused') return result('initialize-lost')
-  change(memory, { active: true, result: null })
+  change(memory, { active: true, result: null, systemIdentifier: null })
   did(c, 'win initialize')
   if (settings.standbyCluster) {
     return beginOrBusy(
@@ -130,11 +187,14 @@ async function openNewCluster(c: Cycle): Promise<CycleResult> {
   await checkpointAfterPromotion(c)
   dataDirectory.forgetSystemIdentifier()
   const identifier = (await dataDirectory.systemIdentifier(c.signal)) ?? ''
-  if (isLocked(c.view) || (isSystemIdentifier(c.view.initialize) && c.view.initialize !== identifier)) {
+  const { initialize } = c.view
+  if ((isLocked(c.view) && !holdsLock(c)) || (isSystemIdentifier(initialize) && initialize !== identifier)) {
     log.error('Another member has initialized the cluster meanwhile')
     return cancelBootstrap(c)
   }
-  const written = await inStore(c, (budget) => dcs.writeInitialize(identifier, { createOnly: false }, budget))
+  noteSystemIdentifier(memory, identifier)
+  const written = await replaceInitialize(c, identifier)
+  if (written.kind === 'refused') return result('initialize-lost')
   if (written.kind !== 'done') return storeOutage(c)
   const configured = await inStore(c, (budget) => dcs.writeConfig(memory.store.dynamicConfig, null, budget))
   if (configured.kind !== 'done') return storeOutage(c)
@@ -150,6 +210,16 @@ async function openNewCluster(c: Cycle): Promise<CycleResult> {
   await reloadView(c)
   c.alarm.set(clock.now())
   return result('initialized')
+}
+
+/** Only if the key is still as this cycle read it: of a new cluster and a member with data, exactly one names the cluster. */
+export function replaceInitialize(
+  c: Pick<Cycle, 'view' | 'dcs' | 'memory' | 'clock' | 'signal'>,
+  identifier: string,
+): Promise<StoreOutcome> {
+  const { initialize } = c.view
+  const options = initialize === null ? { createOnly: true } : { createOnly: false, replaces: initialize }
+  return inStore(c, (budget) => c.dcs.writeInitialize(identifier, options, budget))
 }
 
 /** Leaves nothing behind that would block another try: neither the key nor a half-made data directory. */

@@ -139,6 +139,7 @@ const CASES: readonly Case[] = [
     title: '4.3 a new cluster is opened: identifier, configuration, leader key, in this order',
     scene: (s) => {
       s.primary().leader(null).keys.set('initialize', '')
+      for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
       s.remembers('bootstrap', { active: true, result: true })
     },
     rule: 'initialized',

@@ -1,5 +1,5 @@
 import { EMPTY_VIEW, isLocked, isSystemIdentifier, memberNamed } from '../cluster/view.ts'
-import { continueBootstrap } from './bootstrap.ts'
+import { continueBootstrap, yieldToEarlierCluster } from './bootstrap.ts'
 import { foreignData, missingData } from './directory.ts'
 import { forgetFailsafe } from './failsafe.ts'
 import { waitForKilledProcesses } from './killed-server.ts'
@@ -93,6 +93,8 @@ async function decideAndAct(c: Cycle): Promise<CycleResult> {
 async function decide(c: Cycle): Promise<CycleResult> {
   const { actions, memory, postgres } = c
   if (postgres.hasKilledProcesses) return waitForKilledProcesses(c)
+  const yielded = await yieldToEarlierCluster(c)
+  if (yielded) return yielded
   if (actions.running) return whileBusy(c, actions.running)
   const unusable =
     (await stillStarting(c)) ??

@@ -73,6 +73,7 @@ for (const mode of ['on', 'quorum'] as const)
   test(`8.3 and 16.5 a new cluster with synchronous_mode ${mode} says before it has a leader that nobody else may be one`, async () => {
     const s = new Scene().primary().leader(null).config({ synchronous_mode: mode })
     s.keys.set('initialize', '')
+    for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
     s.remembers('bootstrap', { active: true, result: true })
     assert.equal((await s.cycle()).rule, 'initialized')
     const order = s.calls.filter((call) => /^(sync|take)/.test(call))

@@ -152,6 +152,8 @@ export interface AgentControl {
   ): Promise<RequestAnswer>
   /** @returns whether there was one. */
   deleteScheduledRestart(): Promise<boolean>
+  /** Creates a new cluster without waiting for absent members. */
+  bootstrap(budget: Budget): Promise<RequestAnswer>
   reinitialize(
     request: { readonly force: boolean; readonly fromLeader: boolean; readonly allowSlotLoss?: boolean },
     budget: Budget,

@@ -61,6 +61,8 @@ export interface ShutdownPositions {
 export interface Bootstrap {
   /** Whether the configuration says how. */
   isConfigured(): boolean
+  /** Who must be present and empty before a cluster is created: member names, or hosts of REST addresses. */
+  listedMembers(): readonly string[]
   /** initdb or the custom method, then a start. @returns false: it failed, the state says where */
   create(signal: AbortSignal): Promise<boolean>
   /** Users, `post_bootstrap`, and what must be done before the new cluster is open. @returns false: it must not be opened */

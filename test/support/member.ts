@@ -146,6 +146,7 @@ export function configOf(name: string, root: string, port: number, binDir: strin
     custom: null,
     initdb: [{ encoding: 'UTF8' }, { locale: 'C' }, 'no-sync', 'data-checksums'],
     postBootstrap: null,
+    members: [],
     pgHba: [],
     ...changes.bootstrap,
   }

@@ -233,6 +233,10 @@ export function fakeAgent(
       return agent.answers.scheduleRestart?.(request) ?? { ok: true, text: '' }
     },
     deleteScheduledRestart: async () => agent.answers.deleteScheduledRestart?.() ?? false,
+    bootstrap: async () => {
+      note('bootstrap')
+      return { ok: true, text: 'trying to bootstrap a new cluster' }
+    },
     reinitialize: async (request, budget) => {
       note('reinitialize', request)
       return agent.answers.reinitialize?.(request, budget) ?? { ok: true, text: 'reinitialize started' }

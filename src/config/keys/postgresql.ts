@@ -144,6 +144,10 @@ export const BOOTSTRAP_KEYS: readonly Key[] = section('bootstrap', 'new cluster'
   dcs: 'The first dynamic configuration of a new cluster.',
   method: ['Bootstrap method: `initdb`, or the name of a section with a `command`.', { default: 'initdb' }],
   initdb: ['Options of initdb: a list or a mapping.', { schema: OPTIONS }],
+  members: [
+    'Members that must all be present and empty before a cluster is created, by name or by the host of their REST address. `matriarchctl bootstrap` creates it without the absent ones.',
+    { default: [], type: 'strings' },
+  ],
   post_bootstrap: ['Command that runs after bootstrap; it gets a connection string.', { type: 'string' }],
   post_init: ['Another spelling of it.', { type: 'string' }],
   pg_hba: ['Lines for pg_hba.conf, where `postgresql.pg_hba` is not set.', { default: [], type: 'strings' }],

@@ -546,6 +546,7 @@ export class Scene {
       },
       bootstrap: {
         isConfigured: () => server.bootstrapSection,
+        listedMembers: () => [],
         create: async () => act('bootstrap', true),
         finish: async () => act('post bootstrap', true),
       },

@@ -48,6 +48,10 @@ export class ClusterBootstrap implements Bootstrap {
     return this.#parts.config().bootstrap !== null
   }
 
+  listedMembers(): readonly string[] {
+    return this.#parts.config().bootstrap?.members ?? []
+  }
+
   async create(signal: AbortSignal): Promise<boolean> {
     const { files, lifecycle } = this.#parts
     const config = this.#parts.config()

@@ -8,6 +8,7 @@ import type { SimLifecycle } from './lifecycle.ts'
 export function simBootstrap(local: Local, postgres: SimLocalServer, lifecycle: SimLifecycle): Bootstrap {
   return {
     isConfigured: () => true,
+    listedMembers: () => [],
     async create(signal) {
       postgres.enters('initializing new cluster')
       const made = await initdb(local, signal)
