@@ -1,7 +1,15 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** How often a condition is looked at. Nothing outside the processes under test tells us when it came true. */
 const LOOK_EVERY_MS = 30
+
+const cancellation = new AsyncLocalStorage<AbortSignal>()
+
+/** Once `signal` aborts, every `until` within `work` throws, so `work` stops acting on what others use next. */
+export function cancellable<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  return cancellation.run(signal, work)
+}
 
 /**
  * Waits until `probe` answers with something true, and returns it.
@@ -16,6 +24,8 @@ export async function until<T>(
   const end = performance.now() + limitMs
   let last: unknown
   for (;;) {
+    const signal = cancellation.getStore()
+    if (signal?.aborted) throw new Error(`${String(signal.reason)}, while it waited until ${what}`)
     try {
       const answer = await probe()
       if (answer !== null && answer !== undefined && answer !== false) return answer

@@ -1,8 +1,11 @@
 import { test } from 'node:test'
 import type { Cluster } from '../harness/cluster.ts'
+import { cancellable } from '../harness/wait.ts'
 
 /** A case that hangs is a failure like any other. */
 const LIMIT_MS = 150_000
+/** How long the next case waits for one that is over its limit to stop. */
+const STOP_MS = 30_000
 const LOG_LINES = 25
 
 /** A test on a cluster; when it fails, the ends of the members' logs are part of the message. */
@@ -12,11 +15,17 @@ export function story(
   tell: (cluster: Cluster) => Promise<void>,
   limitMs = LIMIT_MS,
 ): void {
-  test(title, { timeout: limitMs }, async () => {
+  test(title, { timeout: limitMs + STOP_MS }, async () => {
+    // Not the test's own signal: that also aborts when the case passes, and a writer that it started may serve the next one.
+    const late = new AbortController()
+    const timer = setTimeout(() => late.abort(`the case took more than ${limitMs / 1000} s`), limitMs).unref()
     try {
-      await tell(cluster())
+      await cancellable(late.signal, () => tell(cluster()))
+      if (late.signal.aborted) throw new Error(String(late.signal.reason))
     } catch (error) {
       throw withLogs(error, cluster())
+    } finally {
+      clearTimeout(timer)
     }
   })
 }
