@@ -36,6 +36,12 @@ export function layProgram(folder, architectures, withNode) {
   if (withNode) layNode(join(folder, 'node'), architectures[0])
 }
 
+/** Only the parts that come from the npm registry. */
+export function layDownloads(folder, architecture) {
+  layNativePart(folder, architecture)
+  layNode(join(folder, 'node'), architecture)
+}
+
 function layNativePart(folder, architecture) {
   const name = `@koromix/koffi-linux-${architecture}`
   const place = `node_modules/${name}`

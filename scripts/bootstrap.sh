@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Sourced by ./check and ./demo: gets a fresh Debian or Ubuntu with git and Node.js to the point where Node can take over.
 # Everything that is already there is left as it is.
 
@@ -69,6 +70,8 @@ OURS='written by Matriarch for one installation'
 
 # Used as a prefix of commands; empty for root.
 as_root=()
+# ./check sets it to false, unless it was started with --provision.
+may_sudo=true
 
 forbid_services() {
   # Of an installation that was killed before it could tidy up.
@@ -94,7 +97,7 @@ install_packages() {
   [ -z "${MATRIARCH_NO_INSTALL:-}" ] || die "missing: $*, and MATRIARCH_NO_INSTALL is set"
   if [ "$(id -u)" != 0 ]; then
     # sudo may ask for a password where somebody is there to type it.
-    if command -v sudo >/dev/null && { sudo -n true 2>/dev/null || { [ -t 0 ] && say "Missing: $*. sudo installs them:" && sudo -v; }; }; then
+    if $may_sudo && command -v sudo >/dev/null && { sudo -n true 2>/dev/null || { [ -t 0 ] && say "Missing: $*. sudo installs them:" && sudo -v; }; }; then
       as_root=(sudo)
     else
       die "missing: $*. Install with: sudo apt-get install $*"
@@ -119,7 +122,7 @@ install_packages() {
   fi
 }
 
-# What some tests need beside the servers; they tell what they had to leave out for want of it.
+# What some tests need beside the servers.
 missing_test_tools() {
   command -v etcdctl >/dev/null || echo etcd-client
   command -v ip >/dev/null || echo iproute2
@@ -138,29 +141,28 @@ missing_test_tools() {
   python3 -c 'import yaml' 2>/dev/null || echo python3-yaml
   python3 -c 'import ensurepip' 2>/dev/null || echo python3-venv
   ls /usr/lib/*/faketime/libfaketime.so.1 >/dev/null 2>&1 || echo libfaketime
+  command -v java >/dev/null || echo default-jre-headless
+  command -v shellcheck >/dev/null || echo shellcheck
+  command -v openssl >/dev/null || echo openssl
+  command -v systemd-analyze >/dev/null || echo systemd
+  command -v mkfs.ext4 >/dev/null || echo e2fsprogs
+  # PGXS builds C extensions for the machine's PostgreSQL.
+  command -v make >/dev/null || echo make
+  [ -e /usr/include/stdio.h ] || echo libc6-dev
+  local bin
+  bin=$(find_postgres) || return 0
+  case $bin in
+    /usr/lib/postgresql/*/bin)
+      [ -e "$("$bin/pg_config" --includedir-server 2>/dev/null)/postgres.h" ] ||
+        echo "postgresql-server-dev-$(basename "${bin%/bin}")"
+      ;;
+  esac
 }
 
-may_install_tools() { [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null && [ -z "${MATRIARCH_NO_INSTALL:-}" ]; }
-
-want_test_tools() {
-  may_install_tools || return 0
+need_test_tools() {
   local wanted
-  wanted=$(missing_test_tools)
-  # shellcheck disable=SC2086 # names of packages, one a line
-  [ -z "$wanted" ] || (install_packages $wanted) || true
-}
-
-# Before ./check installs anything: what that will be, and time to think better of it.
-tell_missing() {
-  local wanted
-  wanted=$(
-    find_postgres >/dev/null || echo postgresql
-    find_etcd >/dev/null || echo etcd-server
-    ! may_install_tools || missing_test_tools
-  )
-  [ -n "$wanted" ] || return 0
-  say "It needs these packages of the distribution, and installs them where it may:" $wanted
-  [ ! -t 0 ] || { say "Ctrl-C within 5 seconds if you do not want that."; sleep 5; }
+  mapfile -t wanted < <(PATH=$PATH:/usr/sbin:/sbin missing_test_tools)
+  [ ${#wanted[@]} = 0 ] || install_packages "${wanted[@]}"
 }
 
 # PostgreSQL refuses to run as root: root's servers run as the user `postgres`, or as one made for the purpose.

@@ -129,6 +129,8 @@ function writeTypes() {
       '-p',
       root,
       '--declaration',
+      // The suite `static` checks the types.
+      '--noCheck',
       '--emitDeclarationOnly',
       '--outDir',
       join(root, '.build/types'),

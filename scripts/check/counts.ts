@@ -5,9 +5,7 @@ export interface Counts {
 }
 
 export const NONE: Counts = { passed: 0, failed: 0, skipped: 0 }
-export const PASSED: Counts = { ...NONE, passed: 1 }
 export const FAILED: Counts = { ...NONE, failed: 1 }
-export const SKIPPED: Counts = { ...NONE, skipped: 1 }
 
 export function sum(...all: readonly Counts[]): Counts {
   const of = (key: keyof Counts): number => all.reduce((total, counts) => total + counts[key], 0)

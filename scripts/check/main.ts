@@ -1,82 +1,155 @@
-// What ./check runs once it has compiled everything. Prints `N passed, N failed` over all suites as its last line.
+// What ./check runs once it has compiled everything: it chooses jobs, provides what they need, builds, and runs them.
 import { spawnSync } from 'node:child_process'
 import { delimiter, dirname } from 'node:path'
 import { attempt } from '../provision/command.ts'
 import { otherNode } from '../provision/node.ts'
-import { postgresBin } from '../provision/postgres.ts'
-import { type Counts, describe, FAILED, NONE, PASSED, sum } from './counts.ts'
-import { parseOptions } from './options.ts'
-import { INTERRUPTED, MINUTE, run as runCommand } from './processes.ts'
-import { Run } from './run.ts'
-import { SUITES, type Suite } from './suites.ts'
-import { pureTests } from './test-files.ts'
+import { grouped, isPure } from '../test-groups.mjs'
+import { FAILED } from './counts.ts'
+import { allJobs, chosenJobs, type Job, shardOf } from './jobs.ts'
+import { environmentOf, type Need, OPTIONAL, type Provisions, provision } from './needs.ts'
+import { type Options, parseOptions } from './options.ts'
+import { PACKAGE_MAKERS } from './packages.ts'
+import {
+  INTERRUPTED,
+  isInterrupted,
+  MINUTE,
+  print,
+  removeTree,
+  run,
+  say,
+  temporaryFolder,
+  type Variables,
+  watchInterruptions,
+} from './processes.ts'
+import { label, Report } from './report.ts'
+import { type Result, runJob } from './run.ts'
+import { schedule } from './schedule.ts'
+import { BUILT, compiled, testFiles } from './test-files.ts'
+import { SUITES } from './tiers.ts'
 
-const BUILD: Suite = {
-  name: 'build',
-  title: 'build',
-  run: async () => ((await runCommand('npm', ['run', '--silent', 'build'], {}, 10 * MINUTE)) === 0 ? PASSED : FAILED),
-}
+const WRONG_USAGE = 2
+const MISSING = 3
+/** Enough that the longest of them does not run alone at the end. */
+const PURE_GROUPS = 6
+const FAST_CHECKS = ['types', 'lint', 'format']
 
-/** What one wants to know after each change, all at once. */
-const FAST: Suite = {
-  name: 'fast',
-  title: 'types, lint, format, and the tests that touch nothing',
-  async run(run) {
-    const tool = async (name: string, ...args: readonly string[]): Promise<Counts> =>
-      (await runCommand(`node_modules/.bin/${name}`, args, {}, 5 * MINUTE)) === 0 ? PASSED : FAILED
-    const all = await Promise.all([
-      tool('tsc', '-p', '.', '--noEmit'),
-      tool('oxlint', '--type-aware', '--deny-warnings', '--quiet'),
-      tool('biome', 'check', '--diagnostic-level=error'),
-      run.tests(pureTests(), { minutes: 5, atOnce: 2 }),
-    ])
-    return sum(...all)
-  },
-}
-
-async function runSuites(run: Run): Promise<number> {
-  const { fast, quick, only } = run.options
-  const chosen = SUITES.filter((suite) => (only.length > 0 ? only.includes(suite.name) : !quick || suite.quick))
-  let total = NONE
-  for (const { title, run: runSuite } of fast ? [FAST] : [BUILD, ...chosen]) {
-    print(`\n${title}`)
-    const startedAt = performance.now()
-    const counts = await runSuite(run)
-    if (counts.failed > 0) run.failures.push(`FAILED  ${title}`)
-    const took = ((performance.now() - startedAt) / 1000).toFixed(1)
-    print(`${counts.failed > 0 ? 'FAILED' : 'ok'}  ${title}: ${describe(counts)} (${took} s)`)
-    total = sum(total, counts)
-    if (process.exitCode === INTERRUPTED) return INTERRUPTED
-  }
-  for (const line of run.leftOut) print(line)
-  if (run.failures.length > 0) print(`\n${run.failures.join('\n')}`)
-  print(`\n${describe(sum(total, { ...NONE, skipped: run.leftOut.length }))}`)
-  return total.failed > 0 ? 1 : 0
-}
+const isCi = process.env['CI'] === 'true'
 
 async function main(): Promise<number> {
-  const names = SUITES.map(({ name }) => name)
   const start = attempt(() => {
-    const options = parseOptions(process.argv.slice(2), names)
-    const postgres = options.pg ? postgresBin(options.pg) : undefined
-    return { options, postgres, node: options.node ? otherNode(options.node) : process.execPath }
+    const options = parseOptions(process.argv.slice(2), SUITES)
+    return { options, jobs: jobsOf(options) }
   })
-  if ('missing' in start) {
-    process.stderr.write(`./check: ${start.missing}\n`)
-    return 2
+  if ('missing' in start) return refuse(start.missing, WRONG_USAGE)
+  const { options, jobs } = start.found
+  if (options.list) {
+    for (const job of jobs) print(`${job.tier} ${label(job)}`)
+    return 0
   }
-  const { options, postgres, node } = start.found
-  if (node !== process.execPath && !process.env['MATRIARCH_CHECK_NODE']) {
-    const env = { ...process.env, MATRIARCH_CHECK_NODE: node, PATH: dirname(node) + delimiter + process.env['PATH'] }
-    return spawnSync(node, process.argv.slice(1), { stdio: 'inherit', env }).status ?? 1
+  if (options.node && !process.env['MATRIARCH_CHECK_NODE']) return restartWith(options.node)
+
+  const mayLack = (need: Need): boolean =>
+    options.skipMissing || (OPTIONAL.includes(need) && !isCi && !options.provision)
+  const provisions = provision(new Set(jobs.flatMap(({ needs }) => needs)), options, mayLack)
+  const missing = [...provisions].flatMap(([need, result]) => ('missing' in result ? [{ need, ...result }] : []))
+  for (const { need, missing: why } of missing) {
+    const suites = new Set(jobs.filter(({ needs }) => needs.includes(need)).map(({ suite }) => suite))
+    const text = `no ${need} for ${[...suites].join(', ')}: ${why}`
+    if (!mayLack(need)) return refuse(`${text}. No test has run; --skip-missing runs the others.`, MISSING)
+    say(text)
   }
-  print(`Node.js ${process.versions.node}`)
-  if (postgres) Object.assign(process.env, { PGBIN: postgres, PG_BIN: postgres })
-  return runSuites(new Run(options, process.env['CI'] === 'true'))
+  if (options.provision) return 0
+
+  const lackOf = (job: Job): Need | undefined =>
+    missing.find(({ need }) => job.needs.includes(need) && !OPTIONAL.includes(need))?.need
+  const leftOut = jobs.filter(lackOf).map((job) => `left out, no ${lackOf(job)}: ${label(job)}`)
+  const runnable = jobs.filter((job) => !lackOf(job))
+  watchInterruptions()
+  if (!options.fast && !(await build())) return isInterrupted() ? INTERRUPTED : 1
+  return runJobs(runnable, leftOut, options, provisions)
 }
 
-function print(line: string): void {
-  process.stdout.write(`${line}\n`)
+function jobsOf(options: Options): Job[] {
+  const chosen = chosenJobs(allJobs(testFiles(), options.dcs), options)
+  const pure = chosen.filter(({ suite, key }) => suite === 'unit' && key.startsWith('src/') && isPure(compiled(key)))
+  const others = chosen.filter((job) => !pure.includes(job) && (!options.fast || FAST_CHECKS.includes(job.name)))
+  const jobs = [...others, ...(options.list || options.names.length > 0 ? pure : groupsOf(pure))]
+  return options.shard ? shardOf(jobs, options.shard) : jobs
+}
+
+function groupsOf(pure: readonly Job[]): Job[] {
+  const [first] = pure
+  if (!first) return []
+  const files = pure.map(({ key }) => compiled(key))
+  return grouped(files, BUILT, PURE_GROUPS).map((test: string, i: number) => {
+    const name = `pure-${i + 1}`
+    return { ...first, name, key: name, work: { test }, seconds: 15, cpus: 1 }
+  })
+}
+
+function restartWith(version: string): number {
+  const node = attempt(() => otherNode(version))
+  if ('missing' in node) return refuse(`no Node.js ${version}: ${node.missing}`, MISSING)
+  const PATH = dirname(node.found) + delimiter + process.env['PATH']
+  const env = { ...process.env, MATRIARCH_CHECK_NODE: node.found, PATH }
+  return spawnSync(node.found, process.argv.slice(1), { stdio: 'inherit', env }).status ?? 1
+}
+
+async function build(): Promise<boolean> {
+  const said: string[] = []
+  print(`Building with Node.js ${process.versions.node}`)
+  const status = await run(process.execPath, ['scripts/build.mjs'], {}, 10 * MINUTE, (line) => said.push(line))
+  if (status !== 0 && !isInterrupted()) print(`FAILED  build\n${said.join('\n')}\n\n0 passed, 1 failed`)
+  return status === 0
+}
+
+async function runJobs(
+  jobs: readonly Job[],
+  leftOut: readonly string[],
+  options: Options,
+  provisions: Provisions,
+): Promise<number> {
+  const report = new Report(jobs.length, options)
+  const folders: string[] = []
+  const packages = new Map<string, Promise<Variables>>()
+  const packagesFor = async (suite: string): Promise<Variables | undefined> => {
+    const make = PACKAGE_MAKERS[suite]
+    if (make && !packages.has(suite)) {
+      const folder = temporaryFolder()
+      folders.push(folder)
+      packages.set(suite, make(folder))
+    }
+    return packages.get(suite)
+  }
+  const perform = async (job: Job): Promise<Result> => {
+    const { node, variables } = environmentOf(job.needs, provisions)
+    return runJob(job, {
+      node,
+      variables: { ...variables, ...(job.dcs && { MATRIARCH_TEST_DCS: job.dcs }), ...(await packagesFor(job.suite)) },
+      // Only a job that hangs comes near this. Each case has a limit of its own.
+      limitMs: (job.tier === 'long' ? 40 : 15) * MINUTE,
+      isStrict: isCi,
+      onFailure: (text) => report.failure(job, text),
+    })
+  }
+  const work = async (job: Job): Promise<void> => {
+    const startedAt = performance.now()
+    const result = await perform(job).catch((error: unknown): Result => {
+      report.failure(job, String(error))
+      return { counts: FAILED, isFinished: false, lines: [] }
+    })
+    report.end(job, result, (performance.now() - startedAt) / 1000)
+  }
+  print(`Running ${jobs.length} files and commands on ${options.cpus} CPUs`)
+  const notStarted = await schedule(jobs, options.cpus, work, isInterrupted)
+  for (const folder of folders) await removeTree(folder)
+  const { failed } = report.summary(leftOut, notStarted.length)
+  return isInterrupted() ? INTERRUPTED : failed > 0 ? 1 : 0
+}
+
+function refuse(message: string, status: number): number {
+  process.stderr.write(`./check: ${message}\n`)
+  return status
 }
 
 // After the end of the terminal nothing can be written.

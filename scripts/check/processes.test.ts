@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { INTERRUPTED, MINUTE, run } from './processes.ts'
+import { INTERRUPTED, MINUTE, run, watchInterruptions } from './processes.ts'
 
-test('after Ctrl-C no further command of the suite starts', async (t) => {
-  t.after(() => {
-    process.exitCode = 0
-  })
+test('Ctrl-C ends every running command, and no further one starts', async () => {
+  watchInterruptions()
   assert.equal(await run('true', [], {}, MINUTE), 0)
-  const interrupted = run('sleep', ['60'], {}, MINUTE)
+  const running = [run('sleep', ['600'], {}, 10 * MINUTE), run('sleep', ['600'], {}, 10 * MINUTE)]
   process.kill(process.pid, 'SIGINT')
-  await interrupted
+  assert.deepEqual(await Promise.all(running), [INTERRUPTED, INTERRUPTED])
   assert.equal(await run('true', [], {}, MINUTE), INTERRUPTED)
 })

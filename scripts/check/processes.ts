@@ -1,12 +1,22 @@
 // Commands with a time limit, and the removal of what they leave behind.
-import { spawn, spawnSync } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 
 export type Variables = Readonly<Record<string, string | undefined>>
+
+/** What a job is given beside our own environment. */
+export interface Environment {
+  readonly variables?: Variables
+  /** Folders that go before the PATH. */
+  readonly path?: readonly string[]
+  readonly node?: string
+}
 
 export const MINUTE = 60_000
 /** What `run` returns for a command that did not end in time. */
@@ -15,65 +25,77 @@ export const TOO_LONG = 124
 export const INTERRUPTED = 130
 /** Ctrl-C, `kill`, and the end of the terminal, to which nothing can be written from then on. */
 const INTERRUPTIONS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+/** How long a command may tidy up after SIGTERM. */
+const GRACE_MS = 20_000
+
+let interrupted = false
+/** What ends each of the commands that run now. */
+const enders = new Set<() => void>()
+
+export const isInterrupted = (): boolean => interrupted
+
+/** From now on a signal ends the running commands instead of this process, which then tidies up. */
+export function watchInterruptions(): void {
+  // More than one may come: a terminal that closes tells its shell, and the shell tells us.
+  for (const signal of INTERRUPTIONS)
+    process.on(signal, () => {
+      interrupted = true
+      for (const end of enders) end()
+    })
+}
+
+export function print(line: string): void {
+  process.stdout.write(`${line}\n`)
+}
 
 export function say(line: string): void {
-  process.stdout.write(`    ${line}\n`)
+  print(`    ${line}`)
 }
 
 /**
  * What it writes goes through a pipe, also where we have a terminal: tests see the same here as in CI. (In a terminal Node
  * tells them to write in colours.)
- * @returns the exit status; `TOO_LONG` for a command that did not end within `limit` and was killed with all it started
+ * @returns the exit status; `TOO_LONG` or `INTERRUPTED` for a command that we ended, with its process group
  */
-export function run(
+export async function run(
   command: string,
   args: readonly string[],
-  env: Variables,
-  limit: number,
-  verdict = 'FAILED',
+  variables: Variables,
+  limitMs: number,
+  hear: (line: string) => void = say,
 ): Promise<number> {
-  if (process.exitCode === INTERRUPTED) return Promise.resolve(INTERRUPTED)
-  return new Promise((done) => {
-    const child = spawn(command, args, {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, FORCE_COLOR: undefined, ...env },
-      detached: true,
-    })
-    child.stdout.pipe(process.stdout, { end: false })
-    child.stderr.pipe(process.stderr, { end: false })
-    const signalAll = (signal: NodeJS.Signals): void => {
-      if (child.pid !== undefined) send(-child.pid, signal)
-    }
-    let isLate = false
-    const timer = setTimeout(() => {
-      say(`${verdict}: did not end within ${limit / MINUTE} minutes`)
-      isLate = true
-      signalAll('SIGKILL')
-    }, limit)
-    // More than one may come: a terminal that closes tells its shell, and the shell tells us.
-    const interrupted = (): void => {
-      process.exitCode = INTERRUPTED
-      signalAll('SIGTERM')
-    }
-    const unwatch = (): void => {
-      clearTimeout(timer)
-      for (const signal of INTERRUPTIONS) process.off(signal, interrupted)
-    }
-    for (const signal of INTERRUPTIONS) process.on(signal, interrupted)
-    child.once('error', (error) => {
-      unwatch()
-      say(`FAILED: ${error.message}`)
-      done(1)
-    })
-    child.once('exit', (code) => {
-      unwatch()
-      // All that it wrote, unless something that it left running holds the pipe open.
-      void Promise.race([once(child, 'close'), sleep(1000)]).finally(() => {
-        for (const stream of [child.stdout, child.stderr]) stream.destroy()
-        done(isLate ? TOO_LONG : (code ?? 1))
-      })
-    })
-  })
+  if (interrupted) return INTERRUPTED
+  const env = { ...process.env, FORCE_COLOR: undefined, ...variables }
+  const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'], env, detached: true })
+  const streams = [child.stdout, child.stderr]
+  for (const input of streams) createInterface({ input }).on('line', hear)
+  const closed = new Promise((done) => child.once('close', done))
+  const timers: NodeJS.Timeout[] = []
+  let verdict: number | undefined
+  const endWith = (status: number): void => {
+    const { pid } = child
+    if (pid === undefined || verdict !== undefined) return
+    verdict = status
+    send(-pid, 'SIGTERM')
+    timers.push(setTimeout(() => send(-pid, 'SIGKILL'), GRACE_MS))
+  }
+  const interrupt = (): void => endWith(INTERRUPTED)
+  enders.add(interrupt)
+  timers.push(setTimeout(() => endWith(TOO_LONG), limitMs))
+  const code = await once(child, 'exit').then(
+    ([status]: (number | null)[]) => status ?? 1,
+    (error: unknown) => {
+      hear(String(error))
+      return 1
+    },
+  )
+  enders.delete(interrupt)
+  for (const timer of timers) clearTimeout(timer)
+  if (verdict !== undefined && child.pid !== undefined) send(-child.pid, 'SIGKILL')
+  // All that it wrote, unless something that it left running holds the pipe open.
+  await Promise.race([closed, sleep(5000, null, { ref: false })])
+  for (const stream of streams) stream.destroy()
+  return verdict ?? code
 }
 
 function send(pid: number, signal: NodeJS.Signals): void {
@@ -94,23 +116,33 @@ export function temporaryFolder(): string {
 /** By `rm`: a folder that another user exchanges for a link meanwhile leads it nowhere else. */
 export async function removeTree(path: string): Promise<void> {
   for (let attempt = 0; attempt < 10; attempt += 1) {
-    if (spawnSync('rm', ['-rf', '--', path], { stdio: 'ignore' }).status === 0) return
-    await sleep(100)
+    try {
+      await promisify(execFile)('rm', ['-rf', '--one-file-system', '--', path])
+      return
+    } catch {
+      await sleep(100)
+    }
   }
 }
 
 /**
- * Kills what a suite has left running: it was interrupted, or a test failed before it could end it. Servers have sessions of
+ * Kills what a job has left running: it was interrupted, or a test failed before it could end it. Servers have sessions of
  * their own, so they are known by the folder in which they work, and other programs by the temporary folder they were given.
+ * @returns their command lines
  */
-export function endWhatWorksIn(directory: string): void {
-  // An agent may start its server anew while we look: once more, and then again.
-  for (let pass = 0; pass < 20; pass += 1) {
-    for (const { pid, title } of processesIn(directory)) {
-      say(`left running, killed: ${title}`)
+export async function endWhatWorksIn(directory: string): Promise<string[]> {
+  const killed = new Map<number, string>()
+  // An agent may start its server anew while we look, so we look until none is left.
+  for (let pass = 0; pass < 50; pass += 1) {
+    const found = processesIn(directory)
+    if (found.length === 0) break
+    for (const { pid, title } of found) {
+      killed.set(pid, title)
       send(pid, 'SIGKILL')
     }
+    await sleep(100)
   }
+  return [...killed.values()]
 }
 
 function processesIn(directory: string): readonly { readonly pid: number; readonly title: string }[] {

@@ -1,29 +1,67 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { FAILED, NONE } from './counts.ts'
-import { parseOptions } from './options.ts'
-import { Run } from './run.ts'
-import { named } from './test-files.ts'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import type { Job } from './jobs.ts'
+import { runJob } from './run.ts'
 
-const options = (...args: readonly string[]) => parseOptions(args, ['pg', 'store'])
+const folder = mkdtempSync(join(tmpdir(), 'matriarch-run-'))
+after(() => rmSync(folder, { recursive: true, force: true }))
 
-test('files whose server is missing are named one by one, and fail only in CI', () => {
-  for (const [isCi, counts] of [
-    [false, NONE],
-    [true, FAILED],
-  ] as const) {
-    const run = new Run(options(), isCi)
-    assert.deepEqual(run.missing('kubernetes server', 'install micromamba', named('a/b', 'a/c')), counts)
-    assert.deepEqual(run.leftOut, [
-      'left out, no kubernetes server: a/b.test.ts',
-      'left out, no kubernetes server: a/c.test.ts',
-    ])
-  }
+async function tried(work: Job['work'], { key = 'src/x', isStrict = true, limitMs = 120_000 } = {}) {
+  const job: Job = { suite: 'x', tier: 'servers', key, name: key, work, needs: [], dcs: undefined, seconds: 1, cpus: 1 }
+  const failures: string[] = []
+  const onFailure = (text: string) => failures.push(text)
+  const variables = { NODE_TEST_CONTEXT: undefined }
+  const result = await runJob(job, { node: process.execPath, variables, limitMs, isStrict, onFailure })
+  return { ...result, failures: failures.join('\n') }
+}
+
+function file(source: string): Job['work'] {
+  const path = join(folder, 'x.test.mjs')
+  writeFileSync(path, `import { describe, test } from 'node:test'\n${source}`)
+  return { test: path }
+}
+
+test('cases are counted, and a failure is reported with its error', async () => {
+  const { counts, failures } = await tried(
+    file(`describe('group', () => { test('good', () => {}); test('bad', () => { throw new Error('why') }) })`),
+  )
+  assert.deepEqual(counts, { passed: 1, failed: 1, skipped: 0 })
+  assert.match(failures, /^bad \(.*\nError: why/)
 })
 
-test('a wrong option of ./check is named with what is expected', () => {
-  assert.throws(() => options('--only', 'gp'), /--only gp: expected one of pg, store/)
-  assert.throws(() => options('--pg', '11'), /--pg 11: expected one of 12, /)
-  assert.throws(() => options('--node', '../22'), /--node \.\.\/22: expected a version/)
-  assert.deepEqual(options('--only', 'pg', '--only', 'store').only, ['pg', 'store'])
+test('in CI a skip fails unless the list permits it for that file, also the skip of a whole group', async () => {
+  const work = file(`describe('formation', { skip: 'Citus is not installed' }, () => { test('one', () => {}) })`)
+  assert.match((await tried(work)).failures, /skipped \(Citus is not installed\), which .* does not permit/)
+  const skipped = { passed: 0, failed: 0, skipped: 1 }
+  assert.deepEqual((await tried(work, { key: 'test/acceptance/citus' })).counts, skipped)
+  assert.deepEqual((await tried(work, { isStrict: false })).counts, skipped)
+})
+
+test('a file that cannot be loaded or has no test fails', async () => {
+  assert.match((await tried(file(`throw new Error('at load')`))).failures, /at load/)
+  assert.match((await tried(file(''))).failures, /it has run no test/)
+})
+
+test('a command fails with its exit code and output', async () => {
+  const { counts, failures } = await tried({ command: ['sh', '-c', 'echo left out; exit 3'] })
+  assert.deepEqual([counts.failed, failures], [1, 'exit code 3\nleft out'])
+})
+
+test('a file that hangs is ended and fails as unfinished', async () => {
+  const work = file(`test('hangs', () => new Promise(() => setInterval(() => {}, 1000)))`)
+  const { isFinished, failures } = await tried(work, { limitMs: 300 })
+  assert.equal(isFinished, false)
+  assert.match(failures, /did not end within 0\.3 s/)
+})
+
+test('a server that a job leaves behind in a session of its own is killed and named', async () => {
+  const script = `const server = require('node:child_process').spawn('sleep', ['600'], { detached: true, stdio: 'ignore' })
+    server.unref(); console.log(server.pid)`
+  const { lines } = await tried({ command: ['node', '-e', script] })
+  assert.match(lines[1] ?? '', /^left running, killed: sleep 600/)
+  // A zombie has no command line.
+  assert.throws(() => assert.notEqual(readFileSync(`/proc/${lines[0]}/cmdline`, 'utf8'), ''))
 })

@@ -1,81 +1,84 @@
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
-import { type Counts, FAILED, NONE } from './counts.ts'
-import type { Options } from './options.ts'
-import { endWhatWorksIn, MINUTE, removeTree, run, say, temporaryFolder, type Variables } from './processes.ts'
-import { sourceOf, tests } from './test-files.ts'
+// Runs one job in a temporary folder of its own, and removes what it leaves behind.
+import { readdirSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { removeLeftOverDisks } from '../../test/harness/disk.ts'
+import { type Counts, NONE, sum } from './counts.ts'
+import type { Job } from './jobs.ts'
+import { isPermitted } from './permitted-skips.ts'
+import { endWhatWorksIn, INTERRUPTED, removeTree, run, TOO_LONG, temporaryFolder, type Variables } from './processes.ts'
+import { type Case, MARK } from './reporter.ts'
 
-export interface How {
-  readonly minutes: number
-  readonly atOnce: number
-  readonly env?: Variables
-  /** Default: the one that runs this. */
-  readonly node?: string
+const REPORTER = fileURLToPath(new URL('reporter.js', import.meta.url))
+const SLOW_CASE_MS = 5000
+
+export interface Setting {
+  readonly node: string
+  readonly variables: Variables
+  readonly limitMs: number
+  /** Whether a skip without a permit is a failure. */
+  readonly isStrict: boolean
+  /** Hears of each failure at once. */
+  readonly onFailure: (text: string) => void
 }
 
-/** What scripts/reporter.mjs writes. */
-interface Reported {
+export interface Result {
   readonly counts: Counts
-  readonly failures: readonly string[]
+  readonly isFinished: boolean
+  /** Skips, slow cases and other output. */
+  readonly lines: readonly string[]
 }
 
-/** One run of ./check: it runs test files, and keeps account of those that failed and those that it left out. */
-export class Run {
-  readonly options: Options
-  /** Repeated at the end: the output is long, and many readers see only its last lines. */
-  readonly failures: string[] = []
-  /** One line for each test file that did not run; each counts as skipped. */
-  readonly leftOut: string[] = []
-  readonly #isCi: boolean
-
-  constructor(options: Options, isCi: boolean) {
-    this.options = options
-    this.#isCi = isCi
+export async function runJob(job: Job, { node, variables, limitMs, isStrict, onFailure }: Setting): Promise<Result> {
+  let counts = NONE
+  let last = 'no case has ended'
+  const lines: string[] = []
+  const fail = (text: string): void => {
+    counts = sum(counts, { ...NONE, failed: 1 })
+    onFailure(text)
+  }
+  const record = ({ outcome, title, ms, why }: Case): void => {
+    last = `the last case that ended: ${title}`
+    if (outcome === 'failed') return fail(`${title}\n${why}`)
+    if (outcome === 'skipped' && isStrict && !isPermitted(job, why))
+      return fail(`${title}\nskipped (${why}), which scripts/check/permitted-skips.ts does not permit`)
+    counts = sum(counts, { ...NONE, [outcome]: 1 })
+    if (outcome === 'skipped') lines.push(`skipped: ${title}: ${why}`)
+    else if (ms > SLOW_CASE_MS) lines.push(`${(ms / 1000).toFixed(1)} s  ${title}`)
+  }
+  const hear = (line: string): void => {
+    const one = parseCase(line)
+    if (one) record(one)
+    else lines.push(line)
   }
 
-  isWhole(suite: string): boolean {
-    return this.options.all || this.options.only.includes(suite)
-  }
+  const isTest = 'test' in job.work
+  const [program = '', ...args] =
+    'test' in job.work
+      ? ['node', '--enable-source-maps', '--test', `--test-reporter=${REPORTER}`, job.work.test]
+      : job.work.command
+  const TMPDIR = temporaryFolder()
+  const status = await run(program === 'node' ? node : program, args, { ...variables, TMPDIR }, limitMs, hear)
+  const isFinished = status !== TOO_LONG && status !== INTERRUPTED
+  const killed = await endWhatWorksIn(TMPDIR)
+  // A process that writes to a frozen disk cannot even be killed.
+  if (!isFinished && job.lane) await removeLeftOverDisks().catch((error: unknown) => lines.push(String(error)))
+  if (isFinished) lines.push(...killed.map((title) => `left running, killed: ${title}`))
 
-  /** The test files below test/SUITE that this run includes. */
-  selected(suite: string, isShort: (file: string) => boolean): string[] {
-    const files = tests(`test/${suite}`)
-    if (this.isWhole(suite)) return files
-    const long = files.filter((file) => !isShort(file))
-    this.leaveOut('./check --all runs it', long)
-    return files.filter(isShort)
-  }
+  if (status === TOO_LONG) fail(`did not end within ${limitMs / 1000} s${isTest ? `; ${last}` : ''}`)
+  else if (isFinished && status !== 0 && counts.failed === 0) fail(`exit code ${status}\n${lines.splice(0).join('\n')}`)
+  else if (status === 0 && !isTest) counts = { ...NONE, passed: 1 }
+  else if (status === 0 && counts === NONE) fail('it has run no test')
 
-  leaveOut(why: string, files: readonly string[]): void {
-    this.leftOut.push(...files.map((file) => `left out, ${why}: ${sourceOf(file)}`))
-  }
+  // A command that fails, such as chaos, names the logs that it has kept there.
+  if (isTest || counts.failed === 0 || readdirSync(TMPDIR).length === 0) await removeTree(TMPDIR)
+  return { counts, isFinished, lines }
+}
 
-  /** For test files whose server or package cannot be had. CI must not pass without them. */
-  missing(what: string, reason: string, files: readonly string[]): Counts {
-    say(`missing: no ${what} here: ${reason}`)
-    this.leaveOut(`no ${what}`, files)
-    return this.#isCi ? FAILED : NONE
-  }
-
-  /** Runs test files with node:test. Files that do not end in time count as one failure. */
-  async tests(files: readonly string[], { minutes, atOnce, env = {}, node = process.execPath }: How): Promise<Counts> {
-    if (files.length === 0) return NONE
-    const directory = temporaryFolder()
-    // Not in that one: the servers' user could put a link there, and we write as root.
-    const own = mkdtempSync(join(tmpdir(), 'matriarch-counts-'))
-    const counted = join(own, 'counts.json')
-    const reporter = `--test-reporter=${resolve('scripts/reporter.mjs')}`
-    const args = ['--enable-source-maps', '--test', `--test-concurrency=${atOnce}`, reporter, ...files]
-    const variables = { ...env, MATRIARCH_TEST_COUNTS: counted, TMPDIR: directory }
-    const status = await run(node, args, variables, minutes * MINUTE)
-    endWhatWorksIn(directory)
-    const { counts, failures }: Reported = existsSync(counted)
-      ? (JSON.parse(readFileSync(counted, 'utf8')) as Reported)
-      : { counts: NONE, failures: [] }
-    this.failures.push(...failures)
-    await removeTree(directory)
-    await removeTree(own)
-    return status !== 0 && counts.failed === 0 ? { ...counts, failed: 1 } : counts
+/** A process that is killed may leave half a line. */
+function parseCase(line: string): Case | undefined {
+  try {
+    return line.startsWith(MARK) ? (JSON.parse(line.slice(MARK.length)) as Case) : undefined
+  } catch {
+    return undefined
   }
 }

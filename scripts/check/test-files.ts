@@ -1,39 +1,21 @@
-// Which compiled test files there are, and what each needs.
+// Test files are known by their source path without `.test.ts`, such as `src/cluster/lsn`.
 import { globSources } from '../sources.mjs'
-import { grouped, isPure } from '../test-groups.mjs'
 
 export const BUILT = '.build/all'
-/** `x.pg.test.ts` needs PostgreSQL, `x.etcd.test.ts` etcd, and so on; everything else in src/ needs nothing. */
-const SERVERS = ['pg', 'etcd', 'consul', 'kubernetes', 'zookeeper'] as const
-/** Enough that the longest of them does not run alone at the end. */
-const GROUPS = 6
+const ENDING = '.test.ts'
 
-export function tests(folder: string): string[] {
-  return globSources(`${BUILT}/${folder}`, '.test.js')
+export function testFiles(): string[] {
+  const folders = ['src', 'test', 'bench', 'packaging', 'scripts']
+  return folders.flatMap((folder) => globSources(folder, ENDING)).map((path) => path.slice(0, -ENDING.length))
 }
 
-/** @param names paths without `.test.ts` */
-export function named(...names: readonly string[]): string[] {
-  return names.map((name) => `${BUILT}/${name}.test.js`)
-}
+export const sourceOf = (file: string): string => `${file}${ENDING}`
+export const compiled = (file: string): string => `${BUILT}/${file}.test.js`
 
-export function testsWith(server: (typeof SERVERS)[number]): string[] {
-  return tests('src').filter((file) => file.endsWith(`.${server}.test.js`))
-}
-
-const needsNothing = (file: string): boolean => !SERVERS.some((server) => file.endsWith(`.${server}.test.js`))
-
-export function pureTests(): string[] {
-  return grouped(tests('src').filter(needsNothing).filter(isPure), BUILT, GROUPS)
-}
-
-export function unitTests(): string[] {
-  const others = ['src', 'scripts', 'test/harness', 'bench', 'test/chaos', 'test/security', 'test/repository']
-    .flatMap(tests)
-    .filter((file) => needsNothing(file) && !(file.startsWith(`${BUILT}/src/`) && isPure(file)))
-  return [...pureTests(), ...others]
-}
-
-export function sourceOf(file: string): string {
-  return file.slice(BUILT.length + 1).replace(/js$/, 'ts')
+/** `*` stays within a folder and `**` does not. */
+export function matches(file: string, patterns: readonly string[] = []): boolean {
+  return patterns.some((pattern) => {
+    const source = pattern.replace(/\*\*|\W/g, (part) => ({ '**': '.*', '*': '[^/]*' })[part] ?? `\\${part}`)
+    return new RegExp(`^${source}$`).test(file)
+  })
 }

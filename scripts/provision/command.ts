@@ -4,8 +4,14 @@ import { spawnSync } from 'node:child_process'
 const LIMIT_MS = 5 * 60_000
 
 /** @returns what it printed @throws when it fails, with the reason in one line */
-export function output(command: string, args: readonly string[], cwd = '.', env = process.env): string {
-  const options = { cwd, env, encoding: 'utf8', maxBuffer: 1 << 26, timeout: LIMIT_MS } as const
+export function output(
+  command: string,
+  args: readonly string[],
+  cwd = '.',
+  env = process.env,
+  timeout = LIMIT_MS,
+): string {
+  const options = { cwd, env, encoding: 'utf8', maxBuffer: 1 << 26, timeout } as const
   const { status, stdout, stderr, error } = spawnSync(command, args, options)
   if (status === 0) return stdout
   throw new Error(`${command}: ${error?.message ?? stderr.trim().split('\n').at(-1)}`)

@@ -1,0 +1,33 @@
+// What the scheduler expects of each job. The figures only order and pace the jobs; no test passes or fails by them.
+import { matches } from './test-files.ts'
+
+export interface Cost {
+  /** Roughly, on a quiet machine. ./check prints the slowest files at its end. */
+  readonly seconds: number
+  /** How many CPUs the job keeps busy on average, with a margin for its bursts. */
+  readonly cpus: number
+  /** Jobs of one lane run one after the other. */
+  readonly lane?: string
+}
+
+const ALONE = Number.POSITIVE_INFINITY
+
+/** By `SUITE:FILE` or `SUITE:COMMAND`. For each field, the first row that matches and has it counts. */
+const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] = [
+  // They stress the machine on purpose. Under npm 10, publint rebuilds dist/, which other jobs copy.
+  [['chaos:*', 'siege:*', 'static:package-contents'], { cpus: ALONE }],
+  // They make network namespaces or mounts, or boot whole hosts.
+  [
+    ['installation:**', '*:test/kubernetes/**', 'operator:**', '**/hung-disk', '**/stalled-leader.etcd'],
+    { lane: 'machine', cpus: 0.8 },
+  ],
+  [['**/long/**', 'operator:**'], { seconds: 240 }],
+  [['static:test/**', 'unit:**', 'tools:**'], { seconds: 1, cpus: 0.65 }],
+  [['static:*', 'sim:**', 'packages:**', 'release:**'], { seconds: 20, cpus: 1 }],
+  [['**.pg', '**.etcd'], { seconds: 20, cpus: 0.65 }],
+]
+
+export function costOf(suite: string, key: string): Cost {
+  const rows = COSTS.filter(([patterns]) => matches(`${suite}:${key}`, patterns))
+  return Object.assign({ seconds: 60, cpus: 0.5 }, ...rows.toReversed().map(([, cost]) => cost)) as Cost
+}

@@ -1,0 +1,153 @@
+// What jobs need from outside of the checkout, and how it is found, installed or downloaded. All of it happens before the first
+// test, so a mirror that fails never looks like a test that fails.
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { findConsul } from '../consul.mjs'
+import { DEBIAN_ARCHIVE, whyNoHosts } from '../debian.mjs'
+import { imageArchive } from '../image.mjs'
+import { findKubernetes } from '../kubernetes.mjs'
+import { findPatroni, OLDER_PATRONIS } from '../patroni.mjs'
+import { promtoolFolders } from '../promtool.mjs'
+import { attempt, type Found, output } from '../provision/command.ts'
+import { companionsBin } from '../provision/companions.ts'
+import { seaweedFs } from '../provision/conda.ts'
+import { postgresExporter, rclone, tini } from '../provision/containers.ts'
+import { postgresBin } from '../provision/postgres.ts'
+import { findZooKeeper } from '../zookeeper.mjs'
+import type { Options } from './options.ts'
+import { fetchPackageContents } from './packages.ts'
+import { type Environment, MINUTE, say, type Variables } from './processes.ts'
+import { findStack, versionOf } from './stacks.ts'
+import { BUILT } from './test-files.ts'
+
+type Find = (options: Options) => Environment | undefined
+
+/** In the order in which they are looked for: later ones use the programs of earlier ones. Each throws with the remedy. */
+const FINDS = {
+  root() {
+    if (process.getuid?.() !== 0) throw new Error('these tests mount file systems and make network namespaces')
+  },
+  ports() {
+    const script = `import('./${BUILT}/test/harness/ports.js').then(({ freePorts }) => freePorts(10))
+      .catch((error) => { process.stderr.write(error.message); process.exitCode = 1 })`
+    output(process.execPath, ['-e', script])
+  },
+  PostgreSQL(options) {
+    const [bin, user] = ownPostgres(options)
+    say(`the machine's versions: ${versionOf(join(bin, 'postgres'))}, node ${process.versions.node}`)
+    return {
+      variables: { PGBIN: bin, PG_BIN: bin, MATRIARCH_OWN_PGBIN: bin, ...(user && { MATRIARCH_SERVER_USER: user }) },
+    }
+  },
+  etcd: (options) => ({ variables: { ETCD: bootstrap('need_servers etcd; echo "$ETCD"', options) } }),
+  tools(options) {
+    bootstrap('need_test_tools', options)
+  },
+  stack: (options) => findStack(options.all ? 'newest' : 'pinned', options),
+  'oldest stack': (options) => findStack('oldest', options),
+  'newest companions'(options) {
+    const { variables, ...programs } = findStack('newest', options)
+    return { ...programs, variables: { ETCD: variables['ETCD'] } }
+  },
+  'newer PostgreSQL'(options) {
+    const own = Number(/ (\d+)/.exec(versionOf(join(ownPostgres(options)[0], 'postgres')))?.[1])
+    const major = String(Math.max(17, own + 1))
+    return { variables: { MATRIARCH_NEWER_PG: postgresBin(major), MATRIARCH_NEWER_MAJOR: major } }
+  },
+  promtool: () => ({ path: promtoolFolders() }),
+  Consul: () => located('CONSUL', findConsul()),
+  ZooKeeper: () => located('ZOOKEEPER', findZooKeeper()),
+  Kubernetes: () => located('KUBERNETES_BIN', findKubernetes()),
+  SeaweedFS: () => ({ variables: { WEED: process.env['WEED'] ?? seaweedFs() } }),
+  Patroni: () => located('PATRONI', findPatroni()),
+  'older Patronis'() {
+    for (const version of OLDER_PATRONIS) located('PATRONI', findPatroni(version))
+  },
+  tini() {
+    tini()
+  },
+  sidecars() {
+    for (const fetch of [rclone, postgresExporter, seaweedFs]) fetch()
+    companionsBin('sid')
+  },
+  'package contents'() {
+    fetchPackageContents()
+  },
+  'Debian hosts'() {
+    const obstacle = whyNoHosts()
+    if (obstacle !== null) throw new Error(obstacle)
+    const archives = { 'scripts/debian.mjs': DEBIAN_ARCHIVE, 'scripts/image.mjs': imageArchive() }
+    for (const [script, archive] of Object.entries(archives).filter(([, path]) => !existsSync(path))) {
+      say(`fetching ${archive}, once: some minutes`)
+      output(process.execPath, [script], '.', process.env, 20 * MINUTE)
+    }
+    return { variables: { MATRIARCH_DEBIAN: DEBIAN_ARCHIVE, MATRIARCH_IMAGE: imageArchive() } }
+  },
+} satisfies Record<string, Find | ((options: Options) => void)>
+
+export type Need = keyof typeof FINDS
+export type Provisions = ReadonlyMap<Need, Found<Environment | undefined>>
+
+export const NEED_OF_DCS: Readonly<Record<string, readonly Need[]>> = {
+  consul: ['Consul'],
+  kubernetes: ['Kubernetes'],
+  zookeeper: ['ZooKeeper'],
+}
+
+/** Without these, single cases skip and the rest of their files runs. */
+export const OPTIONAL: readonly Need[] = ['tools', 'promtool']
+
+/** @param goesOn whether to look for the rest when this one is missing; without a network each download would fail in turn */
+export function provision(needs: ReadonlySet<Need>, options: Options, goesOn: (missing: Need) => boolean): Provisions {
+  const provisions = new Map<Need, Found<Environment | undefined>>()
+  for (const [need, find] of Object.entries(FINDS) as [Need, Find][]) {
+    if (!needs.has(need)) continue
+    const result = attempt(() => find(options))
+    provisions.set(need, result)
+    if ('missing' in result && !goesOn(need)) break
+  }
+  return provisions
+}
+
+/** Later needs override earlier ones. */
+export function environmentOf(needs: readonly Need[], provisions: Provisions): { node: string; variables: Variables } {
+  const parts = needs.flatMap((need) => {
+    const result = provisions.get(need)
+    return result && 'found' in result && result.found ? [result.found] : []
+  })
+  const PATH = [...parts.toReversed().flatMap(({ path = [] }) => path), process.env['PATH']].join(delimiter)
+  return {
+    node: parts.findLast(({ node }) => node)?.node ?? process.execPath,
+    variables: Object.assign({ PATH }, ...parts.map(({ variables }) => variables)) as Variables,
+  }
+}
+
+function ownPostgres(options: Options): readonly [bin: string, user: string] {
+  const find = options.pg ? '' : 'need_servers;'
+  const script = `${find} need_server_user; printf '%s\\n' "$PGBIN" "$MATRIARCH_SERVER_USER"`
+  const [bin = '', user = ''] = bootstrap(script, options).split('\n')
+  return [options.pg ? postgresBin(options.pg) : bin, user]
+}
+
+/** Runs functions of scripts/bootstrap.sh. Only `--provision` may use sudo. @returns what they print */
+function bootstrap(script: string, { provision: maySudo }: Options): string {
+  const whole = `. scripts/bootstrap.sh; die() { echo "$*"; exit 1; }; may_sudo=${maySudo}; ${script}`
+  const { status, stdout } = spawnSync('bash', ['-c', whole], {
+    encoding: 'utf8',
+    stdio: ['inherit', 'pipe', 'inherit'],
+  })
+  if (status !== 0) throw new Error(stdout.trim() || 'the installation was interrupted')
+  return stdout.trimEnd()
+}
+
+interface Location {
+  readonly program?: string | undefined
+  readonly folder?: string | undefined
+  readonly missing?: string | undefined
+}
+
+function located(variable: string, { program, folder, missing }: Location): Environment {
+  if (missing !== undefined) throw new Error(missing)
+  return { variables: { [variable]: program ?? folder } }
+}

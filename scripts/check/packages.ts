@@ -1,0 +1,53 @@
+// The packages that the suites `packages` and `installation` try. They are made once in a run, when the first test asks.
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { layDownloads } from '../../packaging/program.mjs'
+import { recipe } from '../image.mjs'
+import { runs } from '../provision/command.ts'
+import { MINUTE, run, type Variables } from './processes.ts'
+
+/** Fills the cache from which packaging/build.mjs takes Node.js and koffi. */
+export function fetchPackageContents(): void {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-contents-'))
+  try {
+    for (const architecture of ['x64', 'arm64']) layDownloads(join(folder, architecture), architecture)
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+/** By suite. @returns how the tests learn where the packages are */
+export const PACKAGE_MAKERS: Readonly<Record<string, (folder: string) => Promise<Variables>>> = {
+  /** One package of each kind that `installation` does not install; the .rpm for the other kind of processors. */
+  async packages(folder) {
+    const other = process.arch === 'x64' ? 'arm64' : 'x64'
+    const kinds = { tar: process.arch, small: process.arch, ...(runs('rpmbuild', '--version') ? { rpm: other } : {}) }
+    for (const [kind, architecture] of Object.entries(kinds))
+      await makePackage(folder, ['--only', kind, '--arch', architecture], folder)
+    return { MATRIARCH_PACKAGES: folder }
+  },
+
+  async installation(folder) {
+    const makeDeb = async (name: string, ...version: readonly string[]): Promise<string> => {
+      const out = join(folder, name)
+      await makePackage(out, ['--only', 'deb', '--arch', process.arch, ...version], folder)
+      return join(out, readdirSync(out).find((file) => file.endsWith('.deb')) ?? '')
+    }
+    const { fromHere, first } = recipe(join(folder, 'this'))
+    return {
+      MATRIARCH_DEB: await makeDeb('this'),
+      MATRIARCH_OLDER_DEB: await makeDeb('older', '--version', '4.99.0'),
+      MATRIARCH_IMAGE_PREPARE: fromHere,
+      MATRIARCH_IMAGE_FIRST: first,
+    }
+  },
+}
+
+/** Hardly compressed. @throws with the output of packaging/build.mjs */
+async function makePackage(out: string, args: readonly string[], TMPDIR: string): Promise<void> {
+  const said: string[] = []
+  const words = ['packaging/build.mjs', '--fast', '--out', out, ...args]
+  const status = await run(process.execPath, words, { TMPDIR }, 10 * MINUTE, (line) => said.push(line))
+  if (status !== 0) throw new Error(`${words.join(' ')} ended with ${status}:\n${said.join('\n')}`)
+}

@@ -1,0 +1,39 @@
+// The only cases that may skip in CI. Any other skip fails the run there, so coverage cannot shrink unnoticed.
+import type { Job } from './jobs.ts'
+import { matches } from './test-files.ts'
+import { type Tier, WITH_TOOLS } from './tiers.ts'
+
+interface Permit {
+  readonly files: readonly string[]
+  /** What the test gives as its reason. */
+  readonly reason: RegExp
+  readonly tier?: Tier
+}
+
+const PERMITS: readonly Permit[] = [
+  // The default tier needs neither root nor other programs. The suite `tools` runs these files again, with both.
+  { files: WITH_TOOLS, reason: /./, tier: 'default' },
+  { files: ['**'], reason: /^only root can make files of other users$/, tier: 'default' },
+
+  // Neither Debian nor conda-forge has Citus or WAL-G.
+  { files: ['test/acceptance/citus', 'test/patroni/citus'], reason: /^Citus is not installed$/ },
+  {
+    files: ['test/acceptance/backups-wal-g', 'test/installation/image-backups', 'test/operator/upgrade-wal-g'],
+    reason: /wal-g/,
+  },
+
+  // The rule does not apply to this DCS or to this version of PostgreSQL.
+  { files: ['src/dcs/kubernetes/contract.kubernetes', 'test/simulation/store/dcs'], reason: /^members are pods/ },
+  { files: ['test/patroni/replication'], reason: /^the lab writes keys into etcd v3 only$/ },
+  { files: ['test/acceptance/long/cdc-parameters'], reason: /^this PostgreSQL has no / },
+
+  // The machine decides: only the very compiler that built the lease guard builds the same bytes.
+  { files: ['src/fence/guard-binaries'], reason: /-gcc .* is not installed$/ },
+  { files: ['src/api/rest-server'], reason: /^this machine has no IPv6$/ },
+]
+
+export function isPermitted({ key, tier }: Pick<Job, 'key' | 'tier'>, reason: string): boolean {
+  return PERMITS.some(
+    (permit) => (permit.tier ?? tier) === tier && matches(key, permit.files) && permit.reason.test(reason),
+  )
+}

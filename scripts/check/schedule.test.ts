@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { schedule } from './schedule.ts'
+
+const JOBS = [
+  { name: 'short', seconds: 1, cpus: 0.5 },
+  { name: 'long', seconds: 9, cpus: 1 },
+  { name: 'first in lane', seconds: 4, cpus: 0.5, lane: 'one' },
+  { name: 'second in lane', seconds: 3, cpus: 0.5, lane: 'one' },
+  { name: 'heavy', seconds: 5, cpus: 1 },
+  { name: 'alone', seconds: 2, cpus: Number.POSITIVE_INFINITY },
+]
+
+test('jobs share the CPUs within the budget, longest first, and one at a time in a lane', async () => {
+  const running = new Set<string>()
+  const atEachStart: string[] = []
+  const work = async ({ name, seconds }: (typeof JOBS)[number]) => {
+    atEachStart.push([...running.add(name)].join(' + '))
+    for (let turn = 0; turn < seconds; turn += 1) await nextTurn()
+    running.delete(name)
+  }
+  assert.deepEqual(await schedule(JOBS, 2, work, () => false), [])
+  assert.deepEqual(atEachStart, [
+    'alone',
+    'long',
+    'long + first in lane',
+    'long + second in lane',
+    'long + heavy',
+    'heavy + short',
+  ])
+})
+
+test('after a stop the running jobs end and the others are returned', async () => {
+  let ended = 0
+  const work = async () => {
+    await nextTurn()
+    ended += 1
+  }
+  assert.equal((await schedule(JOBS, 2, work, () => ended > 0)).length, JOBS.length - 1)
+})

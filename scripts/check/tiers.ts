@@ -1,0 +1,163 @@
+// The table of all checks and tests: their tier, their suite and what they need. CONTRIBUTING.md explains the tiers.
+import type { Need } from './needs.ts'
+
+/** `./check`, `./check --servers`, and what only `./check --all` adds. */
+export type Tier = 'default' | 'servers' | 'long'
+
+export interface Row {
+  readonly suite: string
+  readonly tier: Tier
+  /**
+   * Test files, without `.test.ts`; `*` stays within a folder and `**` does not. Within a suite, a file belongs to the first
+   * row that matches it. A file may run in several suites.
+   */
+  readonly files?: readonly string[]
+  readonly except?: readonly string[]
+  /** Commands by name. They pass with exit code 0. */
+  readonly commands?: Readonly<Record<string, string>>
+  readonly needs?: readonly Need[]
+  /** The DCS of the clusters; `chosen` is that of `--dcs`, or else etcd. */
+  readonly dcs?: Dcs | 'chosen'
+}
+
+export const DCS_NAMES = ['etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zookeeper'] as const
+export type Dcs = (typeof DCS_NAMES)[number]
+
+const LIFE = 'test/acceptance/life'
+const MACHINE: readonly Need[] = ['ports', 'PostgreSQL', 'etcd', 'tools']
+const STACK: readonly Need[] = [...MACHINE, 'stack']
+const PODS: readonly Need[] = [...MACHINE, 'root', 'Kubernetes', 'tini']
+const UPGRADE: readonly Need[] = [...MACHINE, 'newer PostgreSQL']
+const HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian hosts', 'package contents']
+
+/** Some of their cases need root or another program. They skip those in the default tier, and run again with `--servers`. */
+export const WITH_TOOLS = [
+  'src/agent/generate',
+  'src/agent/systemd',
+  'src/config/yaml',
+  'src/config/yaml-print',
+  'src/ctl/completion',
+  'src/fence/guard-binaries',
+  'src/files/*',
+  'src/log/strftime',
+  'src/postgres/password-file',
+  'src/postgres/unfinished-work',
+  'src/router/haproxy/haproxy',
+  'test/harness/network',
+  'test/harness/server-user',
+  'test/repository/alerts',
+  'test/repository/documents',
+  'test/repository/install-wal-g',
+  'test/repository/shell',
+]
+
+export const TABLE: readonly Row[] = [
+  {
+    suite: 'static',
+    tier: 'default',
+    files: ['test/repository/**'],
+    commands: {
+      types: 'node_modules/.bin/tsc -p . --noEmit',
+      'dashboard-types': 'node_modules/.bin/tsc -p src/dashboard',
+      lint: 'node_modules/.bin/oxlint --type-aware --deny-warnings --quiet',
+      format: 'node_modules/.bin/biome check --diagnostic-level=error',
+      'unused-code': 'node_modules/.bin/knip --no-progress --no-config-hints',
+      'package-contents': 'node_modules/.bin/publint --strict --level warning',
+    },
+  },
+  {
+    suite: 'unit',
+    tier: 'default',
+    files: [
+      'src/**',
+      'scripts/**',
+      'bench/**',
+      'test/harness/**',
+      'test/support/**',
+      'test/chaos/**',
+      'test/security/**',
+    ],
+    except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper'],
+  },
+  {
+    suite: 'sim',
+    tier: 'default',
+    files: ['test/simulation/**'],
+    except: ['**.pg'],
+    commands: { 'sim-clusters': 'node .build/tools/sim.mjs', 'sim-raft': 'node .build/tools/sim-raft.mjs --seeds 100' },
+  },
+  { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
+
+  { suite: 'raft', tier: 'servers', files: ['test/acceptance/outages'], needs: MACHINE, dcs: 'raft' },
+  { suite: 'tools', tier: 'servers', files: WITH_TOOLS, needs: ['root', 'tools', 'promtool'] },
+  { suite: 'store', tier: 'servers', files: ['**.etcd'], needs: STACK },
+  { suite: 'pg', tier: 'servers', files: ['src/backup/**.pg'], needs: [...STACK, 'SeaweedFS'] },
+  { suite: 'pg', tier: 'servers', files: ['**.pg'], except: ['test/acceptance/**'], needs: STACK },
+  {
+    // These are untried on other versions than the machine's.
+    suite: 'acceptance',
+    tier: 'servers',
+    files: ['sites', 'watchdog', 'watched-store', 'why'].map((name) => `test/acceptance/${name}`),
+    needs: MACHINE,
+    dcs: 'chosen',
+  },
+  { suite: 'acceptance', tier: 'servers', files: ['test/acceptance/*'], needs: STACK, dcs: 'chosen' },
+  { suite: 'acceptance', tier: 'long', files: ['test/acceptance/long/**'], needs: STACK, dcs: 'chosen' },
+  {
+    // One file for each program whose version matters.
+    suite: 'oldest',
+    tier: 'servers',
+    files: [
+      'src/dcs/etcd3/contract.etcd',
+      'src/backup/tools/pgbackrest.pg',
+      'src/postgres/observation.pg',
+      'src/router/pgbouncer/pooler.pg',
+    ],
+    needs: [...MACHINE, 'oldest stack'],
+  },
+  { suite: 'oldest', tier: 'long', files: [LIFE], needs: [...MACHINE, 'oldest stack'], dcs: 'etcd3' },
+  { suite: 'consul', tier: 'servers', files: ['**.consul', LIFE], needs: MACHINE, dcs: 'consul' },
+  { suite: 'zookeeper', tier: 'servers', files: ['**.zookeeper', LIFE], needs: MACHINE, dcs: 'zookeeper' },
+  { suite: 'kubernetes', tier: 'servers', files: ['**.kubernetes', LIFE], needs: MACHINE, dcs: 'kubernetes' },
+  { suite: 'kubernetes', tier: 'servers', files: ['test/kubernetes/**'], needs: PODS },
+  { suite: 'operator', tier: 'servers', files: ['test/operator/chart'], needs: ['Kubernetes'] },
+  { suite: 'operator', tier: 'long', files: ['test/operator/**'], needs: [...PODS, 'sidecars'] },
+  { suite: 'patroni', tier: 'servers', files: ['test/patroni/migration'], needs: [...STACK, 'Patroni'], dcs: 'chosen' },
+  {
+    // The older Patronis predate PostgreSQL 18, so these stay on the machine's versions.
+    suite: 'patroni',
+    tier: 'long',
+    files: ['test/patroni/**'],
+    needs: [...MACHINE, 'Patroni', 'older Patronis'],
+    dcs: 'chosen',
+  },
+  { suite: 'release', tier: 'servers', files: ['test/release/**'], needs: MACHINE },
+  { suite: 'packages', tier: 'servers', files: ['packaging/**'], needs: ['tools', 'package contents'] },
+  { suite: 'upgrade', tier: 'servers', files: ['test/upgrade/*'], needs: UPGRADE, dcs: 'etcd3' },
+  {
+    // The machine's pgBackRest may not know the newer PostgreSQL.
+    suite: 'upgrade',
+    tier: 'long',
+    files: ['test/upgrade/long/backups'],
+    needs: [...UPGRADE, 'newest companions'],
+    dcs: 'etcd3',
+  },
+  { suite: 'upgrade', tier: 'long', files: ['test/upgrade/long/**'], needs: UPGRADE, dcs: 'etcd3' },
+  { suite: 'installation', tier: 'servers', files: ['test/installation/*'], needs: HOSTS },
+  { suite: 'installation', tier: 'long', files: ['test/installation/long/**'], needs: HOSTS },
+  {
+    // Forty seconds, in which each server and one agent are restarted.
+    suite: 'siege',
+    tier: 'servers',
+    commands: { siege: 'node .build/tools/siege.cjs --minutes 0.7 --seed 1 --untimed' },
+    needs: [...MACHINE, 'root'],
+  },
+  {
+    suite: 'chaos',
+    tier: 'servers',
+    commands: { chaos: 'node .build/tools/chaos.cjs --minutes 1 --seed 1091 --mode quorum --quiet' },
+    needs: [...MACHINE, 'root'],
+  },
+]
+
+export const SUITES = [...new Set(TABLE.map(({ suite }) => suite))]
