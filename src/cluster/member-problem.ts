@@ -138,6 +138,22 @@ export const PROBLEMS = {
     remedy:
       'Check that the [consumer](cdc.md) runs and that `hot_standby_feedback` is on. A failover slot also needs `sync_replication_slots`.',
   },
+  slot_unmanaged: {
+    meaning:
+      'The primary has a logical slot that is not in `slots`. It does not survive a failover, and the agent drops it when it has been unused for `member_slots_ttl`.',
+    remedy: 'Add it to [`slots`](cdc.md), or to `ignore_slots` if its consumer can do without it after a failover.',
+  },
+  foreign_sender: {
+    meaning:
+      "A replication client that may not be the member uses a member's name as its `application_name`, so that member is no synchronous standby.",
+    remedy:
+      'Find the [foreign client](replication-modes.md#a-foreign-standby-uses-a-members-name) in `pg_stat_replication` on the primary, and rename or stop it.',
+  },
+  checksum_failures: {
+    meaning: 'PostgreSQL has read pages with a wrong checksum on this member (PostgreSQL 15 and later).',
+    remedy:
+      'The PostgreSQL log names the files. Another member may have the only intact copy, so do not reinitialize one from this member. After the repair, `pg_stat_reset()` in the affected database clears the count.',
+  },
   other: {
     meaning: 'A member with a newer Matriarch reports a code that this version does not know.',
     remedy: 'Read the text, and look the code up in the manual of that version.',

@@ -12,6 +12,7 @@ import { correctTimeline, learnTimeline } from './local-server.ts'
 import type { Memory } from './memory.ts'
 import { reportNotStreaming } from './not-streaming.ts'
 import type { OwnReport } from './state/own-report.ts'
+import { reportForeignSenders } from './sync/foreign-senders.ts'
 import { type Ha, inStore, saw } from './world.ts'
 
 export const NO_REPORT: OwnReport = {
@@ -83,6 +84,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
     if (outcome.kind === 'observed') Object.assign(data, await positions(ha, outcome.observation, signal))
   }
   reportDeadTimeline(ha)
+  reportForeignSenders(ha)
   tellProblems(ha)
   Object.assign(data, problemsJson(problems.list))
   return data
@@ -97,12 +99,16 @@ function tellProblems(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): void {
   saw(ha, 'problems', { texts: list.map(({ text }) => text) })
 }
 
+const DAMAGED_PAGES =
+  'PostgreSQL has read pages with a wrong checksum here, and its log names the files. Another member may have the only intact copy of them: do not reinitialize one from this member'
+
 async function positions(
   ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'identity' | 'log' | 'postgres' | 'problems' | 'sql'>,
   seen: Observation,
   signal: AbortSignal,
 ): Promise<JsonObject> {
   change(ha.memory, { withoutStreamSince: reportNotStreaming(ha, seen), archive: reportArchiving(ha, seen) })
+  if (ha.problems.report('checksum_failures', seen.checksumFailures ? DAMAGED_PAGES : null)) ha.log.error(DAMAGED_PAGES)
   correctTimeline(ha.memory, seen)
   if (!seen.inRecovery) {
     change(ha.memory, { isLeftBehind: false })

@@ -80,6 +80,8 @@ export interface Observation {
   /** What clients wait for to have their commits done at this moment; `null` or not said: nothing. */
   readonly commitsWaitFor?: 'disk' | 'standby' | null
   readonly activity?: ServerActivity
+  /** Pages that were read with a wrong checksum since the statistics were reset. Absent: none, or not known. */
+  readonly checksumFailures?: number
   readonly synchronousStandbyNames: string
   readonly synchronousCommit: string
   readonly hasRestoreCommand: boolean
@@ -110,6 +112,8 @@ export interface WalSender {
   readonly applicationName: string
   readonly userName: string | null
   readonly clientAddr: string | null
+  /** The replication slot that it holds; `null`: none. Absent: the server did not say. */
+  readonly slotName?: string | null
   readonly state: string
   readonly syncState: string
   readonly syncPriority: number

@@ -49,8 +49,10 @@ SELECT r.in_recovery,
   clients.*, others.*,
   pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())::text AS next_xid,
   ${since(150000, '(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)', 'NULL')}::text AS sessions,
+  ${since(150000, '(SELECT pg_catalog.sum(checksum_failures) FROM pg_catalog.pg_stat_database)', 'NULL')}::text AS checksum_failures,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
     SELECT pid, application_name, usename AS user_name, client_addr, state, sync_state,
+      (SELECT pg_catalog.min(slot_name::text) FROM pg_catalog.pg_replication_slots WHERE active_pid = pid) AS slot_name,
       reply_time, sync_priority, write_lsn::text AS write_lsn, flush_lsn::text AS flush_lsn, replay_lsn::text AS replay_lsn
     FROM pg_catalog.pg_stat_replication) s) AS wal_senders,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
@@ -123,6 +125,7 @@ export function readObservation(row: SqlRow, at: Instant): Observation | null {
     slots: row['slots'].map((one) => slotFact(one as SqlRow)),
     commitsWaitFor: waitOf(text(row['commits_wait_for'])),
     activity: activity(row),
+    ...(Number(row['checksum_failures']) > 0 ? { checksumFailures: Number(row['checksum_failures']) } : {}),
     synchronousStandbyNames: text(row['synchronous_standby_names']) ?? '',
     synchronousCommit: text(row['synchronous_commit']) ?? 'on',
     hasRestoreCommand: (text(row['restore_command']) ?? '') !== '',
@@ -175,6 +178,7 @@ function walSender(row: SqlRow): WalSender {
     applicationName: text(row['application_name']) ?? '',
     userName: text(row['user_name']),
     clientAddr: text(row['client_addr']),
+    slotName: text(row['slot_name']),
     state: text(row['state']) ?? '',
     syncState: text(row['sync_state']) ?? '',
     syncPriority: Number(row['sync_priority'] ?? 0),

@@ -129,7 +129,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   ({ report }, facts) =>
     report.problems
       .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
-      .map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
+      .map(({ code, text }): Found => ({ severity: code === 'slot_unmanaged' ? 'warning' : 'error', text, todo: '' })),
   ({ report }) =>
     ['stopped', 'crashed', 'start failed', 'restart failed', 'stop failed', 'initdb failed'].includes(report.state) &&
     report.problems.length === 0

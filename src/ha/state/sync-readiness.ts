@@ -1,4 +1,5 @@
 import type { Lsn } from '../../cluster/lsn.ts'
+import type { NameUse } from '../sync/sender-identity.ts'
 import type { ReplicationProgress } from '../sync/standby-progress.ts'
 
 /** What this member keeps of synchronous replication from cycle to cycle. Written only by sync/readiness.ts. */
@@ -15,4 +16,6 @@ export interface SyncReadiness {
   readonly steppingDown: number
   /** The last sample of the standbys' positions, and which of them have stalled. */
   readonly progress: ReplicationProgress | null
+  /** By member name in lower case: who streams under it. */
+  readonly nameUses: ReadonlyMap<string, NameUse>
 }

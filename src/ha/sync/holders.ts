@@ -3,6 +3,7 @@ import type { NameSet } from '../../cluster/name-set.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
+import { speaksFor } from './foreign-senders.ts'
 import { memberNames } from './names.ts'
 import { confirmedLsn } from './observe.ts'
 
@@ -16,7 +17,7 @@ const LOOK_MS = 50
  * are left may not have it, though all later commits wait for them (spec ha.md 17.4).
  */
 export async function quorumHoldsAllCommits(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql'>,
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql'>,
   voters: NameSet,
   quorum: number,
 ): Promise<boolean> {
@@ -34,6 +35,7 @@ export async function quorumHoldsAllCommits(
         seen.walSenders.some(
           (sender) =>
             nameOf(sender.applicationName).toLowerCase() === name.toLowerCase() &&
+            speaksFor(c, name, sender) &&
             (confirmedLsn(seen, sender) ?? ZERO_LSN) >= upTo,
         ),
       )

@@ -11,6 +11,7 @@ import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { orderBySite, type SitedStandby, type SitePolicy, votersBySite } from './by-site.ts'
 import { compareBySlots, type SlottedStandby } from './by-slots.ts'
+import { speaksFor } from './foreign-senders.ts'
 import { memberNames, noteNamesChanged } from './names.ts'
 import { noteReady } from './readiness.ts'
 import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
@@ -77,7 +78,7 @@ export function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
 }
 
 export function standbySamples(
-  c: Pick<Cycle, 'name' | 'view' | 'sql' | 'memory'>,
+  c: Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>,
   seen: Observation,
 ): readonly StandbySample[] {
   const listed = new NameSet(parseStandbyNames(seen.synchronousStandbyNames)?.members.map(memberNames(c)))
@@ -85,7 +86,10 @@ export function standbySamples(
 }
 
 /** Streaming members that may be synchronous, the best first. */
-function eligible(c: Pick<Cycle, 'name' | 'view' | 'sql' | 'memory'>, seen: Observation): readonly Candidate[] {
+function eligible(
+  c: Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>,
+  seen: Observation,
+): readonly Candidate[] {
   const members = new Map(
     c.view.members
       .filter(({ name, data }) => name !== c.name && data.state === 'running' && !isNosync(data.tags))
@@ -97,7 +101,7 @@ function eligible(c: Pick<Cycle, 'name' | 'view' | 'sql' | 'memory'>, seen: Obse
   for (const { sender, name } of senders) {
     const member = members.get(name.toLowerCase())
     const lsn = confirmedLsn(seen, sender)
-    if (sender.state === 'streaming' && member && lsn !== null)
+    if (sender.state === 'streaming' && member && lsn !== null && speaksFor(c, member.name, sender))
       found.set(member.name, { member, sender, lsn, condition: conditionOf(c.memory.sync.progress, member.name) })
   }
   const streaming = new NameSet(senders.map(({ name }) => name))

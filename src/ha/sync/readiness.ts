@@ -10,6 +10,7 @@ export const NO_READINESS: SyncReadiness = {
   strictWarned: false,
   steppingDown: 0,
   progress: null,
+  nameUses: new Map(),
 }
 
 type Known = Pick<Memory, 'sync'>
@@ -41,6 +42,10 @@ export function noteSteppingDown(memory: Known, by: 1 | -1): void {
 
 export function noteProgress(memory: Known, progress: ReplicationProgress): void {
   change(memory, { progress })
+}
+
+export function noteNameUses(memory: Known, nameUses: SyncReadiness['nameUses']): void {
+  change(memory, { nameUses })
 }
 
 /** Every standby has to show again that it has all commits. */

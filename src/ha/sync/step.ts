@@ -3,6 +3,7 @@ import { minimumSync, syncMode } from '../../cluster/settings.ts'
 import { printStandbyNames } from '../../cluster/standby-names.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumActive } from './active.ts'
+import { excludeForeignSenders } from './foreign-senders.ts'
 import { deleteSync, knownSync, votersOf, writeSync } from './key.ts'
 import { setNames } from './names.ts'
 import type { SyncScope } from './observe.ts'
@@ -15,7 +16,7 @@ import { watchStandbys } from './stalled-standbys.ts'
 export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
   const mode = syncMode(c.settings)
   if (mode === 'off') return disable(c)
-  if (!(await revokeAfterOverride(c))) return
+  if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
   return mode === 'quorum' ? quorumStep(c) : priorityStep(c)
 }

@@ -1,0 +1,100 @@
+import { NameSet } from '../../cluster/name-set.ts'
+import { minimumSync, syncMode } from '../../cluster/settings.ts'
+import { parseStandbyNames, type StandbyNames } from '../../cluster/standby-names.ts'
+import { replicatefrom } from '../../cluster/tags.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
+import { observation, walPosition } from '../local-server.ts'
+import type { Cycle, Ha } from '../world.ts'
+import { isQuorumMode } from './active.ts'
+import { knownSync, writeSync } from './key.ts'
+import { assignNames, memberNames } from './names.ts'
+import type { SyncScope } from './observe.ts'
+import { forgetReadiness, noteNameUses } from './readiness.ts'
+import { canConfirm, foreignSenderText, holdsSlotOf, judgeName, type NameUse } from './sender-identity.ts'
+
+/**
+ * Takes a name that a foreign WAL sender uses out of `synchronous_standby_names`. Ending the sender would not do: it reconnects,
+ * and confirms every commit that waits. It may have confirmed commits in place of any standby, so all of them leave the `sync`
+ * key, and return by the usual steps once they have caught up.
+ * @returns false: the key could not be written, and the next cycle tries again
+ */
+export async function excludeForeignSenders(c: SyncScope): Promise<boolean> {
+  const seen = await observation(c)
+  if (!seen || seen.inRecovery) return true
+  const live = parseStandbyNames(seen.synchronousStandbyNames)
+  const listed = new NameSet(live?.members.map(memberNames(c)))
+  const { voters } = knownSync(c)
+  const counted = listed.with(voters)
+  const uses = judgeNames(c, seen, counted.with(c.view.members.map(({ name }) => name)))
+  noteNameUses(c.memory, uses)
+  // On an idle primary only new WAL lets a member's key prove anything, and shows which of two senders is stale.
+  if ([...uses.values()].some(({ verdict }) => verdict !== null && verdict !== 'proven')) await c.sql.nudgeWal(c.signal)
+  const foreign = counted.names().filter((name) => isRefuted(uses.get(name.toLowerCase())))
+  if (foreign.length === 0) return true
+  c.log.warning(`A foreign WAL sender may have confirmed commits as ${foreign.join(', ')}: emptying the sync key`)
+  if (voters.length > 0 && (await writeSync(c, c.name, new NameSet(), 0)) !== 'done') return false
+  await waitOnlyFor(c, listed.without(foreign), live)
+  forgetReadiness(c.memory)
+  return true
+}
+
+function waitOnlyFor(c: SyncScope, names: NameSet, live: StandbyNames | null): Promise<void> {
+  const count = Math.max(Math.min(live?.count ?? 0, names.size), minimumSync(c.settings))
+  return assignNames(c, { kind: isQuorumMode(c) ? 'quorum' : 'priority', count, names })
+}
+
+function isRefuted(use: NameUse | undefined): boolean {
+  return use?.verdict === 'duplicate' || use?.verdict === 'unproven'
+}
+
+function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMap<string, NameUse> {
+  const { view, settings, memory, clock } = c
+  const nameOf = memberNames(c)
+  const senders = seen.walSenders.filter(canConfirm)
+  const uses = names.names().map((name): [string, NameUse] => {
+    const key = name.toLowerCase()
+    const member = view.members.find((one) => one.name.toLowerCase() === key) ?? null
+    const upstream = member && replicatefrom(member.data.tags)
+    const use = judgeName(memory.sync.nameUses.get(key), {
+      name,
+      member,
+      cascades: upstream !== null && upstream !== c.name && memberNamed(view, upstream)?.data.state === 'running',
+      senders: senders.filter(({ applicationName }) => nameOf(applicationName).toLowerCase() === key),
+      usesSlots: settings.useSlots,
+      walEnd: walPosition(seen),
+      now: clock.now(),
+      patienceMs: settings.ttlMs,
+    })
+    return [key, use]
+  })
+  return new Map(uses)
+}
+
+/**
+ * Whether the positions of this sender count as the member's. One that awaits its proof keeps the member's place and gains none.
+ * One that has connected during this cycle is judged in the next, and counts until then if it holds the member's slot.
+ */
+export function speaksFor(
+  { memory, settings, view }: Pick<Cycle, 'memory' | 'settings' | 'view'>,
+  name: string,
+  sender: WalSender,
+): boolean {
+  const use = memory.sync.nameUses.get(name.toLowerCase())
+  const judged = use?.senders.find(({ pid }) => pid === sender.pid)
+  if (isRefuted(use) || judged?.isStale) return false
+  if (judged && use?.verdict === 'proven') return true
+  return settings.useSlots ? holdsSlotOf(name, sender) : new NameSet(view.sync.voters).has(name)
+}
+
+export function reportForeignSenders({
+  memory,
+  postgres,
+  problems,
+  log,
+}: Pick<Ha, 'memory' | 'postgres' | 'problems' | 'log'>): void {
+  const isJudged = postgres.role === 'primary' && syncMode(memory.settings) !== 'off'
+  const texts = isJudged ? [...memory.sync.nameUses].flatMap(([name, use]) => foreignSenderText(name, use) ?? []) : []
+  const [text = null] = texts
+  if (problems.report('foreign_sender', text) && text) log.error(text)
+}

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { memberDataFrom } from '../../cluster/member.ts'
+import { version } from '../../cluster/stored.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { WalSender } from '../../ports/postgres-sql.ts'
+import { judgeName, type NameFacts, type NameUse } from './sender-identity.ts'
+
+const sender = (pid: number, slotName: string | null, clientAddr = 'nat', at = 100) =>
+  ({ pid, slotName, clientAddr, state: 'streaming', flushLsn: at, writeLsn: at }) as WalSender
+
+const member = (more: JsonObject = {}) => ({
+  name: 'b',
+  version: version('1'),
+  session: null,
+  data: memberDataFrom({ conn_url: 'postgres://b/x', role: 'replica', xlog_location: 100, ...more }),
+})
+
+/** The verdicts of cycles that are 10 s apart. */
+function verdicts(usesSlots: boolean, ...cycles: Partial<NameFacts>[]) {
+  let use: NameUse | undefined
+  return cycles.map((cycle, i) => {
+    const usual = { name: 'b', member: member(), cascades: false, senders: [], walEnd: lsn(100), patienceMs: 20_000 }
+    use = judgeName(use, { ...usual, usesSlots, now: (i * 10_000) as Instant, ...cycle })
+    return use.verdict
+  })
+}
+
+const real = { senders: [sender(1, 'b')] }
+const newWal = member({ xlog_location: 101 })
+
+test("the member's slot proves a sender, also while the member's agent is down", () => {
+  assert.deepEqual(verdicts(true, real, { senders: [sender(2, 'b')], member: null }), ['proven', 'proven'])
+})
+
+test('a sender without the slot is foreign at once, beside the member or in its place', () => {
+  const foreign = sender(2, null)
+  const found = verdicts(true, real, { senders: [sender(1, 'b'), foreign] }, { senders: [foreign] }, real)
+  assert.deepEqual(found, ['proven', 'duplicate', 'unproven', 'proven'])
+})
+
+test("the slot from another address needs the member's word: new WAL, or a new conn_url", () => {
+  const senders = [sender(2, 'b', 'elsewhere')]
+  assert.deepEqual(verdicts(true, real, { senders }, { senders, member: newWal }), ['proven', 'unproven', 'proven'])
+  assert.equal(verdicts(true, real, { senders, member: member({ conn_url: 'postgres://c/x' }) })[1], 'proven')
+})
+
+test('without slots only WAL that the member streamed afterwards proves a sender', () => {
+  const one = { senders: [sender(1, null)] }
+  assert.deepEqual(verdicts(false, one, { ...one, member: newWal }), ['pending', 'proven'])
+  assert.deepEqual(verdicts(false, one, one, one), ['pending', 'pending', 'unproven'])
+  assert.deepEqual(verdicts(false, { ...one, member: null }), ['unproven'])
+  const restoring = member({ xlog_location: 101, replication_state: 'in archive recovery' })
+  for (const otherSource of [{ member: restoring }, { member: newWal, cascades: true }])
+    assert.equal(verdicts(false, one, { ...one, ...otherSource })[1], 'pending')
+})
+
+test('WAL that the member received beside a foreign sender does not prove that one later', () => {
+  const both = { senders: [sender(1, null), sender(2, null)] }
+  const left = { senders: [sender(2, null)], member: newWal, walEnd: lsn(101) }
+  assert.deepEqual(verdicts(false, both, left, left), ['duplicate', 'unproven', 'unproven'])
+})
+
+test('the silent connection from before a reboot is no namesake', () => {
+  const old = { senders: [sender(1, null)] }
+  const back = { senders: [sender(1, null), sender(2, null, 'nat', 150)], walEnd: lsn(150) }
+  const found = verdicts(false, old, { ...old, member: newWal }, back, {
+    ...back,
+    member: member({ xlog_location: 151 }),
+  })
+  assert.deepEqual(found, ['pending', 'proven', 'pending', 'proven'])
+})

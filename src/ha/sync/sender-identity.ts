@@ -1,0 +1,112 @@
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { Member } from '../../cluster/member.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { WalSender } from '../../ports/postgres-sql.ts'
+
+/*
+ * PostgreSQL lets any replication connection confirm commits under the `application_name` that it claims.
+ * Invariant: a member is `proven` only while one WAL sender has its name, and that process is tied to it by one of:
+ * - the member's replication slot, used from the address that the member had before;
+ * - the member's own key, which shows WAL that was written after the sender became the only one of its name.
+ * Addresses are only compared with earlier ones, never with `conn_url`, so NAT and proxies do not matter.
+ */
+
+/** `pending`: there is no evidence yet, for or against. `unproven`: it is against, or overdue. `duplicate`: several senders. */
+export type SenderVerdict = 'proven' | 'pending' | 'unproven' | 'duplicate'
+
+/** What is known of the WAL senders that use one member's name. */
+export interface NameUse {
+  /** `null`: no sender uses it now. */
+  readonly verdict: SenderVerdict | null
+  readonly senders: readonly SeenSender[]
+  /** The last sender that was tied to the member, and where the member said that it was then. */
+  readonly proof: { readonly pid: number; readonly address: string | null; readonly connUrl: string | null } | null
+  /** The only sender, as long as it is not proven, and the end of the WAL when it became the only one. */
+  readonly trial: { readonly pid: number; readonly since: Instant; readonly walEnd: Lsn } | null
+}
+
+interface SeenSender {
+  readonly pid: number
+  readonly address: string | null
+  /** Changes with each reply. */
+  readonly reply: string
+  readonly repliedAt: Instant
+  /** It is behind a namesake and has stopped replying: the remains of a connection from before a reboot. */
+  readonly isStale: boolean
+}
+
+export interface NameFacts {
+  readonly name: string
+  /** `null`: its key has expired. */
+  readonly member: Member | null
+  /** The member is to stream from another replica, so its WAL says nothing about a sender here. */
+  readonly cascades: boolean
+  readonly senders: readonly WalSender[]
+  readonly usesSlots: boolean
+  readonly walEnd: Lsn
+  readonly now: Instant
+  /** How long the member's key may take to show new WAL. */
+  readonly patienceMs: number
+}
+
+/** A standby replies every `wal_receiver_status_interval` (10 s) even if nothing is written. */
+const STALE_AFTER_MS = 15_000
+
+/** Base backups and sessions that only ask a question confirm nothing. */
+export function canConfirm({ state }: WalSender): boolean {
+  return state !== 'startup' && state !== 'backup'
+}
+
+export function holdsSlotOf(name: string, sender: WalSender): boolean {
+  return sender.slotName === undefined || sender.slotName === slotName(name)
+}
+
+export function judgeName(before: NameUse | undefined, facts: NameFacts): NameUse {
+  const senders = facts.senders.map((sender) => seenSender(sender, before, facts))
+  const [only, another] = facts.senders.filter((_, i) => !senders[i]?.isStale)
+  const proof = before?.proof ?? null
+  if (!only) return { verdict: null, senders, proof, trial: null }
+  if (another) return { verdict: 'duplicate', senders, proof, trial: null }
+  if (proof?.pid === only.pid) return { verdict: 'proven', senders, proof, trial: null }
+  const { member, now, walEnd } = facts
+  const { pid, clientAddr: address } = only
+  const trial = before?.trial?.pid === pid ? before.trial : { pid, since: now, walEnd }
+  const hasMoved = member !== null && member.data.connUrl !== proof?.connUrl
+  const fitsAddress = proof === null || hasMoved || proof.address === address
+  const hasSlot = facts.usesSlots && holdsSlotOf(facts.name, only)
+  const wasRefuted = before?.verdict === 'duplicate' || before?.verdict === 'unproven'
+  if ((hasSlot && fitsAddress) || hasReceivedBeyond(facts, trial.walEnd)) {
+    const connUrl = member?.data.connUrl ?? proof?.connUrl ?? null
+    return { verdict: 'proven', senders, proof: { pid, address, connUrl }, trial: null }
+  }
+  const isPlausible = !facts.usesSlots && fitsAddress && member !== null && !wasRefuted
+  const isPending = isPlausible && elapsedMs(trial.since, now) < facts.patienceMs
+  return { verdict: isPending ? 'pending' : 'unproven', senders, proof, trial }
+}
+
+function hasReceivedBeyond({ member, cascades }: NameFacts, position: Lsn): boolean {
+  if (member === null || cascades || member.data.replicationState === 'in archive recovery') return false
+  return member.data.role === 'replica' && (member.data.xlogLocation ?? 0) > position
+}
+
+function seenSender(sender: WalSender, before: NameUse | undefined, { senders, now }: NameFacts): SeenSender {
+  const { pid, clientAddr: address, flushLsn } = sender
+  const reply = `${sender.repliedAt} ${sender.writeLsn} ${flushLsn}`
+  const earlier = before?.senders.find((one) => one.pid === pid)
+  const repliedAt = earlier?.reply === reply ? earlier.repliedAt : now
+  const isBehind = senders.some((other) => (other.flushLsn ?? 0) > (flushLsn ?? 0))
+  return { pid, address, reply, repliedAt, isStale: isBehind && elapsedMs(repliedAt, now) >= STALE_AFTER_MS }
+}
+
+/** For the leader's problem; `null`: nothing speaks against the senders of this name. */
+export function foreignSenderText(name: string, { verdict, senders }: NameUse): string | null {
+  if (verdict !== 'duplicate' && verdict !== 'unproven') return null
+  const live = senders.filter(({ isStale }) => !isStale)
+  const from = [...new Set(live.map(({ address }) => address ?? 'a local socket'))].sort().join(' and ')
+  const found =
+    verdict === 'duplicate'
+      ? `${live.length} replication connections, from ${from}, use the application_name of ${name}`
+      : `A replication connection from ${from} uses the application_name of ${name}, and nothing shows that it is that member`
+  return `${found}. So ${name} is no synchronous standby. Find the foreign client in pg_stat_replication, and rename or stop it`
+}
