@@ -56,10 +56,12 @@ test('permanent logical slots and failover slots are recorded, others are not', 
   assert.deepEqual(next(BEFORE, null, { inRecovery: true }), BEFORE)
 })
 
-test('a promotion without the slot opens a gap; dropping a slot on the primary does not', () => {
+test('a promotion without the slot opens a gap, and so does dropping a slot that is still configured', () => {
   assert.deepEqual(next(BEFORE, null)?.gap, { cause: 'missing', at: 100 })
   assert.equal(next({ ...BEFORE, failover: true }, null, { dynamic: { slots: {} } })?.gap?.cause, 'missing')
-  assert.equal(next(BEFORE, null, { timeline: 1 }), undefined)
+  assert.deepEqual(next(BEFORE, null, { timeline: 1 })?.gap, { cause: 'dropped', at: 500 })
+  assert.equal(next({ ...BEFORE, plugin: 'former' }, null, { timeline: 1 }), undefined, 'its entry has changed')
+  assert.equal(next({ ...BEFORE, failover: true }, null, { timeline: 1, dynamic: { slots: {} } }), undefined)
 })
 
 test('a slot that its consumer created after the promotion does not hide the gap', () => {

@@ -1,3 +1,4 @@
+import { isObject } from '../../cluster/json.ts'
 import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
 import {
   type GapCause,
@@ -24,6 +25,8 @@ export interface GapFacts {
   readonly seen: Pick<Observation, 'inRecovery' | 'timeline' | 'primaryLsn' | 'replayedLsn' | 'slots'>
   /** What this server had when it last was a standby; `null`: not known. */
   readonly beforePromotion: SlotStates | null
+  /** Configured slots that somebody has dropped and created again between two cycles. */
+  readonly recreated?: readonly string[]
 }
 
 /** The records as the leader publishes them now. Only a primary changes them, or the demotion of the cluster. */
@@ -38,10 +41,11 @@ export function slotRecords(facts: GapFacts): SlotRecords {
       const slot = logical.get(name)
       const before = ofSlot(known, name)
       const wasFailover = before?.failover === true && (!slot || before.gap !== undefined)
-      const isKept = slot?.failover || wasFailover || isConfigured(settings, name)
+      const isKept = slot?.failover || wasFailover || isConfigured(settings, name) || before?.gap?.cause === 'unmanaged'
       if (!isKept || isUpgradeSlot(name)) return []
       const isClosed = before?.gap !== undefined && isAcknowledged(settings, name, before.lsn)
-      const record = nextRecord(isClosed ? undefined : before, slot, facts)
+      if (isClosed && before.gap?.cause === 'unmanaged' && !isConfigured(settings, name)) return []
+      const record = nextRecord(name, isClosed ? undefined : before, slot, facts)
       return record && !(record.gap && isAcknowledged(settings, name, record.lsn)) ? [[name, record] as const] : []
     }),
   )
@@ -72,14 +76,28 @@ export function isAcknowledged(
   return accepted !== undefined && accepted >= (position ?? ZERO_LSN)
 }
 
-function nextRecord(before: SlotRecord | undefined, slot: SlotFact | undefined, facts: GapFacts): SlotRecord | null {
+/** Not so where the entry has changed: then the agent itself replaces the slot. */
+function isStillWanted(name: string, record: SlotRecord, { permanentSlots }: GapFacts['settings']): boolean {
+  const entry = ofSlot(permanentSlots, name)
+  if (!isObject(entry) || entry['type'] === 'physical' || record.presumed) return false
+  return entry['database'] === record.database && entry['plugin'] === record.plugin
+}
+
+function nextRecord(
+  name: string,
+  before: SlotRecord | undefined,
+  slot: SlotFact | undefined,
+  facts: GapFacts,
+): SlotRecord | null {
   const { timeline, primaryLsn, replayedLsn } = facts.seen
   const isPromoted = before !== undefined && before.timeline !== timeline
   // A promoted server goes on telling where its replay ended: that is where its timeline began.
   const fork = isPromoted && replayedLsn > 0 ? replayedLsn : primaryLsn
   const open = (record: SlotRecord, cause: GapCause): SlotRecord =>
     isInterrupted(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
-  // A slot that vanishes from a running primary was dropped on purpose.
+  const hasVanished = before !== undefined && !isPromoted && (!slot || facts.recreated?.includes(name) === true)
+  if (hasVanished && isStillWanted(name, before, facts.settings)) return open(before, 'dropped')
+  // A failover slot belongs to its consumer, which may drop it.
   if (!slot) return before && (isPromoted || before.gap) ? open(before, 'missing') : null
   const origin = slot.failover && !slot.synced ? facts.name : before?.origin
   const now: SlotRecord = {
@@ -113,6 +131,8 @@ const CAUSES: Readonly<Record<GapCause, string>> = {
   lost: 'PostgreSQL invalidated it',
   ahead: 'its consumer was ahead of the promoted standby',
   demoted: 'this cluster became a standby cluster',
+  dropped: 'somebody dropped it',
+  unmanaged: 'it was unused and is not in slots, so the agent dropped it',
 }
 
 /** For the member's problem; `null`: there is no gap. */

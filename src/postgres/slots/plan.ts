@@ -9,6 +9,7 @@ import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { isSlotOfCitus } from '../citus/own-slots.ts'
 import { type FailoverSlotFacts, isOwnFailoverSlot, onPrimary, ownSlotFate } from './failover-slots.ts'
 import { isAcknowledged, isConfigured } from './gaps.ts'
+import { isGapPublished } from './unmanaged.ts'
 import type { LogicalSlot, SlotSituation, WantedSlot } from './wanted.ts'
 
 /** One thing to do about one slot. */
@@ -24,6 +25,8 @@ export type SlotStep =
   | { readonly kind: 'leave-last'; readonly name: string }
   /** Not wanted, but somebody uses it. */
   | { readonly kind: 'leave-active'; readonly name: string }
+  /** A logical slot that a consumer created for itself, and may come back to. */
+  | { readonly kind: 'leave-unmanaged'; readonly name: string }
   | { readonly kind: 'create-physical'; readonly name: string }
   | { readonly kind: 'create-logical'; readonly slot: Extract<WantedSlot, { kind: 'logical' }> }
   | { readonly kind: 'advance-physical'; readonly name: string; readonly lsn: Lsn }
@@ -37,6 +40,7 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly records: SlotRecords
   /** Copies whose WAL is gone. */
   readonly broken?: readonly string[]
+  readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
 }
 
 /** What must be done so that the wanted slots exist and move on (spec postgres.md 7.4, 7.5). Nothing, most of the time. */
@@ -87,8 +91,15 @@ function unwanted(slot: SlotFact, input: PlanInput): SlotStep[] {
   if (!observation.inRecovery && isSlotOfCitus(slot, situation.citusDatabase ?? null)) return []
   if (!want && isLastCopy(slot, input))
     return observation.inRecovery || settings.standbyCluster ? [] : [{ kind: 'leave-last', name: slot.name }]
+  if (!want && awaitsItsConsumer(slot, input)) return [{ kind: 'leave-unmanaged', name: slot.name }]
   if (!want) return [dropOrLeave(slot, `Trying to drop unknown replication slot '${slot.name}'`)]
   return unusable(slot, input)
+}
+
+function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }: PlanInput): boolean {
+  if (slot.type !== 'logical' || observation.inRecovery || givesUpLogicalSlots(situation.settings)) return false
+  if (isUpgradeSlot(slot.name) || unmanaged?.configured.has(slot.name)) return false
+  return slot.active || !unmanaged?.expired.includes(slot.name) || !isGapPublished(slot, situation)
 }
 
 function changed(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[] {

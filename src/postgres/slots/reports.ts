@@ -1,8 +1,10 @@
+import { spanText } from '../../cluster/quantities.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Context } from '../context.ts'
 import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
 import { gapText } from './gaps.ts'
 import type { PlanInput, SlotStep } from './plan.ts'
+import { unusedLimitMs } from './unmanaged.ts'
 
 /** A new copy of a failover slot takes up to a minute on a healthy cluster. */
 const UNREADY_TOLERATED_MS = 300_000
@@ -35,7 +37,7 @@ export class SlotReports {
   report(input: PlanInput, steps: readonly SlotStep[], errors: readonly string[], failures: readonly string[]): void {
     const { log, problems } = this.#parts
     const { observation, records } = input
-    const named = (kind: 'leave-active' | 'leave-last'): readonly string[] =>
+    const named = (kind: 'leave-active' | 'leave-last' | 'leave-unmanaged'): readonly string[] =>
       steps.flatMap((step) => (step.kind === kind ? [step.name] : []))
     const onlyCopies = observation.slots.filter(
       (slot) => observation.inRecovery && isOwnFailoverSlot(slot) && ownSlotFate(slot, input) === 'only-copy',
@@ -54,6 +56,10 @@ export class SlotReports {
     const active = named('leave-active').map((name) => `Unable to drop replication slot '${name}', slot is active`)
     this.#complain([...errors, ...active, ...unusable])
     problems.report('slot_unusable', unusable.join('; ') || null)
+    const unmanaged = named('leave-unmanaged').toSorted().join(', ')
+    const limit = spanText(unusedLimitMs(input.situation.settings))
+    const warning = `The agent drops a logical slot that is not in slots after ${limit} without a consumer, and a failover loses it. Add to slots or ignore_slots: ${unmanaged}`
+    if (problems.report('slot_unmanaged', unmanaged === '' ? null : warning)) log.warning(warning)
     const gap = observation.inRecovery && input.situation.role !== 'standby_leader' ? null : gapText(records)
     if (problems.report('slot_gap', gap) && gap) log.error(gap)
   }

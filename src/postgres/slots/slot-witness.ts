@@ -1,4 +1,4 @@
-import { readdir, readFile, writeFile } from 'node:fs/promises'
+import { access, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { SLOT_NAME, type UnrecordedSlots } from '../../cluster/logical-slots.ts'
 import { type Lsn, parseLsn } from '../../cluster/lsn.ts'
@@ -26,11 +26,16 @@ function ownFailoverPosition(state: Buffer): Lsn | null {
   return isOwn ? parseLsn(Number(state.readBigUInt64LE(STATE.confirmedAt))) : null
 }
 
+function isMissing(error: unknown): boolean {
+  return errorCode(error) === 'ENOENT'
+}
+
 /** Remembers the failover slots that a former primary had and the DCS has not, also after a rewind has deleted them. */
 export class SlotWitness {
   readonly #context: Pick<Context, 'config' | 'log'>
   readonly #unrecorded = new Map<string, Lsn>()
   #marked = new Set<string>()
+  #permanent = new Set<string>()
 
   constructor(context: Pick<Context, 'config' | 'log'>) {
     this.#context = context
@@ -43,6 +48,7 @@ export class SlotWitness {
   /** Reads the files, because a diverged server is rewound without a start. */
   async readDisk(): Promise<void> {
     this.#marked.clear()
+    this.#permanent.clear()
     const names = await readdir(this.#path()).catch(() => [])
     for (const name of names.filter((one) => SLOT_NAME.test(one))) {
       const state = await readFile(this.#path(name, 'state')).catch(() => null)
@@ -65,11 +71,32 @@ export class SlotWitness {
     this.#marked = new Set(recorded)
   }
 
-  async #mark(name: string): Promise<void> {
-    await writeFile(this.#path(name, RECORDED_MARK), '').catch((error: unknown) => {
-      if (errorCode(error) !== 'ENOENT')
-        this.#context.log.warning(`Failover slot ${name} cannot be marked as recorded: ${errorText(error)}`)
-    })
+  /**
+   * Marks the permanent slots of a primary. One that is dropped and created again between two cycles looks the same in SQL.
+   * @returns those that have lost their mark since the last call
+   */
+  async recreatedAmong(names: readonly string[]): Promise<readonly string[]> {
+    const recreated: string[] = []
+    const marked = new Set<string>()
+    for (const name of names) {
+      const wasMarked = this.#permanent.has(name)
+      const isGone = wasMarked && (await access(this.#path(name, RECORDED_MARK)).then(() => false, isMissing))
+      if (isGone) recreated.push(name)
+      if (wasMarked || (await this.#mark(name))) marked.add(name)
+    }
+    this.#permanent = marked
+    return recreated
+  }
+
+  /** @returns whether the mark is there */
+  async #mark(name: string): Promise<boolean> {
+    try {
+      await writeFile(this.#path(name, RECORDED_MARK), '')
+      return true
+    } catch (error) {
+      if (!isMissing(error)) this.#context.log.warning(`Slot ${name} cannot be marked as recorded: ${errorText(error)}`)
+      return false
+    }
   }
 
   #path(...parts: readonly string[]): string {

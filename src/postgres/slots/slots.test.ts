@@ -13,6 +13,7 @@ import { EMPTY_VIEW } from '../../cluster/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { holdsSynchronization } from './failover-slots.ts'
 import { planSlots } from './plan.ts'
+import { UnmanagedSlots } from './unmanaged.ts'
 import { needsFeedback, type SlotSituation, topOfChain, wantedSlots } from './wanted.ts'
 
 interface Given {
@@ -278,6 +279,7 @@ function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Obser
     observation,
     records,
     recorded: new Set(given.recorded),
+    unmanaged: { configured: new Set(given.recorded), expired: [] },
   }).map((step) => {
     const name = step.kind === 'create-logical' ? step.slot.name : step.name
     return 'lsn' in step ? `${step.kind} ${name} ${step.lsn}` : `${step.kind} ${name}`
@@ -381,7 +383,8 @@ test('a mistake in the configuration, or a tag, does not cost a primary its logi
     assert.deepEqual(plan([logical('l')], { members, dynamic: { slots } }), ['leave-last l'], JSON.stringify(slots))
   const untagged = { members: { 'node-1': tagged({ nofailover: true }) }, dynamic: { slots: { l: LOGICAL } } }
   assert.deepEqual(plan([logical('l')], untagged), ['leave-last l'])
-  assert.deepEqual(plan([logical('l')], { members }), ['drop l'])
+  assert.deepEqual(plan([logical('l')], { members, recorded: ['l'] }), ['drop l'], 'its entry was removed')
+  assert.deepEqual(plan([logical('l')], { members }), ['leave-unmanaged l'])
 })
 
 test('7.4 a slot whose WAL is lost is made anew', () => {
@@ -445,4 +448,15 @@ test('a demoted cluster drops its logical slots, but not while its swap can be r
   assert.deepEqual(plan(slots, { ...leader, dynamic: { ...demoted, cluster_swap: swap } }), [])
   assert.deepEqual(plan(slots, { ...leader, dynamic: demoted }), ['drop l', 'drop m'])
   assert.deepEqual(plan(slots, { ...leader, dynamic: { ...demoted, pause: true } }), [])
+})
+
+test('a former primary reports its unmanaged slots until the new one has opened their gaps', () => {
+  const unmanaged = new UnmanagedSlots()
+  const seen = (inRecovery: boolean) => ({ at: 0, inRecovery, slots: [logical('l')] }) as unknown as Observation
+  unmanaged.note(['l'], situation(), seen(false))
+  assert.deepEqual(unmanaged.leftBehind, {})
+  unmanaged.note([], situation({ leader: 'node-2' }), seen(true))
+  assert.deepEqual(unmanaged.leftBehind, { l: 50 })
+  unmanaged.note([], situation({ leader: 'node-2', records: { l: record({ gap: MISSING }) } }), seen(true))
+  assert.deepEqual(unmanaged.leftBehind, {})
 })

@@ -28,6 +28,7 @@ import { SlotReports } from './reports.ts'
 import type { SlotWitness } from './slot-witness.ts'
 import { StandbyCopies } from './standby-copies.ts'
 import { SlotSteps } from './steps.ts'
+import { UnmanagedSlots, withExpired } from './unmanaged.ts'
 import { withPresumed, withReported } from './unrecorded.ts'
 import { needsFeedback, type SlotSituation, type WantedSlot, wantedSlots } from './wanted.ts'
 
@@ -41,12 +42,23 @@ export interface SlotParts extends Context {
 
 type Cluster = Pick<SlotSituation, 'view' | 'settings'>
 
+/** The permanent logical slots of a primary that the DCS has as they are, and without a gap. */
+function streamingOn({ view }: Cluster, seen: Observation): readonly string[] {
+  return seen.slots.flatMap(({ name, database, plugin, failover }) => {
+    const record = ofSlot(view.status.logicalSlots, name)
+    const isIntact = record?.database === database && record.plugin === plugin && !isInterrupted(record)
+    return isIntact && !failover && !seen.inRecovery ? [name] : []
+  })
+}
+
 /** Keeps the replication slots of this server as the cluster needs them. */
 export class ServerSlots implements ReplicationSlots {
   readonly #parts: SlotParts
   readonly #copies: StandbyCopies
   readonly #steps: SlotSteps
   readonly #reports: SlotReports
+  readonly #unmanaged = new UnmanagedSlots()
+  #recreated: readonly string[] = []
   #incarnation: string | null = null
   #wantedBefore: ReadonlyMap<string, WantedSlot> = new Map()
   #states: SlotStates | null = null
@@ -69,7 +81,7 @@ export class ServerSlots implements ReplicationSlots {
   }
 
   get unrecorded(): UnrecordedSlots {
-    return this.#parts.slotWitness.unrecorded
+    return { ...this.#unmanaged.leftBehind, ...this.#parts.slotWitness.unrecorded }
   }
 
   records(known: SlotRecords, { view, settings }: Cluster, seen: Observation | null): SlotRecords {
@@ -82,8 +94,15 @@ export class ServerSlots implements ReplicationSlots {
       Object.entries(all).filter(([name, { presumed }]) => !presumed || this.#couldExist.get(name) !== false),
     )
     const beforePromotion = this.#isSameServer() ? this.#beforePromotion : null
-    const facts = { name: this.#parts.config().name, known, settings, seen, beforePromotion }
-    return withReported(slotRecords(facts), view.members, facts)
+    const facts = {
+      name: this.#parts.config().name,
+      known,
+      settings,
+      seen,
+      beforePromotion,
+      recreated: this.#recreated,
+    }
+    return withExpired(withReported(slotRecords(facts), view.members, facts), this.#unmanaged.expired, settings, seen)
   }
 
   #situation({ view, settings }: Cluster): SlotSituation {
@@ -116,18 +135,22 @@ export class ServerSlots implements ReplicationSlots {
     await this.#parts.slotWitness.settle(situation, observation)
     const { slots: wanted, errors } = wantedSlots(situation)
     this.#wantedBefore = wanted
+    this.#recreated = await this.#parts.slotWitness.recreatedAmong(streamingOn(situation, observation))
     const records = observation.inRecovery
       ? this.#judged(view.status.logicalSlots ?? {}, situation, observation)
       : await this.#recordsOnPrimary(situation, observation, signal)
     for (const slot of Object.keys(records)) this.#recorded.add(slot)
     const broken = this.#copies.advance.takeBroken()
-    const input: PlanInput = { situation, wanted, observation, records, recorded: this.#recorded, broken }
+    const unmanaged = this.#unmanaged
+    const input: PlanInput = { situation, wanted, observation, records, recorded: this.#recorded, broken, unmanaged }
     const forced = {
       ...(needsFeedback(situation) ? { hot_standby_feedback: 'on' } : {}),
       ...(holdsSynchronization(input) ? { sync_replication_slots: 'off' } : {}),
     }
     await configuration.forceForSlots(forced, signal)
     const steps = planSlots(input)
+    const kept = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
+    unmanaged.note(kept, situation, observation)
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))

@@ -79,6 +79,7 @@ export class SlotSteps {
         return true
       case 'leave-active':
       case 'leave-last':
+      case 'leave-unmanaged':
       case 'copy-logical':
       case 'advance-physical':
         return false

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import type { TestMember } from '../../../test/support/member.ts'
+import { Herd } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import type { SlotRecords } from '../../cluster/logical-slots.ts'
+import { printLsn } from '../../cluster/lsn.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { NO_STATUS, withSlotRecords } from '../../cluster/status.ts'
+import { EMPTY_VIEW } from '../../cluster/view.ts'
+
+const never = new AbortController().signal
+const herd = new Herd()
+let primary: TestMember
+let stored: SlotRecords = {}
+
+before(async () => {
+  await leaveRoot()
+  primary = await herd.primary('node-1', { parameters: { wal_level: 'logical' } })
+})
+after(() => herd.removeAll())
+
+/** What a leader's cycle does about slots. `ttlMs` is also how long an unmanaged slot may be unused. */
+async function cycles(count: number, document: JsonObject, { ttlMs = 600_000, isDcsWritable = true } = {}) {
+  const settings = { ...clusterSettings({ member_slots_ttl: 0, ...document }, DEFAULT_TIMING), ttlMs }
+  for (let i = 0; i < count; i++) {
+    const view = { ...EMPTY_VIEW, status: { ...NO_STATUS, ...withSlotRecords(stored) } }
+    primary.sql.forgetObservation()
+    const seen = await primary.sql.observe(never)
+    assert.ok(seen.kind === 'observed')
+    if (isDcsWritable) stored = primary.slots.records(stored, { view, settings }, seen.observation)
+    await primary.slots.sync(view, settings, never)
+  }
+}
+
+const create = (name: string) => primary.ask(`SELECT pg_create_logical_replication_slot('${name}', 'pgoutput')`)
+const drop = (name: string) => primary.ask(`SELECT pg_drop_replication_slot('${name}')`)
+const has = (name: string) => primary.ask(`SELECT count(*) = 1 FROM pg_replication_slots WHERE slot_name = '${name}'`)
+const problem = (code: string) => primary.problems.list.find((one) => one.code === code)?.text ?? ''
+const configuring = (name: string) => ({ slots: { [name]: { database: 'postgres', plugin: 'pgoutput' } } })
+
+function acknowledging(name: string): JsonObject {
+  const record = stored[name]
+  assert.ok(record)
+  return { acknowledged_slot_gaps: { [name]: printLsn(record.lsn) } }
+}
+
+test("a consumer's own slot is kept with a warning, and dropped only once the DCS has its gap", async () => {
+  await create('debezium')
+  await cycles(3, {})
+  assert.equal(await has('debezium'), true)
+  assert.match(problem('slot_unmanaged'), /after 10 min without a consumer.*: debezium$/)
+  await cycles(3, {}, { ttlMs: 0, isDcsWritable: false })
+  assert.equal(await has('debezium'), true)
+  await cycles(3, {}, { ttlMs: 0 })
+  assert.equal(await has('debezium'), false)
+  assert.equal(problem('slot_unmanaged'), '')
+  assert.match(problem('slot_gap'), /debezium has a gap .* the agent dropped it/)
+
+  await create('debezium')
+  await cycles(3, {})
+  assert.equal(await has('debezium'), true, 'a new one has its own time')
+  assert.match(problem('slot_gap'), /debezium/)
+  await cycles(1, acknowledging('debezium'))
+  assert.deepEqual([problem('slot_gap'), stored], ['', {}])
+  await drop('debezium')
+})
+
+test('a configured slot that is dropped by hand is a gap, and is created again after the acknowledgement', async () => {
+  const document = configuring('orders')
+  await cycles(3, document)
+  await drop('orders')
+  await cycles(2, document)
+  assert.match(problem('slot_gap'), /orders has a gap .* somebody dropped it/)
+  assert.equal(await has('orders'), false)
+  await cycles(4, { ...document, ...acknowledging('orders') })
+  assert.deepEqual([problem('slot_gap'), await has('orders')], ['', true])
+  await cycles(2, {})
+  assert.deepEqual([problem('slot_gap'), await has('orders')], ['', false], 'removing the entry drops it')
+})
+
+test('a configured slot that is dropped and created again between two cycles is a gap', async () => {
+  const document = configuring('items')
+  await cycles(3, document)
+  await drop('items')
+  await create('items')
+  await cycles(4, document)
+  assert.match(problem('slot_gap'), /items has a gap .* somebody dropped it/)
+  await cycles(4, { ...document, ...acknowledging('items') })
+  assert.deepEqual([problem('slot_gap'), await has('items')], ['', true])
+})

@@ -1,0 +1,87 @@
+import { ofSlot, type SlotRecords, type UnrecordedSlots } from '../../cluster/logical-slots.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import { isAcknowledged, isConfigured } from './gaps.ts'
+import type { SlotSituation } from './wanted.ts'
+
+/** As long as the slot of an absent member may hold back WAL. */
+export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): number {
+  return Math.max(memberSlotsTtlMs, ttlMs)
+}
+
+interface Use {
+  readonly position: Lsn
+  readonly at: Instant
+}
+
+/**
+ * Logical slots that consumers created for themselves on the primary. Each is assumed to have a consumer: one that takes its
+ * first snapshot, or polls with SQL, is hardly ever seen connected.
+ * Invariant: the primary drops such a slot only after the DCS has its gap, so no crash in between can hide the loss.
+ */
+export class UnmanagedSlots {
+  readonly #uses = new Map<string, Use>()
+  #configured: ReadonlySet<string> = new Set()
+  #expired: readonly string[] = []
+  #isPrimary = true
+
+  /** Slots that this agent has seen in `slots`: whoever removes the entry asks for the drop. */
+  get configured(): ReadonlySet<string> {
+    return this.#configured
+  }
+
+  /** Unused for too long. */
+  get expired(): readonly string[] {
+    return this.#expired
+  }
+
+  /** What a former primary had, until its successor has opened the gaps. */
+  get leftBehind(): UnrecordedSlots {
+    return this.#isPrimary ? {} : Object.fromEntries([...this.#uses].map(([name, { position }]) => [name, position]))
+  }
+
+  /** @param kept the unmanaged slots that the plan of this cycle has left alone */
+  note(kept: readonly string[], { view, settings }: SlotSituation, seen: Observation): void {
+    const isManaged = (name: string): boolean => this.#configured.has(name) || isConfigured(settings, name)
+    this.#configured = new Set(seen.slots.map(({ name }) => name).filter(isManaged))
+    this.#isPrimary = !seen.inRecovery
+    for (const [name, { position }] of this.#uses) {
+      const isTold = ofSlot(view.status.logicalSlots, name) !== undefined || isAcknowledged(settings, name, position)
+      if (seen.inRecovery ? isTold || settings.standbyCluster : !kept.includes(name)) this.#uses.delete(name)
+    }
+    for (const { name, active, confirmedFlushLsn } of seen.slots.filter((slot) => kept.includes(slot.name))) {
+      const position = confirmedFlushLsn ?? ZERO_LSN
+      if (active || this.#uses.get(name)?.position !== position) this.#uses.set(name, { position, at: seen.at })
+    }
+    const unusedMs = (name: string): number => elapsedMs(this.#uses.get(name)?.at ?? seen.at, seen.at)
+    this.#expired = kept.filter((name) => unusedMs(name) >= unusedLimitMs(settings))
+  }
+}
+
+/** Opens a gap for each expired slot, and takes it back if the consumer returns before the slot is dropped. */
+export function withExpired(
+  records: SlotRecords,
+  expired: readonly string[],
+  settings: ClusterSettings,
+  seen: Observation,
+): SlotRecords {
+  if (seen.inRecovery) return records
+  const changed = new Map(Object.entries(records))
+  for (const { name, active, database, plugin, restartLsn, confirmedFlushLsn } of seen.slots) {
+    const gap = changed.get(name)?.gap
+    const lsn = confirmedFlushLsn ?? ZERO_LSN
+    // A namesake that was created after the drop begins at the gap or later.
+    if (gap?.cause === 'unmanaged' && active && restartLsn !== null && restartLsn < gap.at) changed.delete(name)
+    if (gap || active || !expired.includes(name) || isAcknowledged(settings, name, lsn)) continue
+    const definition = { database: database ?? '', plugin: plugin ?? '', failover: false }
+    changed.set(name, { lsn, timeline: seen.timeline, ...definition, gap: { cause: 'unmanaged', at: seen.primaryLsn } })
+  }
+  return Object.fromEntries(changed)
+}
+
+/** Whether the DCS has the gap that dropping this slot makes. */
+export function isGapPublished({ name, confirmedFlushLsn }: SlotFact, { view, settings }: SlotSituation): boolean {
+  return ofSlot(view.status.logicalSlots, name)?.gap !== undefined || isAcknowledged(settings, name, confirmedFlushLsn)
+}
