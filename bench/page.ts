@@ -31,16 +31,22 @@ Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the v
 `
 
 export function page(runs: readonly Run[]): string {
-  const shown = rowsOf(runs).flatMap(({ series }) => series.flatMap((one) => one.runs))
-  const all = (values: readonly string[]): string => [...new Set(values)].join('; ')
-  const ours = shown.filter(({ agent }) => agent.startsWith('matriarch'))
   return `# Failover and switchover times
 
 ![Seconds without writes for each event, Matriarch beside Patroni](failover.svg)
 
 ${tables(runs)}
-${METHOD}- Measured on ${all(shown.map(({ date }) => date.slice(0, 10)))} with ${all(shown.map(({ machine }) => machine))}. Matriarch at ${all(ours.map(({ version }) => version))}.
-`
+${METHOD}
+${versions(runs)}`
+}
+
+function versions(runs: readonly Run[]): string {
+  const shown = rowsOf(runs).flatMap(({ series }) => series.flatMap((one) => one.runs))
+  const rows = shown.map(({ date, agent, version, machine }) =>
+    [date.slice(0, 10), `${agent === 'patroni' ? 'Patroni' : 'Matriarch'} ${version}`, machine].join(' | '),
+  )
+  const distinct = [...new Set(rows)].sort().map((row) => [row])
+  return table('Machines and versions', ['Date', 'Agent', 'Machine'], distinct)
 }
 
 /** Those of the page's tables for which there are runs. */
@@ -50,12 +56,12 @@ export function tables(runs: readonly Run[]): string {
   return [
     table(
       'Seconds without writes',
-      ['Event', 'Agent', 'Runs', 'Median', 'Range', 'Target', 'Rows lost', 'tps, WAL', 'Load'],
-      outages.flatMap((row) => row.series.map((series, i) => [i === 0 ? titleOf(row) : '', ...outage(row, series)])),
+      ['Event', 'Agent', 'Runs', 'Median', 'Range', 'Rows lost', 'tps, WAL', 'Load'],
+      outages.flatMap((row) => row.series.map((series, i) => [i === 0 ? titleOf(row) : '', ...outage(series)])),
     ),
     table(
       'Through the router',
-      ['Event', 'Agent', 'Runs', 'Median', 'More than direct, median (target 0.30)', 'At worst'],
+      ['Event', 'Agent', 'Runs', 'Median', 'More than direct, median', 'At worst'],
       outages.flatMap((row) => row.series.flatMap((series) => routed(row, series))),
     ),
     table(
@@ -76,20 +82,9 @@ export function tables(runs: readonly Run[]): string {
     .join('\n')
 }
 
-/** With `fast_failover`, in milliseconds; `null`: there is none. */
-function targetOf({ scenario, conditions: { load, dcs, dcsLeader } }: Row): number | null {
-  if (scenario === 'crash-sync') return 1000
-  if (scenario.startsWith('standby-')) return 2500
-  if (scenario === 'switchover') return { idle: null, busy: 400, large: 800 }[load]
-  if (!scenario.startsWith('host-')) return null
-  if (dcsLeader) return 4000
-  return dcs === 'etcd3' ? { idle: 2000, busy: 2500, large: null }[load] : 3000
-}
-
-function outage(row: Row, series: Series): readonly string[] {
+function outage(series: Series): readonly string[] {
   const gaps = valuesOf(series, 'gapMs')
-  if (gaps.length === 0) return [series.title, runCount(series), '', '', '', '', '', loadOf(series)]
-  const target = series.agent === 'matriarch' ? targetOf(row) : null
+  if (gaps.length === 0) return [series.title, runCount(series), '', '', '', '', loadOf(series)]
   const tps = valuesOf(series, 'tps')
   const twoWriters = valuesOf(series, 'dualWriteMs').some((ms) => ms > 0) ? ', **split-brain**' : ''
   return [
@@ -97,7 +92,6 @@ function outage(row: Row, series: Series): readonly string[] {
     runCount(series),
     seconds(median(gaps)),
     gaps.length === 1 ? '' : `${seconds(Math.min(...gaps))} to ${seconds(Math.max(...gaps))}`,
-    target === null ? '' : `${seconds(target)} ${median(gaps) <= target ? 'met' : '**missed**'}`,
     `${total(series, 'lost')}${twoWriters}`,
     tps.length === 0 ? '' : `${Math.floor(median(tps))}, ${Math.floor(median(valuesOf(series, 'walMb')))} MB`,
     loadOf(series),

@@ -27,7 +27,7 @@ test('the median of an even number of runs lies between the two in the middle', 
   assert.ok(Number.isNaN(median([])))
 })
 
-test('a row counts the version measured last, names failed runs, and does not round a miss away', () => {
+test('a row counts the version measured last, names failed runs, and rounds an outage up', () => {
   const runs = [
     run({ gapMs: 100 }, { version: 'earlier' }),
     run({ gapMs: 3000 }, { agent: 'patroni', version: '4.1.5' }),
@@ -35,7 +35,7 @@ test('a row counts the version measured last, names failed runs, and does not ro
     run({}, { failure: 'not within 60 s' }),
   ]
   const [ours, theirs] = tables(runs).split('\n').slice(4)
-  assert.match(ours ?? '', /switchover, busy .* 3, and 1 failed \| 0\.41 \| 0\.30 to 0\.90 \| 0\.40 \*\*missed/)
+  assert.match(ours ?? '', /switchover, busy .* 3, and 1 failed \| 0\.41 \| 0\.30 to 0\.90 \| 0 \|/)
   assert.match(theirs ?? '', /Patroni 4\.1\.5 \| 1 \| 3\.00 \|/)
   const widths = [...chart(outageRows(runs)).matchAll(/width="(\d+)"[^\n]*>\d+\.\d\d</g)].map(([, width]) => width)
   assert.deepEqual(widths, ['59', '440'])
