@@ -80,13 +80,17 @@ for (const [name, paths] of Object.entries({ 'the npm package': PACKED_BY_NPM, '
     )
   })
 
-test('the README links to every user page', () => {
-  const linked = relativeLinks('README.md').map(({ target }) => target)
-  assert.deepEqual(
-    TEXTS.filter((file) => dirname(file) === 'docs' && !linked.includes(file)),
-    [],
-  )
-})
+for (const [index, folders] of [
+  ['README.md', ['docs']],
+  ['docs/README.md', ['docs', 'docs/development']],
+] as const)
+  test(`${index} links to every page in ${folders.join(' and ')}`, () => {
+    const linked = [index, ...relativeLinks(index).map(({ target }) => target)]
+    assert.deepEqual(
+      TEXTS.filter((file) => folders.some((folder) => folder === dirname(file)) && !linked.includes(file)),
+      [],
+    )
+  })
 
 /** Blocks of code between ``` and ```, by what stands behind the first of them. */
 function blocks(file: string, language: string): readonly string[] {
