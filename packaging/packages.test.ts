@@ -55,6 +55,7 @@ story(
     assert.equal(run('node/node', '-e', asTheAgentDoes), '7\n')
     assert.deepEqual(new Set(nativeParts(folder).map(machineOf)), new Set([process.arch]))
     assert.ok(nativeParts(folder).length === 3)
+    assert.deepEqual(readdirSync(join(folder, 'docs/spec')), ['README.md'])
   },
 )
 

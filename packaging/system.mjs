@@ -1,5 +1,5 @@
 // The program, its units, manual pages and completions where a Linux system has them.
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { layProgram } from './program.mjs'
 import { run } from './run.mjs'
@@ -49,8 +49,11 @@ export function laySystem(root, architectures, withNode) {
  * @param {string} directory
  */
 export function layDocuments(directory) {
-  for (const path of JSON.parse(readFileSync('packaging/documents.json', 'utf8')))
-    cpSync(path, join(directory, path), { recursive: true })
+  // As in `files` of package.json, `!path` takes out what an earlier entry put in.
+  for (const path of JSON.parse(readFileSync('packaging/documents.json', 'utf8'))) {
+    if (path.startsWith('!')) rmSync(join(directory, path.slice(1)), { recursive: true })
+    else cpSync(path, join(directory, path), { recursive: true })
+  }
 }
 
 export function layManual(folder) {

@@ -71,11 +71,12 @@ test('every relative link in the documents leads to a file, and to a heading tha
 
 for (const [name, paths] of Object.entries({ 'the npm package': PACKED_BY_NPM, 'the system packages': PACKAGED }))
   test(`no relative link leads out of ${name}`, () => {
-    const isListed = (path: string): boolean => paths.some((entry) => `${path}/`.startsWith(`${entry}/`))
-    const links = pagesIn(paths).flatMap(relativeLinks)
+    const isPacked = (path: string): boolean =>
+      paths.findLast((entry) => `${path}/`.startsWith(`${entry.replace(/^!/, '')}/`))?.startsWith('!') === false
+    const links = pagesIn(paths).filter(isPacked).flatMap(relativeLinks)
     assert.ok(links.length > 100, `only ${links.length} links were found`)
     assert.deepEqual(
-      links.filter(({ target }) => !isListed(target) || isListed(`!${target}`)),
+      links.filter(({ target }) => !isPacked(target)),
       [],
     )
   })
