@@ -2780,6 +2780,65 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/ErrorPage500'}
     x-501-methods: [PUT, PATCH, DELETE]
+  /bootstrap:
+    get:
+      tags: [unrouted]
+      operationId: get_bootstrap
+      summary: No such read endpoint; falls through to the health-check handler
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/StatusNotOk'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [unrouted]
+      operationId: head_bootstrap
+      summary: Falls through to the health-check handler, which matches no condition for this path
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/Bare503'}
+    options:
+      tags: [unrouted]
+      operationId: options_bootstrap
+      summary: Falls through to the health-check handler, which matches no condition for this path
+      security:
+      - {}
+      responses:
+        '503': {$ref: '#/components/responses/Bare503'}
+    post:
+      tags: [action]
+      operationId: post_bootstrap
+      summary: Create a new, empty cluster on this member although members in bootstrap.members are absent
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200':
+          description: The bootstrap has begun
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '503':
+          description: Refused, with the reason; for example the cluster exists, or a member shows data
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    x-501-methods: [DELETE, PATCH, PUT]
   /upgrade:
     get:
       tags: [unrouted]

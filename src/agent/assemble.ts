@@ -58,7 +58,11 @@ export async function assemble(
   const timing = { ttlMs: ttl * 1000, loopWaitMs: loopWait * 1000, retryTimeoutMs: retryTimeout * 1000 }
   const storeDeps = { clock, random, log: log.log('dcs'), userAgent: `Patroni/${VERSION}` }
   const own = { group: config.citus?.group ?? null, prefix: config.storePrefix }
-  const selected = selectStore(config.store, { name, scope, timing, ...own, mode: 'member' }, storeDeps)
+  const selected = selectStore(
+    config.store,
+    { name, scope, timing, ...own, mode: 'member' },
+    { ...storeDeps, problems },
+  )
   if (selected.kind === 'problems') return selected
   const openClient = (place: Pick<StoreIdentity, 'group' | 'prefix'>, told: Log): Store => {
     const other = selectStore(

@@ -31,8 +31,9 @@ export class LostMembers {
     for (const [name, trace] of this.#traces) {
       if (memberNamed(view, name)) continue
       const goneAt = trace.goneAt ?? now
-      // One that said that it stops is not lost.
-      if (trace.data.state === 'stopped' || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#traces.delete(name)
+      // One that said that it stops is not lost, unless it left with the data of another cluster.
+      const hasLeft = trace.data.state === 'stopped' && !hasForeignData(trace.data)
+      if (hasLeft || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#traces.delete(name)
       else this.#traces.set(name, { ...trace, goneAt })
     }
     const newest = Math.max(...view.members.map(({ data }) => data.xlogLocation ?? 0))
@@ -41,29 +42,25 @@ export class LostMembers {
   }
 
   list(now: Instant, { ttlMs, loopWaitMs }: Pick<ClusterSettings, 'ttlMs' | 'loopWaitMs'>): readonly LostMember[] {
-    return [...this.#traces].flatMap(
-      ([
-        name,
-        {
-          data: { apiUrl },
-          movedAt,
-          overdueAt,
-          goneAt,
-        },
-      ]) => {
-        if (goneAt !== null) {
-          // The key outlived the last renewal by ttl, and the agent ran for up to loop_wait after that renewal.
-          const byLeaseMs = elapsedMs(goneAt, now) + ttlMs - loopWaitMs
-          return [{ name, apiUrl, goneForMs: Math.min(byLeaseMs, elapsedMs(movedAt ?? LONG_AGO, now)) }]
-        }
-        const overdueMs = elapsedMs(overdueAt ?? now, now)
-        // After more than ttl the key proves that its agent has run since.
-        return overdueMs > 2 * loopWaitMs && overdueMs <= ttlMs + loopWaitMs
-          ? [{ name, apiUrl, goneForMs: overdueMs }]
-          : []
-      },
-    )
+    return [...this.#traces].flatMap(([name, { data, movedAt, overdueAt, goneAt }]) => {
+      const { apiUrl } = data
+      if (goneAt !== null) {
+        // The key outlived the last renewal by ttl, and the agent ran for up to loop_wait after that renewal.
+        const byLeaseMs = elapsedMs(goneAt, now) + ttlMs - loopWaitMs
+        const why = hasForeignData(data) ? { lastProblems: data.problems } : {}
+        return [{ name, apiUrl, goneForMs: Math.min(byLeaseMs, elapsedMs(movedAt ?? LONG_AGO, now)), ...why }]
+      }
+      const overdueMs = elapsedMs(overdueAt ?? now, now)
+      // After more than ttl the key proves that its agent has run since.
+      return overdueMs > 2 * loopWaitMs && overdueMs <= ttlMs + loopWaitMs
+        ? [{ name, apiUrl, goneForMs: overdueMs }]
+        : []
+    })
   }
+}
+
+function hasForeignData({ problems }: MemberData): boolean {
+  return problems.some(({ code }) => code === 'foreign_data')
 }
 
 function nextTrace(before: Trace | undefined, data: MemberData, newest: number, now: Instant): Trace {

@@ -9,6 +9,8 @@ import { checkRestart } from './restart-request.ts'
 const RESTART_LIMIT_MS = 24 * 3_600_000
 /** Time for a long action that `force` cancels to come to its end. */
 const REINITIALIZE_LIMIT_MS = 60_000
+/** Time for the running cycle to end, and for one read and one write in the DCS. */
+const BOOTSTRAP_LIMIT_MS = 60_000
 
 export const reload: Handler = (_request, { control }) => {
   control.reload()
@@ -52,6 +54,12 @@ export const reinitialize: Handler = async (request, call) => {
   const answer = await onItsOwn(call, REINITIALIZE_LIMIT_MS, (budget) =>
     call.control.reinitialize({ force, fromLeader, ...consent }, budget),
   )
+  return text(answer.ok ? 200 : 503, answer.text)
+}
+
+/** `POST /bootstrap`: starts in the background. */
+export const bootstrap: Handler = async (_request, call) => {
+  const answer = await onItsOwn(call, BOOTSTRAP_LIMIT_MS, (budget) => call.control.bootstrap(budget))
   return text(answer.ok ? 200 : 503, answer.text)
 }
 

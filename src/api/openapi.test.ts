@@ -188,6 +188,7 @@ const ACTIONS: readonly (readonly [line: string, body?: string])[] = [
   ['POST /restart', '{"timeout": 0}'],
   ['POST /restart', '{"x": 0}'],
   ['DELETE /restart'],
+  ['POST /bootstrap'],
   ['POST /reinitialize'],
   ['POST /reinitialize', '5'],
   ['POST /switchover', '{"leader": "n1"}'],

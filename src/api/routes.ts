@@ -1,4 +1,4 @@
-import { cancelRestart, grantFailsafe, reinitialize, reload, restart, sigterm } from './actions.ts'
+import { bootstrap, cancelRestart, grantFailsafe, reinitialize, reload, restart, sigterm } from './actions.ts'
 import { activity } from './activity-endpoint.ts'
 import { backups, beginBackup } from './backups-endpoint.ts'
 import type { Handler } from './call.ts'
@@ -53,6 +53,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   'peer-lease': { POST: { handler: peerLease, guard: 'last-known-members', readsBody: true } },
   reload: { POST: act(reload, NO_BODY) },
   restart: { POST: act(restart), DELETE: act(cancelRestart, NO_BODY) },
+  bootstrap: { POST: act(bootstrap, NO_BODY) },
   reinitialize: { POST: act(reinitialize) },
   switchover: { POST: act(switchover), DELETE: act(cancelSwitchover, NO_BODY) },
   failover: { POST: act(failover) },

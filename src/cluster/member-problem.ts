@@ -53,6 +53,22 @@ export const PROBLEMS = {
     remedy:
       'Correct what the text or the PostgreSQL log names. The agent retries. A failed start alone does not show that the data are damaged.',
   },
+  foreign_data: {
+    meaning: 'The data directory has another system identifier than the cluster. The agent exits and deletes nothing.',
+    remedy:
+      'This member may hold the real data. [Find out which cluster is the right one](raft.md#another-system-identifier) before you remove anything.',
+  },
+  raft_outsider: {
+    meaning: 'The member at the named address has the log of another Raft group and stays out.',
+    remedy:
+      'It may hold the real data. [Move only its Raft directory away](raft.md#another-groups-log) and start it again.',
+  },
+  bootstrap_waits: {
+    meaning:
+      'The DCS has no cluster, and this empty member creates none because another member is absent or may have data.',
+    remedy:
+      'Start the named members. If none of them has data, [`matriarchctl bootstrap`](raft.md#creating-the-cluster) creates the cluster without them.',
+  },
   data_unusable: {
     meaning: 'The data directory is unreadable, or `pg_controldata` finds no database in it.',
     remedy:

@@ -9,6 +9,10 @@ export interface CommandEntry {
 
 export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   backups: { summary: 'Show the backups of a cluster, make or test one', load: () => import('./commands/backups.ts') },
+  bootstrap: {
+    summary: 'Create an empty cluster although members are absent',
+    load: () => import('./commands/bootstrap.ts'),
+  },
   clone: {
     summary: 'Copy a cluster from its backups, as it was at a moment',
     load: () => import('./commands/clone.ts'),

@@ -128,18 +128,19 @@ const NO_GROUP_YET =
   'The Raft group does not exist yet: it is founded when more than half of the members in raft.partner_addrs run. Start their agents.'
 
 /** The embedded Raft is away when too few of its members run; `null`: the store is another one, or nobody can say. */
-async function votersText({ raft, clock, signal }: Session): Promise<string | null> {
+export async function votersText({ raft, clock, signal }: Session): Promise<string | null> {
   const deadline = later(clock.now(), LIMIT_MS)
   const time = clock.deadline(deadline, signal)
   try {
-    const { members } = await raft.status({ deadline, signal: time.signal })
+    const { self, members, waiting } = await raft.status({ deadline, signal: time.signal })
+    if (waiting) return `${self} says: ${waiting}`
     const voters = members.filter(({ isVoter }) => isVoter)
     const there = voters.filter(({ isThere }) => isThere).length
     if (voters.length === 0) return NO_GROUP_YET
     const needed = Math.floor(voters.length / 2) + 1
     return there >= needed
       ? null
-      : `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.`
+      : `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, see "A lost majority" in docs/raft.md.`
   } catch {
     return null
   } finally {

@@ -68,9 +68,13 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
  * cycle; a new cluster begun before that would take its name, and nobody could join it. So a member that has lost its data
  * waits while another one may have some, and for `ttl` where it knows that there was a cluster.
  */
-function mustWaitForData(c: DataLook & Pick<Cycle, 'settings' | 'memory' | 'clock' | 'journal' | 'log'>): boolean {
+function mustWaitForData(
+  c: DataLook & Pick<Cycle, 'settings' | 'memory' | 'clock' | 'journal' | 'log' | 'problems'>,
+): boolean {
   const { memory, settings, clock } = c
   const obstacle = obstacleIn(c)
+  const reason = obstacle && `No new cluster is created: ${obstacle.text}`
+  if (c.problems.report('bootstrap_waits', reason)) c.log.warning(String(reason))
   const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
   change(memory, { missingSince })
@@ -81,13 +85,12 @@ function mustWaitForData(c: DataLook & Pick<Cycle, 'settings' | 'memory' | 'cloc
   return true
 }
 
-type DataLook = Pick<Cycle, 'name' | 'view' | 'problems' | 'bootstrap'>
+type DataLook = Pick<Cycle, 'name' | 'view' | 'bootstrap'>
 
-function obstacleIn({ name, view, problems, bootstrap }: DataLook): BootstrapObstacle | null {
+function obstacleIn({ name, view, bootstrap }: DataLook): BootstrapObstacle | null {
   return bootstrapObstacle({
     name,
     members: view.members,
-    ownProblems: problems.list,
     listed: bootstrap.listedMembers(),
   })
 }
@@ -124,6 +127,7 @@ async function refusalOfRequest(c: Cycle): Promise<string | null> {
 export async function yieldToEarlierCluster(c: Cycle): Promise<CycleResult | null> {
   const { view, memory } = c
   const isInitialized = isSystemIdentifier(view.initialize)
+  if (isInitialized || isLocked(view)) c.problems.report('bootstrap_waits', null)
   // The members of a standby cluster all copy the same remote data.
   if (!memory.bootstrap.active || c.settings.standbyCluster || holdsLock(c)) return null
   const obstacle = isInitialized ? null : obstacleIn(c)
@@ -143,6 +147,7 @@ async function raceForInitialize(c: Cycle): Promise<CycleResult> {
   if (won.kind === 'unknown') return storeOutage(c)
   if (won.kind === 'refused') return result('initialize-lost')
   change(memory, { active: true, result: null, systemIdentifier: null })
+  c.problems.report('bootstrap_waits', null)
   did(c, 'win initialize')
   if (settings.standbyCluster) {
     return beginOrBusy(

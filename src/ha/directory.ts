@@ -1,12 +1,13 @@
 import { isLocked, isSystemIdentifier } from '../cluster/view.ts'
-import { fillEmptyDirectory, noteJoinAborted, noteSystemIdentifier } from './bootstrap.ts'
+import { fillEmptyDirectory, noteJoinAborted, noteSystemIdentifier, replaceInitialize } from './bootstrap.ts'
 import { requestInForce } from './leadership/operator-request.ts'
 import { isPrimary } from './local-server.ts'
 import { releaseLock } from './lock.ts'
 import type { OwnMember } from './member-key.ts'
 import { type CycleResult, fatal, result } from './messages.ts'
 import { unlessDiskHangs } from './progress/disk-wait.ts'
-import { type Cycle, holdsLock, inStore, logLockOwner } from './world.ts'
+import { reloadView, type StoreReader } from './view-loading.ts'
+import { type Cycle, holdsLock, logLockOwner } from './world.ts'
 
 const INCOMPLETE =
   'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. A new copy helps: matriarchctl reinit'
@@ -43,9 +44,9 @@ export async function missingData(c: Cycle): Promise<CycleResult | null> {
 
 /** Whether this data belongs to this cluster (spec ha.md 3.8). `null`: it does. */
 export async function foreignData(
-  c: OwnMember & Pick<Cycle, 'view' | 'settings' | 'signal' | 'dcs' | 'dataDirectory' | 'callbacks'>,
+  c: OwnMember & StoreReader & Pick<Cycle, 'view' | 'settings' | 'signal' | 'dcs' | 'dataDirectory' | 'callbacks'>,
 ): Promise<CycleResult | null> {
-  const { view, settings, memory, dataDirectory, callbacks, postgres, log, name, problems, dcs } = c
+  const { view, settings, memory, dataDirectory, callbacks, postgres, log, name, problems } = c
   const own = await dataDirectory.systemIdentifier(c.signal)
   noteSystemIdentifier(memory, own)
   const isNews = problems.report('data_unusable', isSystemIdentifier(own) ? null : INCOMPLETE)
@@ -56,6 +57,10 @@ export async function foreignData(
     if (initialize === own) return null
     if (!settings.paused) {
       log.critical(`system ID mismatch, node ${name} belongs to a different cluster: ${initialize} != ${own}`)
+      // The agent exits, and its last member key tells the others why.
+      const advice = mismatchAdvice(own, initialize)
+      problems.report('foreign_data', advice)
+      log.error(`${name}: ${advice}`)
       return fatal('system-id-mismatch')
     }
     log.warning(
@@ -75,8 +80,14 @@ export async function foreignData(
     )
     return fatal('join-aborted')
   }
-  await inStore(c, (budget) => dcs.writeInitialize(own, { createOnly: initialize === null }, budget))
-  return null
+  // This also ends a bootstrap that is under way: see `yieldToEarlierCluster`.
+  if ((await replaceInitialize(c, own)).kind !== 'refused') return null
+  const isOvertaken = (await reloadView(c)) && ![initialize, own].includes(c.view.initialize)
+  return isOvertaken ? result('initialize-lost') : null
+}
+
+function mismatchAdvice(own: string, cluster: string): string {
+  return `system ID mismatch: its data is of ${own}, the cluster is ${cluster}. It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/raft.md`
 }
 
 /**

@@ -1,13 +1,11 @@
 import { splitHostPort } from '../cluster/host-port.ts'
 import type { Member } from '../cluster/member.ts'
-import type { MemberProblem } from '../cluster/member-problem.ts'
 import { namesText } from '../cluster/quantities.ts'
 
 /** What a member with an empty data directory knows when the DCS shows no cluster. */
 export interface EarlierDataFacts {
   readonly name: string
   readonly members: readonly Member[]
-  readonly ownProblems: readonly MemberProblem[]
   /** `bootstrap.members`: names, or hosts of REST addresses. */
   readonly listed: readonly string[]
 }
@@ -24,6 +22,9 @@ export function bootstrapObstacle({ name, members, listed }: EarlierDataFacts): 
   const others = members.filter((member) => member.name !== name)
   const holder = others.find(({ data }) => data.role !== null && data.role !== 'uninitialized')
   if (holder) return { kind: 'data', member: holder.name, text: `${holder.name} has data` }
+  const problems = members.flatMap(({ data }) => data.problems)
+  if (problems.some(({ code }) => code === 'raft_outsider'))
+    return { kind: 'data', member: null, text: 'a member has the Raft log of an earlier group, and may have its data' }
   const unreadable = others.find(
     (member) =>
       listed.some((entry) => isMeant(member, entry)) &&

@@ -117,9 +117,13 @@ export interface Dcs {
   deleteSync(version: Version | null, budget: Budget): Promise<StoreOutcome>
   /**
    * Writes `initialize`; with `createOnly` it is `refused` when the key exists. The empty value, "I am initializing",
-   * lives on this member's lease where the store has such a thing.
+   * lives on this member's lease where the store has such a thing. With `replaces` it is `refused` unless the key has that value.
    */
-  writeInitialize(value: string, options: { readonly createOnly: boolean }, budget: Budget): Promise<StoreOutcome>
+  writeInitialize(
+    value: string,
+    options: { readonly createOnly: boolean; readonly replaces?: string },
+    budget: Budget,
+  ): Promise<StoreOutcome>
   deleteInitialize(budget: Budget): Promise<StoreOutcome>
   /** Removes the whole tree of this cluster. */
   deleteCluster(budget: Budget): Promise<StoreOutcome>

@@ -1,4 +1,5 @@
 import type { Position, Verdict } from '../cluster/journal-event.ts'
+import type { MemberProblem } from '../cluster/member-problem.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import type { RunningWork } from '../cluster/work-progress.ts'
 import type { Activity } from './activity.ts'
@@ -35,6 +36,8 @@ export interface LostMember {
   readonly apiUrl: string | null
   /** Since its agent last ran, to within about `loop_wait`. */
   readonly goneForMs: number
+  /** From its last member key, where that says why its agent has exited. */
+  readonly lastProblems?: readonly MemberProblem[]
 }
 
 export interface MemberLag {

@@ -403,7 +403,9 @@ async function initialize(w: World): Promise<void> {
   value(await a.writeInitialize('', { createOnly: true }, w.budget()))
   assert.equal((await viewOf(a, w.budget())).initialize, '')
   assert.equal((await b.writeInitialize('', { createOnly: true }, w.budget())).kind, 'refused')
-  value(await a.writeInitialize('7012345678901234567', { createOnly: false }, w.budget()))
+  const overEmpty = { createOnly: false, replaces: '' }
+  value(await a.writeInitialize('7012345678901234567', overEmpty, w.budget()))
+  assert.equal((await b.writeInitialize('7999999999999999999', overEmpty, w.budget())).kind, 'refused')
   await eventually(w, b, 'b sees it', (view) => view.initialize === '7012345678901234567')
   value(await b.deleteInitialize(w.budget()))
   value(await b.deleteInitialize(w.budget()))

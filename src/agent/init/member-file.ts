@@ -53,6 +53,7 @@ export function memberFile(cluster: NewCluster, { name, address }: InitHost): Js
       key,
     },
     bootstrap: {
+      members: hosts.map((host) => host.name),
       dcs: {
         synchronous_mode: SYNCHRONOUS_MODE[cluster.replication],
         ...(cluster.replication === 'asynchronous'

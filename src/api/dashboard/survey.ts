@@ -79,8 +79,8 @@ export class Dashboard {
     if (!view) return null
     const { name: teller } = call.status
     const known = new Map(view.members.map(({ name, data }) => [name, { apiUrl: data.apiUrl, silentForMs: 0 }]))
-    for (const lost of control.insight.lostMembers())
-      known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
+    const lostMembers = control.insight.lostMembers()
+    for (const lost of lostMembers) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
     const answers = await onItsOwn(call, ASK_LIMIT_MS, (budget) =>
       Promise.all(
         [...known].map(([name, { apiUrl, silentForMs }]) =>
@@ -89,7 +89,12 @@ export class Dashboard {
       ),
     )
     const status = control.status()
-    const members = answers.map(({ seen }) => seen)
+    const members = answers.map(
+      ({ seen }): SeenMember => ({
+        ...seen,
+        lastProblems: lostMembers.find(({ name }) => name === seen.name)?.lastProblems ?? [],
+      }),
+    )
     const documents = new Map(answers.flatMap(({ seen, document }) => (document ? [[seen.name, document]] : [])))
     const owner = lockOwner(view)
     const leader = members.find(({ report }) => report?.holdsLock === true)?.name ?? owner

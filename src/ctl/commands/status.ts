@@ -12,6 +12,7 @@ import { askAgents } from '../status/ask.ts'
 import { statusScreen } from '../status/screen.ts'
 import { WATCH_OPTIONS, watched } from '../watch.ts'
 import { readJournals } from '../why/journals.ts'
+import { votersText } from '../without-store.ts'
 
 /** As checks of monitoring systems give them: well, warning, critical, unknown. */
 const EXIT = { well: 0, problems: 1, notWritable: 2, unknown: 3 } as const
@@ -37,7 +38,11 @@ export default defineCommand({
     const render = async (): Promise<string> => {
       const { state, failed } = await askAgents(session, name, group)
       session.exitWith(exitCode(state))
-      if (state === null) return unknownText(name, failed, options.json)
+      if (state === null) {
+        // An agent serves no REST API while it waits for its Raft group.
+        const raft = await votersText(session)
+        return unknownText(name, raft === null ? failed : [...failed, raft], options.json)
+      }
       // Read again when something has changed, not every two seconds.
       const of = `${state.verdict.code} ${state.lockOwner} ${state.problems.length}`
       if (story?.of !== of) story = { of, last: await lastStory(session, state) }

@@ -59,7 +59,10 @@ export class MemberBackend implements Backend {
     const { selfAddress, ...rest } = this.#options
     const { clock, log } = this.#deps
     if (selfAddress === null) return { kind: 'fatal', text: 'raft.self_addr is missing: a member needs an address' }
-    const started = await RaftNode.start({ selfAddress, ...rest }, this.#deps)
+    const started = await RaftNode.start(
+      { selfAddress, ...rest },
+      { ...this.#deps, onOutsiders: (addresses) => this.#reportOutsiders(addresses) },
+    )
     if (started.kind === 'impossible') return { kind: 'fatal', text: started.text }
     const { node } = started
     this.#node = node
@@ -72,6 +75,15 @@ export class MemberBackend implements Backend {
       await clock.sleep(PAUSE_MS, signal)
       if (signal.aborted) return { kind: 'stopped', reason: arrival.reason }
     }
+  }
+
+  /** An outsider serves no REST API and publishes no key, so the members of the group speak for it. */
+  #reportOutsiders(addresses: readonly string[]): void {
+    const text =
+      addresses.length === 0
+        ? null
+        : `${addresses.join(', ')}: stays out with the Raft log of another group, and may hold the real data: do not empty it. Stop its agent, move only its matriarch-raft-* directory away, and start it: see "Another group's log" in docs/raft.md`
+    if (this.#deps.problems?.report('raft_outsider', text)) this.#deps.log.warning(`raft: ${text}`)
   }
 
   /** A voter that never runs would count for the majority all the same: two of three could no longer go on without a third. */

@@ -1,4 +1,5 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import type { MemberProblems } from '../../cluster/member-problem.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Dcs, DcsTiming, StoreOutcome } from '../../ports/dcs.ts'
@@ -49,6 +50,8 @@ export interface StoreDeps {
   readonly log: Log
   /** Sent to stores that speak HTTP. */
   readonly userAgent: string
+  /** Of the member; a client has none. */
+  readonly problems?: Pick<MemberProblems, 'report'>
 }
 
 /** Pause between attempts to reach the store at start: hosts that boot together should not wait for each other longer. */

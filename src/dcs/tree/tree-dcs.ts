@@ -192,12 +192,20 @@ export class TreeDcs implements Store {
 
   async writeInitialize(
     value: string,
-    options: { readonly createOnly: boolean },
+    options: { readonly createOnly: boolean; readonly replaces?: string },
     budget: Budget,
   ): Promise<StoreOutcome> {
     // "Somebody is initializing" is true only as long as that somebody lives: it must not block the cluster for ever.
     const to = { text: value, onSession: value === '' && this.#lock !== null }
-    const when: Write['when'] = options.createOnly ? [[{ kind: 'absent', key: KEYS.initialize }]] : ALWAYS
+    let when: Write['when'] = options.createOnly ? [[{ kind: 'absent', key: KEYS.initialize }]] : ALWAYS
+    if (options.replaces !== undefined) {
+      // By version, because etcd v2 cannot compare with an empty text.
+      const read = await this.#tree.readAll(budget, [KEYS.initialize])
+      if (read.kind !== 'done') return read
+      const present = read.value.get(KEYS.initialize)
+      if (present?.text !== options.replaces) return { kind: 'refused', reason: 'the key initialize has changed' }
+      when = [[asRead(KEYS.initialize, present.version)]]
+    }
     return asDone(await this.#tree.write({ key: KEYS.initialize, to, when, effort: 'persist' }, budget))
   }
 

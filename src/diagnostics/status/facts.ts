@@ -1,7 +1,7 @@
 import type { Position, Verdict } from '../../cluster/journal-event.ts'
 import { requiredSlots, shortfallWords, slotShortfall } from '../../cluster/logical-slots.ts'
 import { mayBePromoted } from '../../cluster/member.ts'
-import type { ProblemCode } from '../../cluster/member-problem.ts'
+import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
@@ -20,6 +20,8 @@ export interface SeenMember {
   readonly silentForMs: number | null
   /** The silence counts from the first question, because nothing tells when it began. */
   readonly maySilenceBeLonger?: boolean
+  /** From its member key, which has expired. */
+  readonly lastProblems?: readonly MemberProblem[]
 }
 
 /** A member that could take over, or could not: by the rules of the election itself. */

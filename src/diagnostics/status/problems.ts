@@ -17,6 +17,7 @@ import {
 } from './facts.ts'
 import { failoverDelayText, fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
+import { foreignDataText, mayRealDataBeOutside, SHARED_PROBLEMS, sharedProblem } from './outsiders.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { isAsIntended, type Verdict } from './verdict.ts'
@@ -42,6 +43,8 @@ export type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: s
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {
   const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => problem(null, found))
   const ofMembers = facts.members.flatMap((member) => {
+    const foreign = foreignDataText(facts, member)
+    if (foreign !== null) return [problem(member.name, { severity: 'error', text: foreign, todo: '' })]
     const found =
       member.report === null
         ? [silent(facts, member)]
@@ -65,6 +68,7 @@ export function withVerdict(problems: readonly Problem[], verdict: Verdict): rea
 /** A member that starts, stops or is being copied is not broken, and not healthy yet. */
 function notReady({ report }: SeenMember): readonly Found[] {
   if (report === null || report.state === 'running') return []
+  if (report.problems.some(({ code }) => code === 'bootstrap_waits')) return []
   return [
     { severity: 'note', text: `not ready: ${report.action ?? report.state}`, todo: 'Wait for its agent to finish.' },
   ]
@@ -89,6 +93,13 @@ type ClusterCheck = (facts: ClusterFacts) => Found | null
 type MemberCheck = (member: HeardMember, facts: ClusterFacts) => Found | readonly Found[] | null
 
 const CLUSTER_CHECKS: readonly ClusterCheck[] = [
+  ...SHARED_PROBLEMS.map(
+    (code): ClusterCheck =>
+      (facts) => {
+        const shared = sharedProblem(facts, code)
+        return shared && { severity: 'error', text: shared.text, todo: '' }
+      },
+  ),
   fastFailoverNotArmed,
   (facts) =>
     hearsStore(facts) || isTellerStalled(facts)
@@ -128,6 +139,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   stallProblems,
   ({ report }, facts) =>
     report.problems
+      .filter(({ code }) => !SHARED_PROBLEMS.includes(code))
       .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
       .map(({ code, text }): Found => ({ severity: code === 'slot_unmanaged' ? 'warning' : 'error', text, todo: '' })),
   ({ report }) =>
@@ -289,7 +301,7 @@ function diskProblem({ of, freeBytes, totalBytes, fullInMs }: DiskReport): Found
 export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const leader = leaderOf(facts)
   const [next] = successors(facts)
-  if (leader === null || next === undefined) return null
+  if (leader === null || next === undefined || mayRealDataBeOutside(facts)) return null
   const { settings, members } = facts
   if (settings.paused) return `If ${leader.name} were lost now: no automatic failover, because the cluster is paused.`
   if (!hearsStore(facts, next))

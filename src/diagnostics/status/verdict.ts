@@ -12,6 +12,7 @@ import {
   leaderOf,
   successors,
 } from './facts.ts'
+import { sharedProblem } from './outsiders.ts'
 import { failoverWords, hasStall, stallWords } from './stalls.ts'
 
 /** Can clients write? */
@@ -207,6 +208,8 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       const owner = lockOwner(facts.view)
       const isSure = heard.length === facts.members.length || (isFree(facts) && !isFed(facts))
       if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
+      if (facts.view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
+        return say('no-primary', 'The DCS has no cluster, and none is created while a member may have data: see below.')
       if (facts.view.initialize === null || facts.view.initialize === '')
         return say('no-primary', 'The cluster is being initialized: no member has data yet.')
       const next = successors(facts)

@@ -404,6 +404,7 @@ export class RaftNode implements KeyAccess {
       const known = members.length === 0 || !this.#joining.isSettled ? [...members, ...this.#options.partners] : members
       this.#mesh.keep([...new Set(known)].filter((address) => address !== this.#options.selfAddress))
       this.#mesh.look()
+      this.#deps.onOutsiders?.(this.outsiders)
       await this.#deps.clock.sleep(LOOK_EVERY_MS, signal)
     }
   }

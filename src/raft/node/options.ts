@@ -20,6 +20,8 @@ export interface NodeDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
+  /** Told every second which addresses stay out with the log of another group. */
+  readonly onOutsiders?: (addresses: readonly string[]) => void
 }
 
 /**

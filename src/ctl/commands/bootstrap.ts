@@ -1,0 +1,32 @@
+import { isNofailover } from '../../cluster/tags.ts'
+import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
+import { defineCommand } from '../cli/command.ts'
+import { flag, integer, optional } from '../cli/options.ts'
+import { CtlError } from '../errors.ts'
+import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
+import { membersOfRole } from '../roles.ts'
+import { nameList } from '../selection.ts'
+import { confirm } from '../term/prompts.ts'
+
+export default defineCommand({
+  description:
+    'Create a new, empty cluster although members in bootstrap.members are absent. It is refused where a cluster exists or a member shows data.',
+  arguments: { cluster: optional('CLUSTER_NAME') },
+  options: {
+    group: integer('--group', 'Citus group'),
+    force: flag('--force', 'Do not ask for confirmation at any point'),
+  },
+  async run(session, args, { group, force }) {
+    const { terminal } = session
+    const cluster = clusterName(session, args.cluster)
+    const present = membersOfRole(await readSnapshot(session, cluster, groupOrConfigured(session, group)), 'any')
+    const target = present.find(({ member }) => !isNofailover(member.data.tags))
+    if (!target) throw new CtlError(`No member of cluster ${cluster} runs that may become the primary`)
+    const question = `Present: ${nameList(present)}. An absent member that has data will not be able to join. Create an EMPTY cluster on ${target.name}?`
+    if (!force && !(await confirm(terminal, question))) throw new CtlError('Aborted bootstrap')
+    const call = { method: 'POST', endpoint: 'bootstrap', body: null, limitMs: QUICK_MS } as const
+    const answer = await callMember(session, target, call)
+    if (isAnswer(answer, 200)) terminal.write(`Success: ${target.name} creates cluster ${cluster}\n`)
+    else reportFailure(session, `bootstrap for member ${target.name}`, answer)
+  },
+})
