@@ -1,6 +1,6 @@
 import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
-import { BOOLEAN, type Kind, optional, setting } from './setting.ts'
+import { BOOLEAN, type Kind, optional, setting, table } from './setting.ts'
 import { isTruthy, parseInteger, textForm } from './values.ts'
 
 /**
@@ -117,7 +117,7 @@ const STANZA: Kind<string> = {
 }
 
 /** Section `backup` of the table in `setting-table.ts`. */
-export const BACKUP_SETTINGS = {
+export const BACKUP_SETTINGS = /* @__PURE__ */ table(() => ({
   tool: setting(TOOL, 'pgbackrest', { meaning: 'Backup tool: `pgbackrest` or `wal-g`.' }),
   command: optional(WORDS, {
     meaning: 'Starts the tool, which has its own file for the repository.',
@@ -152,7 +152,7 @@ export const BACKUP_SETTINGS = {
     meaning: 'Schedule of restore tests on a replica; unset: none.',
     instead: 'there are none',
   }),
-}
+}))
 
 /** A typing error in one of the two must not delete what it was meant to keep. */
 function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Retention | null {

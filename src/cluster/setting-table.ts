@@ -2,7 +2,7 @@ import { BACKUP_SETTINGS } from './backup-plan.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { isPeerLeaseMs } from './peer-lease.ts'
 import { isRouterName } from './routing.ts'
-import { BOOLEAN, type Kind, MAPPING, optional, type Setting, setting, whole } from './setting.ts'
+import { BOOLEAN, type Kind, MAPPING, optional, type Setting, setting, table, whole } from './setting.ts'
 import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
 import { isTruthy, parseBool, parseReal, shortForm, textForm } from './values.ts'
 
@@ -99,7 +99,7 @@ const NO_SLOTS = 'there are none'
 const atLeast = (least: number) => ({ kind: 'whole', least }) as const
 
 /** The top of the document. `--validate-config` reports in this order. */
-export const SETTINGS = {
+export const SETTINGS = /* @__PURE__ */ table(() => ({
   ttl: setting(TIMING, 30, {
     meaning: 'Leader lease, in seconds: at least 20, or 5 with the lease guard.',
     inFile: atLeast(LEAST_SECONDS.ttl),
@@ -205,9 +205,9 @@ export const SETTINGS = {
     meaning: 'Slots that are left alone: a list of mappings with `name`, `type`, `database`, `plugin`.',
     instead: 'what is none is ignored',
   }),
-}
+}))
 
-export const ROUTING_SETTINGS = {
+export const ROUTING_SETTINGS = /* @__PURE__ */ table(() => ({
   hold_limit: setting(HOLD_LIMIT, 5, {
     meaning:
       'Seconds that a primary waits before a planned stop until poolers with `matriarch router` hold their clients.',
@@ -219,12 +219,12 @@ export const ROUTING_SETTINGS = {
     meaning: 'Routers that must hold their clients before a switchover or primary restart.',
     instead: 'what is no text is ignored',
   }),
-}
+}))
 
 /** Its other keys are those of a member's file: see `src/config/section-postgresql.ts`. */
-export const POSTGRESQL_SETTINGS = {
+export const POSTGRESQL_SETTINGS = /* @__PURE__ */ table(() => ({
   use_slots: setting(BOOLEAN, true, { meaning: 'Standbys have replication slots.', inFile: { kind: 'boolean' } }),
-}
+}))
 
 /** As much of a row as validation needs. */
 type SettingRule = Omit<Setting, 'meaning' | 'schema'>
@@ -239,13 +239,13 @@ function section(name: string, notes: Pick<Setting, 'instead' | 'isOurs'>, rows:
   ]
 }
 
-const RULES: Rules = [
+const RULES: Rules = /* @__PURE__ */ table(() => [
   ...Object.entries(SETTINGS),
   ...section('standby_cluster', { instead: LAST_GOOD }, {}),
   ...section('routing', { isOurs: true }, ROUTING_SETTINGS),
   ...section('backup', { instead: 'no backups are made', isOurs: true }, BACKUP_SETTINGS),
   ...section('postgresql', { instead: LAST_GOOD }, POSTGRESQL_SETTINGS),
-]
+])
 
 export interface InvalidSetting {
   readonly path: readonly string[]

@@ -42,6 +42,12 @@ export interface Setting<T = unknown> extends Kind<T>, Notes {
   readonly default?: Json
 }
 
+/**
+ * Behind a `__PURE__` annotation, this lets the bundler drop a table and its parsers from a program that reads no
+ * setting. The dashboard imports `settings.ts`, and would exceed its size limit with them.
+ */
+export const table = <Rows>(rows: () => Rows): Rows => rows()
+
 /** A setting without a fixed default: its user calls `parse`. */
 export function optional<T>(kind: Kind<T>, notes: Notes): Setting<T> {
   return { ...kind, ...notes }

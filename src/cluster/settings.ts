@@ -3,7 +3,7 @@ import { type ClusterSwap, parseClusterSwap } from './cluster-swap.ts'
 import { isObject, type Json, type JsonObject } from './json.ts'
 import { parseSlotPositions } from './logical-slots.ts'
 import type { Lsn } from './lsn.ts'
-import type { Setting } from './setting.ts'
+import { type Setting, table } from './setting.ts'
 import {
   LEAST_SECONDS,
   MINIMUM_STALL_TIMEOUT,
@@ -85,11 +85,11 @@ export interface Timing {
   readonly retryTimeout: number
 }
 
-export const DEFAULT_TIMING: Timing = {
+export const DEFAULT_TIMING: Timing = /* @__PURE__ */ table(() => ({
   ttl: SETTINGS.ttl.read(undefined),
   loopWait: SETTINGS.loop_wait.read(undefined),
   retryTimeout: SETTINGS.retry_timeout.read(undefined),
-}
+}))
 export const MINIMUM_TIMING: Timing = LEAST_SECONDS
 /** With the lease guard a short lease is safe: what it saves is the time until another member may take over. */
 export const MINIMUM_GUARDED_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
