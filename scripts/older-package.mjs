@@ -1,8 +1,10 @@
 // Programs for tests that this release of Debian or Ubuntu no longer has, from an older release of the same distribution. Nothing
-// is installed: apt fetches the package from the mirror that this machine uses, checks its signature, and it is unpacked below .build/.
+// is installed: apt fetches the package from the mirror that this machine uses, checks its signature, and it is unpacked into the cache.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { cached } from './cache.mjs'
 
 const KEYS = {
   Debian: '/usr/share/keyrings/debian-archive-keyring.gpg',
@@ -16,20 +18,18 @@ const KEYS = {
  * @throws when it cannot be had, with the reason in one line
  */
 export function olderPackage(name, releases, packages = [name]) {
-  const folder = resolve(`.build/packages/${name}`)
-  if (existsSync(folder)) return folder
-  const making = `${folder}.making`
-  rmSync(making, { recursive: true, force: true })
-  const apt = aptFor(making, name, releases)
-  mkdirSync(join(making, 'root'))
-  apt.unpack(packages, join(making, 'root'))
-  renameSync(join(making, 'root'), folder)
-  rmSync(making, { recursive: true, force: true })
-  return folder
+  return cached(name, (making) => {
+    const state = mkdtempSync(join(tmpdir(), 'matriarch-apt-'))
+    try {
+      aptFor(state, name, releases).unpack(packages, making)
+    } finally {
+      rmSync(state, { recursive: true, force: true })
+    }
+  })
 }
 
 /** An apt of its own in an empty folder, which knows the packages of one release. @param name for the error */
-export function aptFor(folder, name, releases) {
+function aptFor(folder, name, releases) {
   const { origin, uri } = mirror()
   const release = releases[origin]
   if (!release) throw new Error(`no release of ${origin} is known to have the package ${name}`)

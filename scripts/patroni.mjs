@@ -1,8 +1,9 @@
 // Where the tests take Patroni from, which they run beside our own agent: PATRONI, the folder of a Python environment, or PyPI. It is run
 // as its users run it, and not looked into.
 import { spawnSync } from 'node:child_process'
-import { existsSync, renameSync, rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { cached } from './cache.mjs'
 import { run } from './older-package.mjs'
 
 const VERSION = '4.1.5'
@@ -15,23 +16,16 @@ const PYTHONS = ['/usr/bin/python3', 'python3']
 export function findPatroni(version = VERSION) {
   const given = process.env.PATRONI
   if (version === VERSION && given && existsSync(join(given, 'bin/patroni'))) return { folder: given }
-  const folder = resolve(`.build/packages/patroni-${version}`)
-  if (existsSync(folder)) return { folder }
-  const making = `${folder}.making`
   try {
-    rmSync(making, { recursive: true, force: true })
-    const python = PYTHONS.find((path) => path === 'python3' || existsSync(path))
-    run(python, ['-m', 'venv', making], '.')
-    const packages = [`patroni[etcd3,consul,zookeeper,raft]==${version}`, 'psycopg[binary]']
-    run(
-      join(making, 'bin/python3'),
-      ['-m', 'pip', 'install', '--quiet', '--retries=1', '--timeout=20', ...packages],
-      '.',
-    )
-    renameSync(making, folder)
+    const folder = cached(`patroni-${version}`, (making) => {
+      const python = PYTHONS.find((path) => path === 'python3' || existsSync(path))
+      run(python, ['-m', 'venv', making], '.')
+      const packages = [`patroni[etcd3,consul,zookeeper,raft]==${version}`, 'psycopg[binary]']
+      const install = ['-m', 'pip', 'install', '--quiet', '--retries=1', '--timeout=20', ...packages]
+      run(join(making, 'bin/python3'), install, '.')
+    })
     return { folder }
   } catch (error) {
-    rmSync(making, { recursive: true, force: true })
     return { missing: error.message }
   }
 }

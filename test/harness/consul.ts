@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { CACHE } from '../../scripts/provision/cache.ts'
 import { ask } from './http.ts'
 import { freePorts } from './ports.ts'
 import { isStopped, type Program, startProgram } from './processes.ts'
@@ -18,7 +19,7 @@ export interface ConsulOptions {
 
 /** What `scripts/consul.mjs` has found; `null`: it is not there, and tests that need it say so. */
 export function consulBinary(): string | null {
-  const places = [process.env['CONSUL'], '/usr/bin/consul', '.build/packages/consul/usr/bin/consul']
+  const places = [process.env['CONSUL'], '/usr/bin/consul', join(CACHE, 'consul/usr/bin/consul')]
   const found = places.find((place) => place !== undefined && existsSync(place))
   return found === undefined ? null : resolve(found)
 }

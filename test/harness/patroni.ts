@@ -1,5 +1,6 @@
 import { cpSync, existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { CACHE } from '../../scripts/provision/cache.ts'
 import type { Cluster } from './cluster.ts'
 import { type CtlResult, type RunOptions, run } from './ctl.ts'
 import type { Member } from './member.ts'
@@ -10,7 +11,7 @@ const CURRENT = '4.1.5'
 /** What `scripts/patroni.mjs` has made; `null`: it is not there, and tests that need it say so. */
 export function patroniFolder(version = CURRENT): string | null {
   const given = version === CURRENT ? process.env['PATRONI'] : undefined
-  const found = [given, `.build/packages/patroni-${version}`].find(
+  const found = [given, join(CACHE, `patroni-${version}`)].find(
     (folder) => folder && existsSync(join(folder, 'bin/patroni')),
   )
   return found === undefined ? null : resolve(found)

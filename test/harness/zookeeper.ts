@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { CACHE } from '../../scripts/provision/cache.ts'
 import { later } from '../../src/cluster/time.ts'
 import { Connection } from '../../src/dcs/zookeeper/wire/connection.ts'
 import type { JuteReader } from '../../src/dcs/zookeeper/wire/jute.ts'
@@ -34,7 +35,7 @@ export interface ZooKeeperServerOptions {
 
 /** What `scripts/zookeeper.mjs` has found; `null`: it is not there, and tests that need it say so. */
 export function zooKeeperJars(): string | null {
-  const places = [process.env['ZOOKEEPER'], '/usr/share/java', '.build/packages/zookeeper/usr/share/java']
+  const places = [process.env['ZOOKEEPER'], '/usr/share/java', join(CACHE, 'zookeeper/usr/share/java')]
   const found = places.find((place) => place !== undefined && existsSync(join(place, 'zookeeper.jar')))
   return found === undefined ? null : resolve(found)
 }
