@@ -14,7 +14,7 @@ import { ZooKeeperStore } from '../harness/zookeeper-store.ts'
 import { assertLeads, assertNoBug, assertNothingLost, history, timeline } from '../support/looks.ts'
 import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
-import { backElsewhere, type Written, writesGoOn, whileWriting as written } from '../support/writing.ts'
+import { backElsewhere, replicated, type Written, writesGoOn, whileWriting as written } from '../support/writing.ts'
 
 /** The shortest that a patroni.yml may ask for. */
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }
@@ -145,14 +145,17 @@ told('5.1 with primary_start_timeout 0 a killed postmaster leads to a failover a
     readFileSync(join(leader.dataDir, 'patroni.dynamic.json'), 'utf8').includes('primary_start_timeout'),
   )
   const logFrom = leader.logSize()
-  const { writer, since } = await whileWriting(async () => leader.killPostmaster(), backElsewhere(leader.name, HEAL_MS))
+  const { writer, since } = await whileWriting(
+    () => replicated(cluster, leader, HEAL_MS).then(() => leader.killPostmaster()),
+    backElsewhere(leader.name, HEAL_MS),
+  )
   const next = await cluster.healthy(HEAL_MS)
   assert.notEqual(next, leader)
   assert.match(leader.logSince(logFrom), /Leader key released/)
   assert.equal(await timeline(next), before + 1)
   assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
   const account = await writer.account()
-  assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: ASYNC_WINDOW_MS }))
+  assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: 0 }))
   await assertLeads(cluster, next)
   assert.equal((await next.rest('PATCH', '/config', { primary_start_timeout: null }))?.status, 200)
 })
@@ -162,13 +165,16 @@ told(
   async () => {
     const [leader] = await leaderAndOther()
     const before = await timeline(leader)
-    const { writer, since } = await whileWriting(() => leader.killHost(), backElsewhere(leader.name, HEAL_MS))
+    const { writer, since } = await whileWriting(
+      () => replicated(cluster, leader, HEAL_MS).then(() => leader.killHost()),
+      backElsewhere(leader.name, HEAL_MS),
+    )
     const next = await cluster.healthy(HEAL_MS)
     assert.equal(await timeline(next), before + 1)
     await leader.start()
     assert.equal(await cluster.healthy(HEAL_MS), next)
     const account = await writer.account()
-    assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: ASYNC_WINDOW_MS }))
+    assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: 0 }))
     assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
     await assertLeads(cluster, next)
   },

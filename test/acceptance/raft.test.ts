@@ -5,11 +5,10 @@ import { ctl } from '../harness/ctl.ts'
 import { isLostTail, reigns } from '../harness/ledger.ts'
 import { assertLeads, assertNoBug } from '../support/looks.ts'
 import { story, withLogs } from '../support/story.ts'
-import { backElsewhere, whileWriting, writesGoOn } from '../support/writing.ts'
+import { backElsewhere, replicated, whileWriting, writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 10, loopWait: 2, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-const ASYNC_WINDOW_MS = 500
 const ROUNDS = 3
 
 let cluster: Cluster
@@ -37,12 +36,16 @@ for (let round = 1; round <= ROUNDS; round += 1) {
   told(`dcs 3.8 the primary is lost, which also leads the Raft group: another one takes over (${round})`, async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     await cluster.store.leadFrom(leader.config)
-    const { writer, since } = await whileWriting(cluster, () => leader.killHost(), backElsewhere(leader.name, LIMIT_MS))
+    const { writer, since } = await whileWriting(
+      cluster,
+      () => replicated(cluster, leader, LIMIT_MS).then(() => leader.killHost()),
+      backElsewhere(leader.name, LIMIT_MS),
+    )
     await leader.start()
     const next = await cluster.healthy(LIMIT_MS)
     assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
     const account = await writer.account()
-    assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: ASYNC_WINDOW_MS }))
+    assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: 0 }))
     await assertLeads(cluster, next)
   })
 }

@@ -1,5 +1,6 @@
 import type { Cluster } from '../harness/cluster.ts'
 import { longestGap } from '../harness/ledger.ts'
+import type { Member } from '../harness/member.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
 
@@ -48,4 +49,16 @@ export function backElsewhere(than: string, limitMs: number) {
     until('another member takes writes', limitMs, () =>
       writer.acknowledged.find((row) => row.sentAt > since && row.node !== than),
     )
+}
+
+/** Waits until every standby has what the primary has written so far. A failover may then lose only later rows. */
+export async function replicated(cluster: Cluster, primary: Member, limitMs: number): Promise<void> {
+  const [written] = await primary.sql('SELECT pg_current_wal_lsn()::text AS lsn')
+  const caughtUp = `SELECT FROM pg_stat_replication WHERE flush_lsn >= '${String(written?.['lsn'])}'`
+  const standbys = cluster.members.length - 1
+  await until(
+    'the standbys have the rows so far',
+    limitMs,
+    async () => (await primary.sql(caughtUp)).length >= standbys,
+  )
 }

@@ -8,11 +8,20 @@ import { budget, startUntilLogged, systemClock } from '../../../test/support/rea
 import { budgetOf } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
-const TIMING: DcsTiming = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 900 }
+const TIMING: DcsTiming = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
+/** For a manual clock, and for a call whose time a fault is to use up. */
+const BRIEF: DcsTiming = { ...TIMING, retryTimeoutMs: 900 }
+/** For calls that must succeed. */
+const PATIENT_MS = 30_000
 const opened: { close(): Promise<void> }[] = []
 afterEach(async () => {
   for (const one of opened.splice(0).toReversed()) await one.close()
 })
+
+function brief(store: MadeStore['store'], ms: number) {
+  store.configure(BRIEF)
+  return budget(ms)
+}
 
 async function cluster(servers: number): Promise<FakeEtcd> {
   const etcd = await FakeEtcd.start(servers)
@@ -31,21 +40,21 @@ async function client(etcd: FakeEtcd, more: Readonly<Record<string, string | boo
 test('1.6 a call goes to the server in use, then to the others in the order of the list', async () => {
   const etcd = await cluster(3)
   const { store, log } = await client(etcd)
-  await store.load(budget(2000))
+  await store.load(budget(PATIENT_MS))
   const current = etcd.calls[0]?.server
   etcd.calls.splice(0)
   etcd.fault = (call) => (call.server === current ? { kind: 'drop' } : null)
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   assert.ok(log.has('info: Retrying on http://'))
   assert.ok(log.has('info: Selected new etcd server http://'))
   etcd.calls.splice(0)
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   const [first] = etcd.callsTo('/kv/txn')
   assert.notEqual(first?.server, current, 'the one that answered stays in use')
 })
 
 async function clientOn(clock: ManualClock, etcd: FakeEtcd): Promise<MadeStore['store']> {
-  const { store } = await startedStore({ section: { hosts: etcd.hosts }, mode: 'client', timing: TIMING, clock })
+  const { store } = await startedStore({ section: { hosts: etcd.hosts }, mode: 'client', timing: BRIEF, clock })
   opened.push(store)
   etcd.calls.splice(0)
   return store
@@ -97,7 +106,7 @@ test('an attempt that the caller cancels does not hide why the one before it fai
 
 test('1.6 when all hang a renewal of the lock ends with its budget', HANG_LIMIT, async () => {
   const [etcd, clock] = [await cluster(3), new ManualClock()]
-  const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING, clock })
+  const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: BRIEF, clock })
   opened.push(store)
   assert.equal((await store.acquire(budgetOf(clock, 900, NEVER))).kind, 'done')
   const seen = await store.load(budgetOf(clock, 900, NEVER))
@@ -125,20 +134,20 @@ test('a server that is down for a moment does not fail the call', async () => {
   const { store } = await client(etcd)
   const end = systemClock.now() + 300
   etcd.fault = () => (systemClock.now() < end ? { kind: 'drop' } : null)
-  assert.equal((await store.load(budget(5000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
 })
 
 test('3.1 a server that is behind the raft term is passed over', async () => {
   const etcd = await cluster(3)
   const { store, log } = await client(etcd)
   etcd.state.term = 7
-  await store.load(budget(2000))
+  await store.load(budget(PATIENT_MS))
   const current = etcd.calls[0]?.server ?? 0
   etcd.terms.set(current, 6)
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   assert.ok(log.has('Connected to Etcd node with term 6. Old known term 7. Switching to another node.'))
   etcd.calls.splice(0)
-  await store.load(budget(2000))
+  await store.load(budget(PATIENT_MS))
   assert.notEqual(etcd.callsTo('/kv/txn')[0]?.server, current)
 })
 
@@ -146,12 +155,12 @@ test('only when every server is behind it is us who are wrong', async () => {
   const etcd = await cluster(3)
   const { store, log } = await client(etcd)
   etcd.state.term = 7
-  await store.load(budget(2000))
+  await store.load(budget(PATIENT_MS))
   etcd.state.term = 2
   etcd.fault = (call) => (call.server === 2 && call.path.endsWith('/kv/txn') ? { kind: 'drop' } : null)
-  assert.equal((await store.load(budget(700))).kind, 'unknown', 'one of them may know better')
+  assert.equal((await store.load(brief(store, 700))).kind, 'unknown', 'one of them may know better')
   etcd.fault = () => null
-  assert.equal((await store.load(budget(3000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   assert.ok(log.has('All etcd servers have a lower term'))
 })
 
@@ -159,9 +168,9 @@ test('6.5 an expired token is renewed and the call repeated, without the caller 
   const etcd = await cluster(1)
   etcd.users = { admin: 'secret' }
   const { store } = await client(etcd, { username: 'admin', password: 'secret' })
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   etcd.tokens.clear()
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   assert.equal(etcd.callsTo('/auth/authenticate').length, 1)
   assert.ok(etcd.callsTo('/kv/txn').every(({ token }) => token === undefined || token.startsWith('token-')))
 })
@@ -172,7 +181,7 @@ test('6.5 a real lack of permission does not make us log in again and again', as
   const { store } = await client(etcd, { username: 'admin', password: 'secret' })
   const denied = '{"error":"etcdserver: permission denied","code":7}'
   etcd.fault = (call) => (call.path.endsWith('/kv/put') ? { kind: 'status', status: 403, body: denied } : null)
-  const outcome = await store.writeInitialize('x', { createOnly: false }, budget(2000))
+  const outcome = await store.writeInitialize('x', { createOnly: false }, budget(PATIENT_MS))
   assert.deepEqual(outcome, { kind: 'refused', reason: 'etcdserver: permission denied' })
   assert.equal(etcd.callsTo('/auth/authenticate').length, 1)
   assert.equal(etcd.callsTo('/kv/put').length, 2)
@@ -186,9 +195,9 @@ test('a password that was changed and reloaded is used for the next login', asyn
   opened.push(made.store)
   etcd.users = { admin: 'new' }
   etcd.tokens.clear()
-  assert.equal((await made.store.load(budget(500))).kind, 'unknown')
+  assert.equal((await made.store.load(brief(made.store, 500))).kind, 'unknown')
   made.store.reload({ ...section, password: 'new' })
-  assert.equal((await made.store.load(budget(2000))).kind, 'done')
+  assert.equal((await made.store.load(budget(PATIENT_MS))).kind, 'done')
 })
 
 test('no line of the log and no reason holds a password or a token', async () => {
@@ -196,7 +205,7 @@ test('no line of the log and no reason holds a password or a token', async () =>
   etcd.users = { admin: 'hunter2' }
   const { store, log } = await client(etcd, { username: 'admin', password: 'hunter2' })
   etcd.fault = () => ({ kind: 'drop' })
-  const outcome = await store.load(budget(500))
+  const outcome = await store.load(brief(store, 500))
   assert.equal(outcome.kind, 'unknown')
   const said = [...log.lines, JSON.stringify(outcome)].join('\n')
   assert.ok(!said.includes('hunter2') && !said.includes('token-'), said)
@@ -207,17 +216,17 @@ test('3.1 at start the member list replaces what is configured; nobody listed is
   const made = await startedStore({ section: { host: etcd.hosts[0] ?? '' }, mode: 'client', timing: TIMING })
   opened.push(made.store)
   etcd.fault = (call) => (call.server === 0 ? { kind: 'drop' } : null)
-  assert.equal((await made.store.load(budget(2000))).kind, 'done')
+  assert.equal((await made.store.load(budget(PATIENT_MS))).kind, 'done')
 })
 
 test('3.1 proxies are used as they are configured', async () => {
   const etcd = await cluster(2)
   const made = await startedStore({ section: { proxy: etcd.urls[0] ?? '' }, mode: 'client', timing: TIMING })
   opened.push(made.store)
-  await made.store.load(budget(2000))
+  await made.store.load(budget(PATIENT_MS))
   assert.equal(etcd.callsTo('/cluster/member/list').length, 0)
   etcd.fault = (call) => (call.server === 0 ? { kind: 'drop' } : null)
-  assert.equal((await made.store.load(budget(500))).kind, 'unknown')
+  assert.equal((await made.store.load(brief(made.store, 500))).kind, 'unknown')
 })
 
 test('3.1 once all known servers are gone the configured ones are asked again', async () => {
@@ -227,12 +236,12 @@ test('3.1 once all known servers are gone the configured ones are asked again', 
   next.fault = () => ({ kind: 'drop' })
   const made = await startedStore({ section, mode: 'client', timing: TIMING })
   opened.push(made.store)
-  await made.store.load(budget(2000))
+  await made.store.load(budget(PATIENT_MS))
   assert.ok(old.callsTo('/kv/txn').length > 0)
   next.fault = () => null
   next.state.clusterId = old.state.clusterId
   old.fault = () => ({ kind: 'drop' })
-  assert.equal((await made.store.load(budget(3000))).kind, 'done')
+  assert.equal((await made.store.load(budget(PATIENT_MS))).kind, 'done')
   assert.ok(next.callsTo('/kv/txn').length > 0)
 })
 
@@ -240,7 +249,7 @@ test('3.2 older servers are spoken to by their path', async () => {
   const etcd = await cluster(1)
   etcd.version = { etcdserver: '3.3.27', etcdcluster: '3.3.0' }
   const { store } = await client(etcd)
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   assert.deepEqual([...new Set(etcd.calls.map(({ path }) => path))], ['/v3beta/kv/txn'])
 })
 
@@ -259,7 +268,7 @@ test('3.2 wrong credentials at start are fatal, with the known text', async () =
   etcd.users = { admin: 'secret' }
   const made = makeStore({ section: { hosts: etcd.hosts, username: 'admin', password: 'guess' }, timing: TIMING })
   opened.push(made.store)
-  assert.deepEqual(await made.store.start(budget(5000).signal), {
+  assert.deepEqual(await made.store.start(budget(PATIENT_MS).signal), {
     kind: 'fatal',
     text: 'Etcd3 authentication failed: etcdserver: authentication failed, invalid user ID or password',
   })
@@ -287,15 +296,15 @@ test('3.2 a version that is not supported is waited out, behind a proxy it is fa
   assert.ok(made.log.has('Detected Etcd version 2.3.8 is lower than 3.0.4'))
   const proxied = makeStore({ section: { proxy: etcd.urls[0] ?? '' }, timing: TIMING })
   opened.push(proxied.store)
-  assert.equal((await proxied.store.start(budget(3000).signal)).kind, 'fatal')
+  assert.equal((await proxied.store.start(budget(PATIENT_MS).signal)).kind, 'fatal')
 })
 
 test('a server that stays away is mentioned now and then, not with each attempt', async () => {
   const etcd = await cluster(1)
   const { store, log } = await client(etcd)
   etcd.fault = () => ({ kind: 'status', status: 503, body: '' })
-  await store.load(budget(1500))
-  await store.load(budget(1500))
+  await store.load(brief(store, 1500))
+  await store.load(brief(store, 1500))
   const warnings = log.lines.filter((line) => line.startsWith('warning: Request to server'))
   assert.ok(etcd.callsTo('/kv/txn').length >= 4)
   assert.equal(warnings.length, 1, warnings.join('\n'))
@@ -303,7 +312,7 @@ test('a server that stays away is mentioned now and then, not with each attempt'
 
 test('a caller who gives up does not make the copy doubtful, nor the log loud', async () => {
   const etcd = await cluster(1)
-  const made = await startedStore({ section: { hosts: etcd.hosts }, timing: { ...TIMING, retryTimeoutMs: 10_000 } })
+  const made = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(made.store)
   await made.store.load(budget(10_000))
   const stop = new AbortController()
@@ -312,11 +321,11 @@ test('a caller who gives up does not make the copy doubtful, nor the log loud', 
     stop.abort()
     return { kind: 'hang' }
   }
-  const outcome = await made.store.writeConfig({}, null, { deadline: budget(5000).deadline, signal: stop.signal })
+  const outcome = await made.store.writeConfig({}, null, { deadline: budget(PATIENT_MS).deadline, signal: stop.signal })
   assert.equal(outcome.kind, 'unknown')
   assert.equal(made.log.lines.filter((line) => line.startsWith('warning')).length, 0)
   etcd.calls.splice(0)
-  assert.equal((await made.store.load(budget(500))).kind, 'done')
+  assert.equal((await made.store.load(budget(PATIENT_MS))).kind, 'done')
   assert.deepEqual(etcd.callsTo('/kv/txn'), [])
 })
 
@@ -325,7 +334,10 @@ test('a refusal in plain text is passed on', async () => {
   const { store } = await client(etcd)
   const body = 'CommonName of client sending a request against gateway will be ignored and not used as expected\n'
   etcd.fault = () => ({ kind: 'status', status: 400, body })
-  assert.match(JSON.stringify(await store.writeConfig({}, null, budget(2000))), /HTTP status 400: CommonName of client/)
+  assert.match(
+    JSON.stringify(await store.writeConfig({}, null, budget(PATIENT_MS))),
+    /HTTP status 400: CommonName of client/,
+  )
 })
 
 test('a user who may not list the etcd members goes on with the configured hosts', async () => {
@@ -336,7 +348,7 @@ test('a user who may not list the etcd members goes on with the configured hosts
     return path === '/v3/cluster/member/list' ? { kind: 'status', status: 403, body } : null
   }
   const { store, log } = await client(etcd, { username: 'app', password: 'secret' })
-  assert.equal((await store.load(budget(2000))).kind, 'done')
+  assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
   assert.ok(log.has('permission denied'))
 })
 
@@ -344,8 +356,8 @@ test('a keep-alive from before a change of the etcd leader does not count, thoug
   const etcd = await cluster(1)
   const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(store)
-  assert.equal((await store.acquire(budget(2000))).kind, 'done')
-  const loaded = await store.load(budget(2000))
+  assert.equal((await store.acquire(budget(PATIENT_MS))).kind, 'done')
+  const loaded = await store.load(budget(PATIENT_MS))
   assert.ok(loaded.kind === 'done')
   const answer = (body: object) => ({ kind: 'status', status: 200, body: JSON.stringify(body) }) as const
   etcd.fault = ({ path, body }) => {

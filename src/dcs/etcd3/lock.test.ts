@@ -7,8 +7,9 @@ import type { ClusterView } from '../../cluster/view.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
 const LEADER = '/service/batman/leader'
-/** Short waits: each hung request costs a part of the retry time. */
-const TIMING: DcsTiming = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 600 }
+const TIMING: DcsTiming = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
+/** For calls that must succeed. */
+const PATIENT_MS = 30_000
 const opened: { close(): Promise<void> }[] = []
 
 afterEach(async () => {
@@ -21,6 +22,12 @@ async function member(etcd: FakeEtcd, name = 'a', timing = TIMING): Promise<Made
   return made
 }
 
+/** A budget that a fault is to use up. No attempt begins with less than a third of the retry time left, so that shrinks too. */
+function brief({ store }: MadeStore, ms: number) {
+  store.configure({ ...TIMING, retryTimeoutMs: 600 })
+  return budget(ms)
+}
+
 async function cluster(servers = 1): Promise<FakeEtcd> {
   const etcd = await FakeEtcd.start(servers)
   opened.push(etcd)
@@ -28,7 +35,7 @@ async function cluster(servers = 1): Promise<FakeEtcd> {
 }
 
 async function view(made: MadeStore): Promise<ClusterView> {
-  const loaded = await made.store.load(budget(2000))
+  const loaded = await made.store.load(budget(PATIENT_MS))
   return loaded.kind === 'done' ? loaded.value : assert.fail(loaded.kind)
 }
 
@@ -36,7 +43,7 @@ async function view(made: MadeStore): Promise<ClusterView> {
 async function leader(servers = 1): Promise<{ etcd: FakeEtcd; a: MadeStore; seen: ClusterView }> {
   const etcd = await cluster(servers)
   const a = await member(etcd)
-  assert.equal((await a.store.acquire(budget(2000))).kind, 'done')
+  assert.equal((await a.store.acquire(budget(PATIENT_MS))).kind, 'done')
   const seen = await view(a)
   etcd.calls.splice(0)
   return { etcd, a, seen }
@@ -49,7 +56,7 @@ const on = (path: string, fault: Fault, times = Number.POSITIVE_INFINITY) => {
 
 test('3.2 a renewal at rest is one keep-alive, one read by the majority, and nothing else', async () => {
   const { etcd, a, seen } = await leader()
-  for (let i = 0; i < 3; i += 1) assert.equal((await a.store.renew(seen, budget(2000))).kind, 'done')
+  for (let i = 0; i < 3; i += 1) assert.equal((await a.store.renew(seen, budget(PATIENT_MS))).kind, 'done')
   assert.deepEqual(
     etcd.calls.map(({ path }) => path),
     Array.from({ length: 3 }, () => ['/v3/lease/keepalive', '/v3/kv/range']).flat(),
@@ -74,7 +81,7 @@ test('the lease runs from before the request left that was answered, not from an
     return fault
   }
   const begun = systemClock.now()
-  const outcome = await a.store.renew(seen, budget(3000))
+  const outcome = await a.store.renew(seen, budget(PATIENT_MS))
   assert.ok(outcome.kind === 'done')
   const { sentAt } = outcome.value
   assert.ok(sentAt > begun + 50 && sentAt <= second && systemClock.now() >= sentAt + 80, 'the second request')
@@ -104,10 +111,10 @@ for (const [title, fault] of NOTHING_SAID) {
   test(`1.4 a renewal that is answered by ${title} is unknown, never refused`, async () => {
     const { etcd, a, seen } = await leader()
     etcd.fault = (call) => (call.path.endsWith('/watch') ? null : fault)
-    const outcome = await a.store.renew(seen, budget(700))
+    const outcome = await a.store.renew(seen, brief(a, 700))
     assert.equal(outcome.kind, 'unknown', JSON.stringify(outcome))
     etcd.fault = () => null
-    assert.equal((await a.store.renew(await view(a), budget(2000))).kind, 'done', 'and it recovers')
+    assert.equal((await a.store.renew(await view(a), budget(PATIENT_MS))).kind, 'done', 'and it recovers')
   })
 }
 
@@ -118,7 +125,7 @@ for (const [title, fault] of NOTHING_SAID) {
     etcd.fault = on('/kv/txn', fault)
     const forbidden = title === 'permission denied' || title === 'an invalid token'
     // A refusal ends the call at once; the other faults use up the budget.
-    const outcome = await a.store.acquire(budget(forbidden ? 10_000 : 700))
+    const outcome = await a.store.acquire(forbidden ? budget(PATIENT_MS) : brief(a, 700))
     assert.equal(outcome.kind, forbidden ? 'refused' : 'unknown')
   })
 }
@@ -126,7 +133,7 @@ for (const [title, fault] of NOTHING_SAID) {
 test('6.4 a lease that has expired is replaced within the renewal, and the key is created anew', async () => {
   const { etcd, a, seen } = await leader()
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
-  const outcome = await a.store.renew(seen, budget(2000))
+  const outcome = await a.store.renew(seen, budget(PATIENT_MS))
   assert.equal(outcome.kind, 'done')
   assert.equal(etcd.state.valueOf(LEADER), 'a')
   assert.equal((await view(a)).leader?.session, [...etcd.state.leases.keys()][0])
@@ -136,7 +143,7 @@ test('3.2 a renewal is refused when the lease has expired and somebody else has 
   const { etcd, a, seen } = await leader()
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
   etcd.state.put(LEADER, 'b')
-  const outcome = await a.store.renew(seen, budget(2000))
+  const outcome = await a.store.renew(seen, budget(PATIENT_MS))
   assert.deepEqual(outcome, { kind: 'refused', reason: 'b has the leader key' })
 })
 
@@ -144,7 +151,7 @@ test('6.3 a leader key that an operator deleted is noticed by the renewal, which
   const { etcd, a, seen } = await leader()
   etcd.state.remove(LEADER)
   await systemClock.sleep(50, budget(1000).signal)
-  assert.equal((await a.store.renew(seen, budget(2000))).kind, 'done')
+  assert.equal((await a.store.renew(seen, budget(PATIENT_MS))).kind, 'done')
   assert.equal(etcd.state.valueOf(LEADER), 'a')
 })
 
@@ -154,7 +161,7 @@ test('5 a key of ours from a life before this one is bound to the new lease', as
   const a = await member(etcd)
   const seen = await view(a)
   assert.ok(a.log.has('warning: I am the leader but not owner of the lease'))
-  assert.equal((await a.store.renew(seen, budget(2000))).kind, 'done')
+  assert.equal((await a.store.renew(seen, budget(PATIENT_MS))).kind, 'done')
   assert.notEqual((await view(a)).leader?.session, seen.leader?.session)
 })
 
@@ -162,7 +169,7 @@ test('3.2 acquire on a lease that expired meanwhile takes a new lease, once', as
   const etcd = await cluster()
   const a = await member(etcd)
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
-  assert.equal((await a.store.acquire(budget(2000))).kind, 'done')
+  assert.equal((await a.store.acquire(budget(PATIENT_MS))).kind, 'done')
   assert.equal(etcd.callsTo('/lease/grant').length, 2)
 })
 
@@ -170,7 +177,7 @@ test('5 an acquisition that was applied although its answer was lost is done', a
   const etcd = await cluster()
   const a = await member(etcd)
   etcd.fault = on('/kv/txn', { kind: 'drop', applies: true }, 1)
-  assert.equal((await a.store.acquire(budget(2000))).kind, 'done')
+  assert.equal((await a.store.acquire(budget(PATIENT_MS))).kind, 'done')
   assert.equal(etcd.state.valueOf(LEADER), 'a')
 })
 
@@ -178,16 +185,16 @@ test('5 an acquisition that was applied by a server that then hung is ours at th
   const etcd = await cluster()
   const a = await member(etcd)
   etcd.fault = on('/kv/txn', { kind: 'hang', applies: true })
-  assert.equal((await a.store.acquire(budget(600))).kind, 'unknown')
+  assert.equal((await a.store.acquire(brief(a, 600))).kind, 'unknown')
   etcd.fault = () => null
   const seen = await view(a)
   assert.equal(seen.leader?.name, 'a')
-  assert.equal((await a.store.renew(seen, budget(2000))).kind, 'done')
+  assert.equal((await a.store.renew(seen, budget(PATIENT_MS))).kind, 'done')
 })
 
 test('a release is for one incarnation of the lock: it names its revision', async () => {
   const { etcd, a } = await leader()
-  assert.equal((await a.store.release(budget(2000))).kind, 'done')
+  assert.equal((await a.store.release(budget(PATIENT_MS))).kind, 'done')
   const [call] = etcd.callsTo('/kv/txn')
   assert.deepEqual(
     ((call?.body['compare'] ?? []) as { target: string }[]).map(({ target }) => target),
@@ -199,14 +206,14 @@ test('a release is for one incarnation of the lock: it names its revision', asyn
 test('a release whose answer was lost is done when the key is gone', async () => {
   const { etcd, a } = await leader()
   etcd.fault = on('/kv/txn', { kind: 'drop', applies: true }, 1)
-  const outcome = await a.store.release(budget(2000))
+  const outcome = await a.store.release(budget(PATIENT_MS))
   assert.notEqual(outcome.kind, 'refused')
   assert.equal(etcd.state.valueOf(LEADER), null)
 })
 
 test('3.2 the leader key and the member key share one lease', async () => {
   const { etcd, a } = await leader()
-  assert.equal((await a.store.touchMember({ state: 'running' }, budget(2000))).kind, 'done')
+  assert.equal((await a.store.touchMember({ state: 'running' }, budget(PATIENT_MS))).kind, 'done')
   const seen = await view(a)
   assert.equal(seen.members[0]?.session, seen.leader?.session)
   assert.equal(etcd.state.leases.size, 1)
@@ -214,10 +221,10 @@ test('3.2 the leader key and the member key share one lease', async () => {
 
 test('1.7 a new ttl means a new lease, to which the keys move', async () => {
   const { etcd, a, seen } = await leader()
-  await a.store.touchMember({ state: 'running' }, budget(2000))
+  await a.store.touchMember({ state: 'running' }, budget(PATIENT_MS))
   a.store.configure({ ...TIMING, ttlMs: 60_000 })
-  assert.equal((await a.store.renew(seen, budget(2000))).kind, 'done')
-  assert.equal((await a.store.touchMember({ state: 'running' }, budget(2000))).kind, 'done')
+  assert.equal((await a.store.renew(seen, budget(PATIENT_MS))).kind, 'done')
+  assert.equal((await a.store.touchMember({ state: 'running' }, budget(PATIENT_MS))).kind, 'done')
   const now = await view(a)
   assert.equal(etcd.state.leases.get(now.leader?.session ?? ''), 60)
   assert.equal(now.members[0]?.session, now.leader?.session)
@@ -227,8 +234,8 @@ test('two operations at the same time do not end up with two leases', async () =
   const etcd = await cluster()
   const a = await member(etcd)
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
-  await a.store.touchMember({ state: 'running' }, budget(2000))
+  await a.store.touchMember({ state: 'running' }, budget(PATIENT_MS))
   a.store.configure({ ...TIMING, ttlMs: 60_000 })
-  await Promise.all([a.store.acquire(budget(2000)), a.store.touchMember({ state: 'x' }, budget(2000))])
+  await Promise.all([a.store.acquire(budget(PATIENT_MS)), a.store.touchMember({ state: 'x' }, budget(PATIENT_MS))])
   assert.equal([...etcd.state.leases.values()].filter((ttl) => ttl === 60).length, 1)
 })

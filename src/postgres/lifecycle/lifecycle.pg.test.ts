@@ -23,6 +23,9 @@ function agent(changes: Parameters<typeof serverOf>[1] = {}, of: TestCluster = c
   return made
 }
 
+/** For what must come true, however slow the machine is. */
+const PATIENT_MS = 30_000
+
 async function until(holds: () => boolean | Promise<boolean>, limitMs: number, what: string): Promise<number> {
   const since = performance.now()
   while (!(await holds())) {
@@ -94,7 +97,7 @@ test('1.5 a started server runs in a session of its own, accepts connections, an
   assert.equal(postgres.isAlive(), false)
   await until(
     async () => (await readFile(made, 'utf8').catch(() => '')).includes('on_stop'),
-    2000,
+    PATIENT_MS,
     'on_stop was called',
   )
   assert.equal(await readFile(made, 'utf8'), 'on_start primary demo\ntwo words on_stop primary demo\n')
@@ -122,7 +125,7 @@ test('an agent that its own server does not let in says so once, with the name t
       sql.forgetObservation()
       return (await sql.observe(never)).kind === 'observed'
     },
-    5000,
+    PATIENT_MS,
     'it is let in',
   )
   assert.deepEqual(problems.list, [])
@@ -181,7 +184,7 @@ test('1.5 a server whose postmaster was killed while a session was busy starts a
       (await cluster.sql(
         `SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%generate_series%' AND state = 'active'`,
       )) === '2',
-    5000,
+    PATIENT_MS,
     'the session is busy',
   )
   signalProcess(pidOf(first), 'SIGKILL')
@@ -260,7 +263,7 @@ test('1.7 while the archiver still works the safe point and then the shutdown ch
     await archiving.sql('CREATE TABLE t (n int)')
     const busy = archiving.sql('SELECT pg_sleep(60)').catch(() => 'ended')
     const running = `SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(60)'`
-    await until(async () => (await archiving.sql(running)) === '1', 5000, 'a client is busy')
+    await until(async () => (await archiving.sql(running)) === '1', PATIENT_MS, 'a client is busy')
     const order: string[] = []
     let answers = 0
     const outcome = await lifecycle.stop(
@@ -293,7 +296,7 @@ test('1.7 a client that a smart stop waits for is ended when the time is over', 
   await until(
     async () =>
       (await cluster.sql(`SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(60)'`)) === '1',
-    5000,
+    PATIENT_MS,
     'busy',
   )
   assert.equal(await lifecycle.stop({ mode: 'smart', checkpoint: false, limitMs: 300 }, never), 'stopped')
@@ -356,7 +359,11 @@ test('1.9 a standby is promoted without waiting for a timeout, and a primary is 
   assert.equal(standby.postgres.role, 'replica')
   const seen = await standby.sql.observe(never)
   assert.ok(seen.kind === 'observed' && seen.observation.inRecovery && seen.observation.timeline === 0)
-  await until(async () => (await cluster.sql('SELECT count(*) FROM pg_stat_replication')) === '1', 5000, 'it streams')
+  await until(
+    async () => (await cluster.sql('SELECT count(*) FROM pg_stat_replication')) === '1',
+    PATIENT_MS,
+    'it streams',
+  )
   const streaming = await primary.sql.look(never)
   assert.ok(streaming.kind === 'observed')
   assert.equal(streaming.observation.walSenders[0]?.applicationName, 'standby')
@@ -442,8 +449,8 @@ test('1.3 a killed postmaster whose parent never takes note of its end does not 
   const argv = `${cluster.binDir}/postgres -D ${cluster.dataDir}`
   const parent = spawn('sh', ['-c', `${argv} >/dev/null 2>&1 & exec sleep 60`], { stdio: 'ignore' })
   await first.lifecycle.adopt(never)
-  await until(() => first.postgres.isAlive(), 5000, 'it runs')
-  await until(async () => (await cluster.sql('SELECT 1').catch(() => '')) === '1', 5000, 'it is ready')
+  await until(() => first.postgres.isAlive(), PATIENT_MS, 'it runs')
+  await until(async () => (await cluster.sql('SELECT 1').catch(() => '')) === '1', PATIENT_MS, 'it is ready')
   await first.lifecycle.adopt(never)
   const pid = pidOf(first)
   signalProcess(pid, 'SIGKILL')
@@ -481,7 +488,7 @@ test('1.9 a promotion that is under way is known to the next agent, who can see 
   await second.lifecycle.adopt(never)
   assert.equal(second.postgres.role, 'promoted')
   assert.ok(signalProcess(recovery, 'SIGCONT'))
-  await until(async () => (await cluster.sql('SELECT pg_is_in_recovery()')) === 'f', 5000, 'it is a primary')
+  await until(async () => (await cluster.sql('SELECT pg_is_in_recovery()')) === 'f', PATIENT_MS, 'it is a primary')
   second.close()
 
   await second.lifecycle.stop(STOP, never)
@@ -492,6 +499,6 @@ test('1.9 a promotion that is under way is known to the next agent, who can see 
   const fourth = agent()
   await fourth.lifecycle.adopt(never)
   assert.equal(fourth.postgres.role, 'replica', 'what was said to an earlier postmaster does not count')
-  await fourth.lifecycle.promote(5000, never)
+  await fourth.lifecycle.promote(PATIENT_MS, never)
   await fourth.lifecycle.stop(STOP, never)
 })
