@@ -37,7 +37,7 @@ const FINDS = {
     const [bin, user] = ownPostgres(options)
     say(`the machine's versions: ${versionOf(join(bin, 'postgres'))}, node ${process.versions.node}`)
     return {
-      variables: { PGBIN: bin, PG_BIN: bin, MATRIARCH_OWN_PGBIN: bin, ...(user && { MATRIARCH_SERVER_USER: user }) },
+      variables: { PGBIN: bin, PG_BIN: bin, ...(user && { MATRIARCH_SERVER_USER: user }) },
     }
   },
   etcd: (options) => ({ variables: { ETCD: bootstrap('need_servers etcd; echo "$ETCD"', options) } }),

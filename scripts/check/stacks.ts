@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path'
 import { output } from '../provision/command.ts'
 import { companionsBin } from '../provision/companions.ts'
 import { otherNode, shippedNode } from '../provision/node.ts'
-import { postgresBin } from '../provision/postgres.ts'
+import { postgresBin, postgresBinWithHeaders } from '../provision/postgres.ts'
 import type { Options } from './options.ts'
 import { type Environment, say } from './processes.ts'
 
@@ -26,7 +26,8 @@ const STACKS = {
 export function findStack(name: keyof typeof STACKS, options: Options): Required<Environment> {
   const versions: Versions = STACKS[name]
   const node = options.node ? process.execPath : versions.node()
-  const postgres = postgresBin(options.pg ?? versions.postgres)
+  // The short set on the oldest versions builds no extension.
+  const postgres = (name === 'oldest' ? postgresBin : postgresBinWithHeaders)(options.pg ?? versions.postgres)
   const companions = companionsBin(versions.companions)
   const [etcd, pgbouncer] = [join(companions, 'etcd'), join(companions, 'pgbouncer')]
   const told = [join(postgres, 'postgres'), etcd, pgbouncer, node].map((program) => versionOf(program))

@@ -1,7 +1,7 @@
 // Any major version of PostgreSQL, from the release of Debian or Ubuntu that carries it.
-import { rmSync } from 'node:fs'
+import { existsSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { debian, type Release, ubuntu } from './apt.ts'
+import { debian, type Release, ubuntu, unpack } from './apt.ts'
 import { cached } from './cache.ts'
 import { unpackPrograms } from './foreign-programs.ts'
 
@@ -31,4 +31,18 @@ export function postgresBin(major: string): string {
     rmSync(join(making, home, 'lib/llvmjit.so'), { force: true })
   })
   return join(root, home, 'bin')
+}
+
+/** As `postgresBin`, with the server's headers where its pg_config expects them, so PGXS can build extensions for it. */
+export function postgresBinWithHeaders(major: string): string {
+  const bin = postgresBin(major)
+  const include = join(bin, '../../../../include')
+  const release = RELEASES[major]
+  if (existsSync(include) || !release) return bin
+  const headers = cached(`postgres-${major}-headers`, (making) => {
+    unpack(release, [`postgresql-server-dev-${major}`], making)
+  })
+  rmSync(include, { force: true })
+  symlinkSync(join(headers, 'usr/include'), include)
+  return bin
 }
