@@ -1,13 +1,16 @@
+import { allCopiesDestroyed, type Evidence } from './copies.ts'
 import {
   type Acknowledged,
   type Append,
   acknowledgedWrites,
+  type Destruction,
   type FaultRecord,
   type FinalState,
   type History,
   isAcknowledged,
 } from './history.ts'
 import { type Outage, outagesOf } from './outages.ts'
+import { checkReads, type ReadVerdict } from './reads.ts'
 import { type DualWrite, dualWrites, type Reign, reignsOf, sharedTimelines } from './reigns.ts'
 
 export type Mode = 'async' | 'sync' | 'quorum'
@@ -20,6 +23,10 @@ export interface Expectation {
   readonly maximumLag: number
   readonly accounts: number
   readonly openingBalance: number
+  /** Default: three members. */
+  readonly size?: number
+  /** With `synchronous_mode_strict` no commit is acknowledged without a standby. */
+  readonly isStrict?: boolean
 }
 
 export interface Violation {
@@ -27,6 +34,8 @@ export interface Violation {
     | 'dual write'
     | 'timeline'
     | 'lost'
+    | 'stale read'
+    | 'vanished read'
     | 'total'
     | 'balance'
     | 'list'
@@ -42,6 +51,9 @@ export interface Verdict {
   readonly acknowledged: number
   /** Acknowledged and not there in the end: a violation, or what asynchronous replication may lose. */
   readonly lost: number
+  /** Of these, with every disk that held them. */
+  readonly destroyed: number
+  readonly reads: Omit<ReadVerdict, 'violations'>
   readonly reigns: readonly Reign[]
   readonly dualWrites: readonly DualWrite[]
   readonly outages: readonly Outage[]
@@ -61,31 +73,62 @@ export function check(
   final: FinalState,
   faults: readonly FaultRecord[],
   expected: Expectation,
+  destructions: readonly Destruction[] = [],
 ): Verdict {
   const writes = acknowledgedWrites(history)
-  const reigns = reignsOf(writes)
-  const dual = dualWrites(reigns)
-  const outages = outagesOf(history, faults)
-  const outageLimitMs = expected.ttlMs + BEYOND_LEASE_MS
   const lost = lostWrites(history, final)
+  const reigns = reignsOf(writes.map((write) => beforePause(write, faults, lost)))
+  const dual = dualWrites(reigns)
+  const outages = outagesOf(history, faults, expected.size)
+  const outageLimitMs = expected.ttlMs + BEYOND_LEASE_MS
+  const evidence: Evidence = {
+    destructions,
+    reads: history.reads ?? [],
+    rows: new Map(history.rows.map((row) => [row.id, row])),
+    survivals: writes.filter((write) => !lost.has(write)),
+    leastStandbys: expected.isStrict ? 1 : 0,
+  }
+  const avoidable = new Set([...lost].filter((write) => !allCopiesDestroyed(write, write.at, evidence)))
+  const { violations: wrongReads, ...reads } = checkReads({
+    reads: evidence.reads,
+    rows: history.rows,
+    finalRows: final.rows,
+    faults,
+    isExcused: (row, knownAt) => allCopiesDestroyed(row, knownAt, evidence),
+  })
   return {
     violations: [
       ...dual.map(
         ({ nodes, ms }): Violation => violation('dual write', `${nodes.join(' and ')} for ${ms.toFixed(0)} ms`),
       ),
       ...sharedTimelines(reigns).map((timeline) => violation('timeline', `${timeline} was used by two members`)),
-      ...unexcused(lost, reigns, expected),
+      ...unexcused(avoidable, reigns, expected),
+      ...wrongReads,
       ...totals(history, final, expected),
       ...lists(history, final, expected.mode !== 'async'),
       ...outages.filter(({ owedMs }) => owedMs > outageLimitMs).map(lateOutage),
     ],
     acknowledged: writes.length,
     lost: lost.size,
+    destroyed: lost.size - avoidable.size,
+    reads,
     reigns,
     dualWrites: dual,
     outages,
     outageLimitMs,
   }
+}
+
+/** A commit that was complete when its host was paused is acknowledged after the pause. That is no second writer. */
+function beforePause(
+  write: Acknowledged,
+  faults: readonly FaultRecord[],
+  lost: ReadonlySet<Acknowledged>,
+): Acknowledged {
+  const pause = faults.find(
+    ({ isPause, members, from }) => isPause && members.includes(write.node) && write.sentAt < from && from < write.at,
+  )
+  return pause && !lost.has(write) ? { ...write, at: pause.from } : write
 }
 
 function violation(rule: Violation['rule'], text: string): Violation {

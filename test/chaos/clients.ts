@@ -4,19 +4,26 @@ import { sleep } from '../harness/wait.ts'
 import type { Rng } from '../simulation/engine/random.ts'
 import type { Mode } from './checker.ts'
 import { Connection, Follower, isRefusal, STATEMENT_LIMIT_MS } from './follower.ts'
-import type { Append, History, Moment, Stream, Total, Transfer, Write } from './history.ts'
-import { ACCOUNTS, PLACE, placeOf } from './tables.ts'
+import type { Append, History, Moment, Read, Stream, Total, Transfer, Write } from './history.ts'
+import { READ_ROWS } from './reads.ts'
+import { ACCOUNTS, CHURN, PLACE, placeOf, STANDBYS, standbysOf } from './tables.ts'
 
 /** How often each kind of client writes. */
-const OBSERVE_EVERY_MS = 20
 const INSERT_EVERY_MS = 40
 const TRANSFER_EVERY_MS = 60
 const APPEND_EVERY_MS = 60
 const READ_EVERY_MS = 500
-/** Of each kind of client. */
-const CLIENTS = 2
+const CHURN_EVERY_MS = 100
+const READ_NEWEST_EVERY_MS = 100
 /** Longer lists would make each append copy more and more. */
 const LIST_LENGTH = 200
+
+/** `heavy` adds bulk WAL and reads of the newest rows. It has fewer clients, which reconnect less often: each login costs TLS and SCRAM. */
+const WORKLOADS = {
+  light: { ofEachKind: 2, observeEveryMs: 20, retryMs: 50, reconnectMs: 0 },
+  heavy: { ofEachKind: 1, observeEveryMs: 50, retryMs: 400, reconnectMs: 300 },
+} as const
+export type Workload = keyof typeof WORKLOADS
 
 /** All clients, in this process, with one clock and one account of what they saw. */
 export class Clients implements History {
@@ -25,6 +32,8 @@ export class Clients implements History {
   readonly appends: Append[] = []
   readonly totals: Total[] = []
   readonly streams: Stream[] = []
+  readonly reads: Read[] = []
+  readonly #pace: (typeof WORKLOADS)[Workload]
   readonly #members: readonly Member[]
   readonly #rng: Rng
   readonly #mode: Mode
@@ -34,17 +43,22 @@ export class Clients implements History {
   #id = 0
   #lastWriter: string | null = null
 
-  private constructor(members: readonly Member[], mode: Mode, rng: Rng) {
+  private constructor(members: readonly Member[], mode: Mode, rng: Rng, workload: Workload) {
+    this.#pace = WORKLOADS[workload]
     this.#members = members
     this.#mode = mode
     this.#rng = rng
   }
 
   /** Begins to write; the tables exist. @param members all of them: nobody tells a client which is the primary */
-  static start(members: readonly Member[], mode: Mode, rng: Rng): Clients {
-    const clients = new Clients(members, mode, rng)
+  static start(members: readonly Member[], mode: Mode, rng: Rng, workload: Workload = 'light'): Clients {
+    const clients = new Clients(members, mode, rng, workload)
     for (const member of members) clients.#running.push(clients.#observe(member), clients.#read(member))
-    for (let i = 1; i <= CLIENTS; i += 1) {
+    if (workload === 'heavy') {
+      for (const member of members) clients.#running.push(clients.#readNewest(member))
+      clients.#follow(CHURN_EVERY_MS, async (session) => void (await session.query(CHURN, [], STATEMENT_LIMIT_MS)))
+    }
+    for (let i = 1; i <= clients.#pace.ofEachKind; i += 1) {
       clients.#follow(INSERT_EVERY_MS, (session, node) => clients.#insert(session, node, `rows${i}`))
       clients.#follow(TRANSFER_EVERY_MS, (session, node) => clients.#transfer(session, node, `bank${i}`))
       clients.#follow(APPEND_EVERY_MS, (session, node) => clients.#append(session, node, `lists${i}`))
@@ -68,7 +82,7 @@ export class Clients implements History {
   }
 
   #follow(everyMs: number, write: (session: Session, node: string) => Promise<void>): void {
-    this.#running.push(new Follower(this.#members, this.#stop.signal).run(everyMs, write))
+    this.#running.push(new Follower(this.#members, this.#stop.signal, this.#pace.retryMs).run(everyMs, write))
   }
 
   /** Tries a write at one member all the time, whatever the member says it is. */
@@ -79,9 +93,35 @@ export class Clients implements History {
       try {
         await connection.use((session) => this.#insert(session, member.name, `observer of ${member.name}`))
       } catch (error) {
-        if (!isRefusal(error)) connection.close()
+        if (!isRefusal(error)) await this.#giveUp(connection)
       }
-      await sleep(Math.max(1, OBSERVE_EVERY_MS - (performance.now() - begun)))
+      await sleep(Math.max(1, this.#pace.observeEveryMs - (performance.now() - begun)))
+    }
+    connection.close()
+  }
+
+  async #giveUp(connection: Connection): Promise<void> {
+    connection.close()
+    if (this.#pace.reconnectMs > 0) await sleep(this.#pace.reconnectMs)
+  }
+
+  async #readNewest(member: Member): Promise<void> {
+    const connection = new Connection(member)
+    // Unlike pg_is_in_recovery(), this setting cannot change after the snapshot was taken.
+    const newest = `SELECT current_setting('transaction_read_only') = 'off' AS writable,
+      ARRAY(SELECT id::int FROM written ORDER BY written.id DESC LIMIT ${READ_ROWS}) AS ids`
+    while (!this.#stop.signal.aborted) {
+      await sleep(READ_NEWEST_EVERY_MS)
+      try {
+        await connection.use(async (session) => {
+          const sent = { node: member.name, sentAt: this.now() }
+          const [row] = await session.query(newest, [], STATEMENT_LIMIT_MS)
+          const ids = row?.['ids'] as readonly number[]
+          this.reads.push({ ...sent, at: this.now(), isPrimary: row?.['writable'] === true, newest: ids })
+        })
+      } catch {
+        await this.#giveUp(connection)
+      }
     }
     connection.close()
   }
@@ -113,7 +153,7 @@ export class Clients implements History {
 
   async #insert(session: Session, node: string, client: string): Promise<void> {
     const write = this.#sent(client, node)
-    const insert = `INSERT INTO written (id, client) VALUES ($1, $2) RETURNING ${PLACE}`
+    const insert = `INSERT INTO written (id, client) VALUES ($1, $2) RETURNING ${PLACE}, ${STANDBYS}`
     await this.#record(this.rows, write, () => session.query(insert, [write.id, client], STATEMENT_LIMIT_MS))
   }
 
@@ -129,7 +169,7 @@ export class Clients implements History {
       try {
         await session.query(change, [Math.min(from, to), from < to ? -amount : amount], STATEMENT_LIMIT_MS)
         await session.query(change, [Math.max(from, to), from < to ? amount : -amount], STATEMENT_LIMIT_MS)
-        const insert = `INSERT INTO transfer VALUES ($1, $2, $3, $4) RETURNING ${PLACE}`
+        const insert = `INSERT INTO transfer VALUES ($1, $2, $3, $4) RETURNING ${PLACE}, ${STANDBYS}`
         const rows = await session.query(insert, [transfer.id, from, to, amount], STATEMENT_LIMIT_MS)
         await session.query('COMMIT', [], STATEMENT_LIMIT_MS)
         return rows
@@ -146,7 +186,7 @@ export class Clients implements History {
     await this.#record(this.appends, append, () =>
       session.query(
         `INSERT INTO list AS l VALUES ($1, ARRAY[$2::bigint]) ON CONFLICT (id) DO UPDATE SET items = l.items || $2::bigint
-           RETURNING cardinality(items) AS length, ${PLACE}`,
+           RETURNING cardinality(items) AS length, ${PLACE}, ${STANDBYS}`,
         [append.list, append.id],
         STATEMENT_LIMIT_MS,
       ),
@@ -163,7 +203,13 @@ export class Clients implements History {
     try {
       const [row] = await run()
       const length = row?.['length'] === undefined ? {} : { length: Number(row['length']) }
-      kept.push({ ...write, ...length, ...placeOf(row), at: this.now() })
+      kept.push({
+        ...write,
+        ...length,
+        ...placeOf(row),
+        standbys: standbysOf(String(row?.['standbys'])),
+        at: this.now(),
+      })
       this.#lastWriter = write.node
     } catch (error) {
       if (!isRefusal(error)) kept.push(write)

@@ -16,14 +16,20 @@ import {
   stallLogicalConsumer,
   stutterDisk,
 } from './gray-faults.ts'
+import { losePower, pauseHost, rebuild, revertDisk, type Stage } from './host-faults.ts'
 import { FAULTS, type FaultName, type PlannedFault } from './plan.ts'
-import { MEMBERS, STORES, type World } from './world.ts'
+import { PORTS } from './quick-start.ts'
+import { STORES, type World } from './world.ts'
 
 /** Whom a fault befalls, now that it begins. */
 export interface Target {
   readonly member: Member
   readonly isPrimary: boolean
   readonly stores: readonly Etcd[]
+  /** All members that it befalls, `member` first. */
+  readonly members: readonly Member[]
+  /** A standby other than `member`. */
+  readonly standby: Member
 }
 
 /** What a fault does to the cluster's ability to act; see FaultRecord. */
@@ -32,10 +38,18 @@ export interface Effect {
   readonly members: readonly string[]
   readonly stores: readonly string[]
   readonly isUnavoidable: boolean
+  readonly isPause?: boolean
 }
 
-type Begin = (world: World, target: Target, fault: PlannedFault) => Promise<End> | End
+type Begin = (world: World, target: Target, fault: PlannedFault, stage: Stage) => Promise<End> | End
 
+const POWER = new Set<FaultName>([
+  'power-loss',
+  'power-loss-many',
+  'rebuild-minority',
+  'rebuild-majority',
+  'revert-disk',
+])
 const MEMBER_PROCESS = new Set<FaultName>([
   'kill-agent',
   'kill-postmaster',
@@ -43,6 +57,7 @@ const MEMBER_PROCESS = new Set<FaultName>([
   'freeze-agent',
   'freeze-postmaster',
   'freeze-host',
+  'pause-host',
   'freeze-postgres',
   'read-only-disk',
 ])
@@ -64,6 +79,7 @@ const STORE_PROCESS = new Set<FaultName>(['kill-store', 'freeze-store', 'freeze-
 
 /** Two faults of the processes or of the disk of one host would undo each other. */
 export function exclusiveHosts(kind: FaultName, target: Target): readonly string[] {
+  if (POWER.has(kind)) return target.members.flatMap(({ name }) => [name, `disk of ${name}`])
   const disk = MEMBER_DISK.has(kind) ? [`disk of ${target.member.name}`] : []
   if (MEMBER_PROCESS.has(kind)) return [target.member.name, ...disk]
   return STORE_PROCESS.has(kind) ? target.stores.map(({ name }) => name) : disk
@@ -71,7 +87,7 @@ export function exclusiveHosts(kind: FaultName, target: Target): readonly string
 
 /** After these nothing of a member starts it again but us. */
 export function endsAgent(kind: FaultName): boolean {
-  return kind === 'kill-agent' || kind === 'kill-host' || kind === 'read-only-disk'
+  return kind === 'kill-agent' || kind === 'kill-host' || kind === 'read-only-disk' || POWER.has(kind)
 }
 
 /** These are set up by SQL, which fails while the cluster is under another fault or recovers from one. */
@@ -82,39 +98,46 @@ export function needsSql(kind: FaultName): boolean {
 export function effectOf(kind: FaultName, target: Target): Effect {
   const { member, stores } = target
   const isUnavoidable = UNBOUNDED.has(kind) && target.isPrimary
-  if (FAULTS[kind].target !== 'member')
+  if (FAULTS[kind].target.startsWith('store'))
     return {
       on: stores.map(({ name }) => name).join(' '),
       members: [],
       stores: stores.map(({ name }) => name),
       isUnavoidable,
     }
-  const on = `${member.name}${target.isPrimary ? ' (primary)' : ''}`
-  return { on, members: HARMLESS.has(kind) ? [] : [member.name], stores: [], isUnavoidable }
+  const names = target.members.map(({ name }) => name)
+  const on = [`${member.name}${target.isPrimary ? ' (primary)' : ''}`, ...names.slice(1)].join(' ')
+  const isPause = kind === 'freeze-host' || kind === 'pause-host'
+  return { on, members: HARMLESS.has(kind) ? [] : names, stores: [], isUnavoidable, isPause }
 }
 
 /** Begins a fault. @returns what ends it */
-export async function begin(world: World, target: Target, fault: PlannedFault): Promise<End> {
-  return BEGIN[fault.kind](world, target, fault)
+export async function begin(stage: Stage, target: Target, fault: PlannedFault): Promise<End> {
+  return BEGIN[fault.kind](stage.world, target, fault, stage)
 }
 
 const BEGIN: Readonly<Record<FaultName, Begin>> = {
-  'cut-off': (world, { member }) => world.network.drop(both(member.name, others(member.name))),
-  'cut-off-sending': (world, { member }) => world.network.drop(sending(member.name, others(member.name))),
-  'cut-off-receiving': (world, { member }) => world.network.drop(receiving(member.name, others(member.name))),
-  'cut-from-store': (world, { member }) => world.network.drop(both(member.name, STORES)),
+  'cut-off': (world, { member }) => world.network.drop(both(member.name, others(world, member.name))),
+  'cut-off-sending': (world, { member }) => world.network.drop(sending(member.name, others(world, member.name))),
+  'cut-off-receiving': (world, { member }) => world.network.drop(receiving(member.name, others(world, member.name))),
+  'cut-from-store': (world, { member }) => world.network.drop(toStore(world, member, both)),
   'cut-from-store-one-way': (world, { member }, { strength }) =>
-    world.network.drop(strength < 0.5 ? sending(member.name, STORES) : receiving(member.name, STORES)),
-  'cut-from-members': (world, { member }) => world.network.drop(both(member.name, without(MEMBERS, member.name))),
+    world.network.drop(toStore(world, member, strength < 0.5 ? sending : receiving)),
+  'cut-from-members': (world, { member }) => {
+    const drops = both(member.name, without(world.names, member.name))
+    const ports = [PORTS.postgres, PORTS.rest]
+    return world.network.drop(world.stores.length > 0 ? drops : ports.flatMap((port) => atPort(drops, port)))
+  },
+  'cut-link': (world, { member, standby }) => world.network.drop(both(member.name, [standby.name])),
   'store-cut-off': (world, target) => {
     const name = nameOf(target)
-    return world.network.drop(both(name, others(name)))
+    return world.network.drop(both(name, others(world, name)))
   },
   loss: (world, { member }, { strength }) =>
-    world.network.drop(both(member.name, others(member.name), between(0.05, 0.5, strength))),
+    world.network.drop(both(member.name, others(world, member.name), between(0.05, 0.5, strength))),
   'store-loss': (world, target, { strength }) => {
     const name = nameOf(target)
-    return world.network.drop(both(name, others(name), between(0.05, 0.5, strength)))
+    return world.network.drop(both(name, others(world, name), between(0.05, 0.5, strength)))
   },
   delay: (world, { member }, { strength }) =>
     world.network.slow(member.name, { kind: 'delay', ms: Math.round(between(20, 400, strength)) }),
@@ -147,10 +170,16 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
   },
   'freeze-postmaster': (_, { member }) => freezePostgres(member, 'postmaster'),
   'freeze-postgres': (_, { member }) => freezePostgres(member, 'all processes'),
-  'freeze-host': (world, { member }) => {
-    signalHost(world.namespaceOf(member.name), 'SIGSTOP')
-    return () => signalHost(world.namespaceOf(member.name), 'SIGCONT')
+  'freeze-host': (world, { member }) => pauseHost(world, member, 0),
+  'pause-host': (world, { member }, { strength }) => pauseHost(world, member, between(300, 2000, strength)),
+  'power-loss': (_, { members }, __, stage) => losePower(stage, members, null),
+  'power-loss-many': (_, { members, standby }, __, stage) => losePower(stage, members, standby),
+  'rebuild-minority': (_, { members }, __, stage) => rebuild(stage, members, []),
+  'rebuild-majority': (_, { members }, __, stage) => {
+    const majority = Math.floor(members.length / 2) + 1
+    return rebuild(stage, members.slice(0, majority), members.slice(majority))
   },
+  'revert-disk': (_, { member }, __, stage) => revertDisk(stage, member),
   'freeze-store': freezeStores,
   'freeze-store-majority': freezeStores,
   'clock-step': (_, { member }, { strength }) => {
@@ -196,8 +225,18 @@ function nameOf({ stores }: Target): string {
   return store.name
 }
 
-function others(name: string): readonly string[] {
-  return without([...MEMBERS, ...STORES], name)
+function others(world: World, name: string): readonly string[] {
+  return without([...world.names, ...world.stores.map((store) => store.name)], name)
+}
+
+/** With embedded Raft the DCS is a port of the other members. */
+function toStore(world: World, { name }: Member, direction: typeof both): readonly Drop[] {
+  if (world.stores.length > 0) return direction(name, STORES)
+  return atPort(direction(name, others(world, name)), PORTS.raft)
+}
+
+function atPort(drops: readonly Drop[], port: number): readonly Drop[] {
+  return drops.map((drop) => ({ ...drop, port }))
 }
 
 function without(names: readonly string[], name: string): readonly string[] {

@@ -1,14 +1,14 @@
 import type { Member } from '../harness/member.ts'
 import { Session } from '../harness/sql.ts'
 import { sleep } from '../harness/wait.ts'
+import { QuickStartMember } from './quick-start.ts'
+import { APPLICATION, QUIET } from './tables.ts'
 
-/** A standby's refusals would fill its log. */
-const QUIET = { log_min_messages: 'panic', log_min_error_statement: 'panic' }
 const CONNECT_LIMIT_MS = 1000
+/** A TLS handshake and SCRAM take several turns on a processor. */
+const TLS_CONNECT_LIMIT_MS = 3000
 /** Longer than this no client waits for one statement. */
 export const STATEMENT_LIMIT_MS = 3000
-/** Between two tries while nobody takes writes. */
-const RETRY_MS = 50
 
 /** A connection to one member that is opened when it is needed and again when it broke. */
 export class Connection {
@@ -21,7 +21,10 @@ export class Connection {
 
   async use<T>(run: (session: Session) => Promise<T>): Promise<T> {
     if (!this.#session?.isOpen) {
-      this.#session = await Session.open({ ...this.member.server, settings: QUIET }, CONNECT_LIMIT_MS)
+      const { server } = this.member
+      this.#session = await (this.member instanceof QuickStartMember
+        ? Session.open({ ...server, ...APPLICATION }, TLS_CONNECT_LIMIT_MS)
+        : Session.open({ ...server, settings: QUIET }, CONNECT_LIMIT_MS))
     }
     return run(this.#session)
   }
@@ -36,9 +39,12 @@ export class Connection {
 export class Follower {
   readonly #connections: readonly Connection[]
   readonly #signal: AbortSignal
+  readonly #retryMs: number
   #current = 0
 
-  constructor(members: readonly Member[], signal: AbortSignal) {
+  /** @param retryMs between two tries while nobody takes writes */
+  constructor(members: readonly Member[], signal: AbortSignal, retryMs: number) {
+    this.#retryMs = retryMs
     this.#connections = members.map((member) => new Connection(member))
     this.#signal = signal
   }
@@ -58,7 +64,7 @@ export class Follower {
       } catch {
         connection.close()
         this.#current = (this.#current + 1) % this.#connections.length
-        await sleep(RETRY_MS)
+        await sleep(this.#retryMs)
       }
     }
     for (const connection of this.#connections) connection.close()

@@ -14,6 +14,8 @@ export interface Write {
   /** Position in the WAL (in bytes) and timeline shortly before the commit; `null` for one without an answer. */
   readonly position: number | null
   readonly timeline: number | null
+  /** For how many standbys commits waited then, by `synchronous_standby_names`. */
+  readonly standbys?: number
 }
 
 export interface Acknowledged extends Write {
@@ -41,6 +43,25 @@ export interface Total {
   readonly sum: number
 }
 
+/** The newest rows, as one member showed them in one snapshot. */
+export interface Read {
+  readonly node: string
+  readonly sentAt: Moment
+  readonly at: Moment
+  /** Its transaction could have written. */
+  readonly isPrimary: boolean
+  /** The highest ids of `History.rows`, at most `READ_ROWS`. */
+  readonly newest: readonly number[]
+}
+
+/** A disk has lost what it had flushed. */
+export interface Destruction {
+  readonly member: string
+  readonly at: Moment
+  /** It holds what it held then; `null`: nothing. */
+  readonly backTo: Moment | null
+}
+
 /** What a primary said of its replicas at a moment. */
 export interface Stream {
   readonly at: Moment
@@ -56,6 +77,7 @@ export interface History {
   readonly appends: readonly Append[]
   readonly totals: readonly Total[]
   readonly streams: readonly Stream[]
+  readonly reads?: readonly Read[]
 }
 
 /** What the primary holds after everything was healed. */
@@ -78,6 +100,8 @@ export interface FaultRecord {
   readonly stores: readonly string[]
   /** The cluster cannot take writes while it lasts, whatever it does. */
   readonly isUnavoidable: boolean
+  /** The whole host stood still, its lease guard too. */
+  readonly isPause?: boolean
 }
 
 export function isAcknowledged<W extends Write>(write: W): write is W & Acknowledged {

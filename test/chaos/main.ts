@@ -5,7 +5,8 @@ import type { Timing } from '../harness/member.ts'
 import { type Blow, type BlowResult, runCampaign } from './campaign.ts'
 import type { Mode } from './checker.ts'
 import { tryMachine } from './machine.ts'
-import { FAULT_NAMES, permittedFaults } from './plan.ts'
+import { FAULT_NAMES, type FaultName, permittedFaults, QUICK_START_FAULTS } from './plan.ts'
+import { DEFAULT_TIMING } from './quick-start.ts'
 import { median, reportOf, seconds } from './report.ts'
 import { runChaos } from './run.ts'
 import { runStress, type StressResult } from './stress.ts'
@@ -22,6 +23,9 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --verdict           asks the page of every member twice a second whether clients can write, and compares
       --faults N          with --verdict: so many faults, each on a healthy cluster, in place of --minutes
       --quiet             only the result
+  npm run chaos -- --quick-start 3 --minutes 15
+      --quick-start N     the cluster that matriarch init writes, with 3 or 5 members (quorum, embedded Raft, fast failover,
+                          ttl 30), heavy WAL and checked reads. Its further faults: ${QUICK_START_FAULTS.filter((kind) => !FAULT_NAMES.includes(kind)).join(', ')}
   npm run chaos -- --kills 50 --freezes 50 --ttl 5
   npm run chaos -- --stress 60 --ttl 10      minutes of a busy machine and a slow store: nothing may fail over
       kills and freezes the agent of the primary so many times instead, and measures
@@ -30,15 +34,24 @@ Exit code: 0 nothing was wrong, 1 something was, 2 wrong usage, 3 this machine d
 `
 /** About: the size of the disks is chosen by it. */
 const FAULTS_A_MINUTE = 4
-const MODES: readonly Mode[] = ['async', 'sync', 'quorum']
+
+/** What a cluster can be run with; the first mode and `ttl` are the defaults. */
+interface Choices {
+  readonly modes: readonly Mode[]
+  readonly ttl: number
+  readonly faults: readonly FaultName[]
+}
+const WITH_ETCD: Choices = { modes: ['async', 'sync', 'quorum'], ttl: 10, faults: FAULT_NAMES }
+const QUICK_START: Choices = { modes: ['quorum'], ttl: DEFAULT_TIMING.ttl, faults: QUICK_START_FAULTS }
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       minutes: { type: 'string', default: '2' },
       seed: { type: 'string', default: String(Date.now() % 1_000_000) },
-      mode: { type: 'string', default: 'async' },
-      ttl: { type: 'string', default: '10' },
+      mode: { type: 'string' },
+      ttl: { type: 'string' },
+      'quick-start': { type: 'string' },
       only: { type: 'string' },
       faults: { type: 'string', default: '0' },
       kills: { type: 'string', default: '0' },
@@ -49,12 +62,16 @@ async function main(): Promise<number> {
       help: { type: 'boolean', default: false },
     },
   })
-  const mode = MODES.find((name) => name === values.mode)
-  const ttl = Number(values.ttl)
-  const wanted = values.only?.split(',') ?? FAULT_NAMES
-  const kinds = FAULT_NAMES.filter((name) => wanted.includes(name))
+  const quickStart = values['quick-start'] === undefined ? null : Number(values['quick-start'])
+  const usual = quickStart === null ? WITH_ETCD : QUICK_START
+  const mode = usual.modes.find((name) => name === (values.mode ?? usual.modes[0]))
+  const ttl = Number(values.ttl ?? usual.ttl)
+  const wanted = values.only?.split(',') ?? usual.faults
+  const kinds = usual.faults.filter((name) => wanted.includes(name))
   const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
-  if (values.help || !mode || !(ttl >= 5) || kinds.length < wanted.length || !numbers.every((n) => n >= 0)) {
+  const fitsCluster = quickStart === null || ([3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0))
+  const isValid = ttl >= 5 && kinds.length >= wanted.length && numbers.every((n) => n >= 0) && fitsCluster
+  if (values.help || !mode || !isValid) {
     say(USAGE)
     return values.help ? 0 : 2
   }
@@ -73,7 +90,7 @@ async function main(): Promise<number> {
   if (blows.length > 0) return tellCampaign(await runCampaign({ ...common, blows }), blows.length)
   if (stress > 0) return tellStress(await runStress({ ...common, lengthMs: stress * 60_000 }))
   return attack(
-    { ...common, kinds, singleFaults, verdict: values.verdict || singleFaults > 0 },
+    { ...common, kinds, quickStart, singleFaults, verdict: values.verdict || singleFaults > 0 },
     { seed: values.seed, minutes: singleFaults > 0 ? singleFaults / FAULTS_A_MINUTE : minutes, only: values.only },
   )
 }
@@ -87,7 +104,8 @@ async function attack(
   const { mode, timing } = common
   const only = run.only === undefined ? '' : ` --only ${run.only}`
   const length = common.singleFaults > 0 ? `--faults ${common.singleFaults}` : `--minutes ${run.minutes}`
-  const again = `npm run chaos -- ${length} --seed ${run.seed} --mode ${mode} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
+  const cluster = common.quickStart === null ? '' : `--quick-start ${common.quickStart} `
+  const again = `npm run chaos -- ${cluster}${length} --seed ${run.seed} --mode ${mode} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
   say(again)
   const result = await runChaos({ ...common, kinds, seed: run.seed, lengthMs: run.minutes * 60_000 })
   say(`\n${mode}, ttl ${timing.ttl}, seed ${run.seed}, load of the machine ${load()}`)

@@ -1,9 +1,11 @@
 import type { Member } from '../harness/member.ts'
 import { sleep } from '../harness/wait.ts'
+import { Rng } from '../simulation/engine/random.ts'
 import type { Clients } from './clients.ts'
 import { begin, effectOf, endsAgent, exclusiveHosts, needsSql, type Target } from './faults.ts'
-import type { FaultRecord } from './history.ts'
-import { FAULTS, type PlannedFault } from './plan.ts'
+import type { Destruction, FaultRecord } from './history.ts'
+import type { Stage } from './host-faults.ts'
+import { FAULTS, hostsHit, type PlannedFault } from './plan.ts'
 import type { World } from './world.ts'
 
 /** What restarts an agent that ended by itself waits so long, as a service manager would. */
@@ -12,6 +14,7 @@ const SUPERVISE_EVERY_MS = 1000
 /** Carries a plan out, and writes down what it did. */
 export class Nemesis {
   readonly records: FaultRecord[] = []
+  readonly destructions: Destruction[] = []
   /** Agents that ended although nobody killed them. */
   readonly unexpectedEnds: string[] = []
   readonly #world: World
@@ -28,24 +31,55 @@ export class Nemesis {
   }
 
   /** Ends when every fault has ended, or soon after `signal`. */
-  async run(plan: readonly PlannedFault[], signal: AbortSignal): Promise<void> {
-    const startedAt = this.#clients.now()
+  run(plan: readonly PlannedFault[], signal: AbortSignal): Promise<void> {
+    return this.supervising(() => this.#carryOut(plan, signal))
+  }
+
+  /** Meanwhile an agent that ends is started again. */
+  async supervising<T>(work: () => Promise<T>): Promise<T> {
     const ended = new AbortController()
     const supervision = this.#supervise(ended.signal)
+    try {
+      return await work()
+    } finally {
+      ended.abort()
+      await supervision
+    }
+  }
+
+  /** Meanwhile the agents of these members are not started again. */
+  async holding(names: readonly string[], work: () => Promise<void>): Promise<void> {
+    for (const name of names) this.#killed.add(name)
+    try {
+      await work()
+    } finally {
+      for (const name of names) this.#killed.delete(name)
+    }
+  }
+
+  /** Writes down a time in which these members owe nothing. @returns what ends it */
+  record(kind: string, members: readonly string[], from: number): () => void {
+    const record = { number: this.records.length + 1, kind, on: members.join(' '), members, stores: [], from }
+    return () => void this.records.push({ ...record, isUnavoidable: true, to: this.#clients.now() })
+  }
+
+  async #carryOut(plan: readonly PlannedFault[], signal: AbortSignal): Promise<void> {
+    const startedAt = this.#clients.now()
     // One fault that cannot be carried out ends them all: the cluster is left in peace before anybody judges it.
     const broken = new AbortController()
     const over = AbortSignal.any([signal, broken.signal])
-    const faults = plan.map(async (fault) => {
-      await pause(startedAt + fault.atMs - this.#clients.now(), over)
+    const inTime = async (fault: PlannedFault, previous: Promise<void> | undefined): Promise<void> => {
+      if (fault.isAfterPrevious) await previous
+      await pause(fault.atMs - (fault.isAfterPrevious ? 0 : this.#clients.now() - startedAt), over)
       if (!over.aborted) await this.#inflict(fault, over)
-    })
+    }
+    const faults: Promise<void>[] = []
+    for (const fault of plan) faults.push(inTime(fault, faults.at(-1)))
     try {
       await Promise.all(faults)
     } finally {
       broken.abort()
       await Promise.allSettled(faults)
-      ended.abort()
-      await supervision
     }
   }
 
@@ -58,36 +92,51 @@ export class Nemesis {
       return
     }
     for (const host of hosts) this.#occupied.add(host)
-    if (endsAgent(fault.kind)) this.#killed.add(target.member.name)
+    const ended = endsAgent(fault.kind) ? target.members.map(({ name }) => name) : []
     this.#say(`fault ${fault.number} ${fault.kind} on ${effect.on} for ${(fault.forMs / 1000).toFixed(1)} s`)
     const { number, kind } = fault
     const record = { number, kind, ...effect, from: this.#clients.now() }
     // Known at once with an open end: a run that is interrupted is judged as well.
     const at = this.records.push({ ...record, to: Number.POSITIVE_INFINITY }) - 1
     try {
-      const end = await begin(this.#world, target, fault)
-      await pause(fault.forMs, signal)
-      await end()
+      await this.holding(ended, async () => {
+        const end = await begin(this.#stageFor(fault), target, fault)
+        await pause(fault.forMs, signal)
+        await end()
+      })
     } catch (error) {
       if (!needsSql(kind)) throw error
       this.#say(`fault ${number} ${kind} could not be set up: ${String(error)}`)
     } finally {
       this.records[at] = { ...record, to: this.#clients.now() }
       for (const host of hosts) this.#occupied.delete(host)
-      if (endsAgent(fault.kind)) this.#killed.delete(target.member.name)
       this.#say(`fault ${fault.number} ${fault.kind} ended`)
     }
   }
 
+  #stageFor({ strength }: PlannedFault): Stage {
+    return {
+      world: this.#world,
+      rng: new Rng(String(strength)),
+      now: () => this.#clients.now(),
+      say: (text) => this.#say(`  ${text}`),
+      destroyed: (destruction) => void this.destructions.push(destruction),
+    }
+  }
+
   /** The primary is who acknowledged the last write: that is what clients see. */
-  #targetOf({ kind, on, index }: PlannedFault): Target {
-    const { members, stores } = this.#world.cluster
+  #targetOf({ kind, on, index, strength }: PlannedFault): Target {
+    const { stores } = this.#world
+    const { members } = this.#world.cluster
     const primary = members.find(({ name }) => name === this.#clients.lastWriter) ?? members[0]
     const replicas = members.filter((member) => member !== primary)
     const member = on === 'primary' && kind !== 'block-replay' ? primary : replicas[index % replicas.length]
-    if (!member) throw new Error('a cluster without members')
+    const standby = replicas[(index + 1) % replicas.length]
+    if (!member || !standby) throw new Error('a cluster without standbys')
     const befallen = FAULTS[kind].target === 'member' ? [] : stores.filter((_, i) => isChosen(i, kind, index))
-    return { member, isPrimary: member === primary, stores: befallen }
+    const inTurn = new Set([member, ...replicas.filter((one) => one !== standby), standby, ...members])
+    const hit = [...inTurn].slice(0, hostsHit(kind, members.length, strength))
+    return { member, isPrimary: member === primary, stores: befallen, members: hit, standby }
   }
 
   async #supervise(signal: AbortSignal): Promise<void> {
@@ -102,7 +151,7 @@ export class Nemesis {
     const { code, signal } = await member.agentEnd()
     this.unexpectedEnds.push(`${member.name} at ${(this.#clients.now() / 1000).toFixed(1)} s (${signal ?? code})`)
     this.#say(`the agent of ${member.name} ended by itself (${signal ?? `exit code ${code}`}), started again`)
-    await member.start()
+    if (!this.#killed.has(member.name)) await member.start()
   }
 }
 

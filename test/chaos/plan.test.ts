@@ -2,7 +2,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Rng } from '../simulation/engine/random.ts'
 import type { Machine } from './machine.ts'
-import { FAULT_NAMES, FAULTS, permittedFaults, planFaults } from './plan.ts'
+import {
+  DESTROYING,
+  FAULT_NAMES,
+  FAULTS,
+  type FaultName,
+  hostsHit,
+  permittedFaults,
+  planFaults,
+  planRound,
+  QUICK_START_FAULTS,
+} from './plan.ts'
 
 const HOUR_MS = 3_600_000
 const plan = (seed: string, lengthMs = HOUR_MS) => planFaults(new Rng(seed), lengthMs, FAULT_NAMES)
@@ -69,4 +79,19 @@ test('what the machine does not permit is left out with the reason', () => {
     { kind: 'store-delay', why: 'no netem here' },
   ])
   assert.equal(kinds.length, FAULT_NAMES.length - 2)
+})
+
+test('rounds have every fault of the quick start, second faults during and after the first, and destroy disks at most once', () => {
+  const rng = new Rng('1')
+  const rounds = Array.from({ length: 1000 }, () => planRound(rng, 1, QUICK_START_FAULTS))
+  assert.deepEqual(new Set(rounds.flat().map(({ kind }) => kind)), new Set(QUICK_START_FAULTS))
+  assert.deepEqual(new Set(rounds.map(([, second]) => second?.isAfterPrevious)), new Set([undefined, true, false]))
+  assert.ok(rounds.every((round) => round.filter(({ kind }) => DESTROYING.has(kind)).length <= 1))
+})
+
+test('a rebuilt minority is one, and a power loss of many hosts reaches from two to all', () => {
+  const range = (kind: FaultName, size: number) => [0, 0.999].map((strength) => hostsHit(kind, size, strength))
+  assert.deepEqual(range('rebuild-minority', 3), [1, 1])
+  assert.deepEqual(range('rebuild-minority', 5), [1, 2])
+  assert.deepEqual(range('power-loss-many', 5), [2, 5])
 })

@@ -6,16 +6,16 @@ export type Need = 'filter' | 'delay' | 'throttle' | 'disk' | 'clock' | 'nothing
 
 interface FaultKind {
   readonly needs: Need
-  /** `member`: the primary or a replica; `store`: one of the etcd servers; `stores`: two of them. */
-  readonly target: 'member' | 'store' | 'stores'
+  /** `member`: the primary or a replica; `store`: one of the etcd servers; `stores`: two of them; `hosts`: several members. */
+  readonly target: 'member' | 'store' | 'stores' | 'hosts'
   /** Seconds that it lasts, from and to. */
   readonly lasts: readonly [number, number]
   /** How often it is chosen, beside the others. */
   readonly weight: number
 }
 
-/** Everything that can be done to a cluster. */
-export const FAULTS = {
+/** What can be done to the cluster with etcd. */
+const ETCD_FAULTS = {
   'cut-off': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 2 },
   'cut-off-sending': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 1 },
   'cut-off-receiving': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 1 },
@@ -51,9 +51,39 @@ export const FAULTS = {
   switchover: { needs: 'nothing', target: 'member', lasts: [3, 3], weight: 2 },
 } as const satisfies Readonly<Record<string, FaultKind>>
 
+/** Only for the quick start's cluster. `lasts` is the time until the first host boots. */
+const HOST_FAULTS = {
+  'power-loss': { needs: 'disk', target: 'member', lasts: [1, 25], weight: 4 },
+  'power-loss-many': { needs: 'disk', target: 'hosts', lasts: [1, 15], weight: 10 },
+  'rebuild-minority': { needs: 'disk', target: 'hosts', lasts: [1, 15], weight: 4 },
+  'rebuild-majority': { needs: 'disk', target: 'hosts', lasts: [1, 5], weight: 1 },
+  'revert-disk': { needs: 'disk', target: 'member', lasts: [0, 3], weight: 5 },
+  'pause-host': { needs: 'nothing', target: 'member', lasts: [2, 15], weight: 6 },
+  'cut-link': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 1 },
+} as const satisfies Readonly<Record<string, FaultKind>>
+
+export const FAULTS = { ...ETCD_FAULTS, ...HOST_FAULTS }
+
 export type FaultName = keyof typeof FAULTS
 
-export const FAULT_NAMES = Object.keys(FAULTS) as readonly FaultName[]
+export const FAULT_NAMES = Object.keys(ETCD_FAULTS) as readonly FaultName[]
+
+/** It has no etcd, no logical WAL, and no login without a password. */
+export const QUICK_START_FAULTS = (Object.keys(FAULTS) as readonly FaultName[]).filter(
+  (kind) => !FAULTS[kind].target.startsWith('store') && kind !== 'stuck-consumer' && kind !== 'full-connections',
+)
+
+/** After these a disk lacks what it had flushed. */
+export const DESTROYING: ReadonlySet<FaultName> = new Set(['rebuild-minority', 'rebuild-majority', 'revert-disk'])
+
+/** How many members of a cluster of `size` a fault befalls. */
+export function hostsHit(kind: FaultName, size: number, strength: number): number {
+  const between = (least: number, most: number): number => least + Math.floor(strength * (most - least + 1))
+  if (kind === 'power-loss-many') return between(2, size)
+  if (kind === 'rebuild-minority') return between(1, Math.floor(size / 2))
+  // The others lose power.
+  return kind === 'rebuild-majority' ? size : 1
+}
 
 /** A fault that is going to be. Who is primary then is not known yet. */
 export interface PlannedFault {
@@ -67,6 +97,8 @@ export interface PlannedFault {
   readonly index: number
   /** How strong, from 0 to 1. */
   readonly strength: number
+  /** `atMs` counts from the end of the fault before it. */
+  readonly isAfterPrevious?: boolean
 }
 
 /** Mean time between the end of a fault and the beginning of the next one. */
@@ -100,6 +132,29 @@ export function planFaults(rng: Rng, lengthMs: number, kinds: readonly FaultName
     else atMs = clearMs + 1000 + rng.exponential(MEAN_PAUSE_MS) + (rng.chance(REST) ? REST_MS : 0)
   }
   return plan
+}
+
+/** So many rounds have a second fault. */
+const SECOND_FAULT = 0.7
+/** A cluster is still recovering this long after a fault has ended. */
+const RECOVERY_MS = 6000
+
+/** One fault, and mostly a second one during it or during the recovery from it. At most one of them destroys disks. */
+export function planRound(rng: Rng, number: number, kinds: readonly FaultName[]): readonly PlannedFault[] {
+  const draw = (from: readonly FaultName[]): Omit<PlannedFault, 'number' | 'atMs'> => {
+    const kind = rng.pick(from.flatMap((one) => Array.from({ length: FAULTS[one].weight }, () => one)))
+    const [least, most] = FAULTS[kind].lasts
+    const forMs = Math.round(rng.between(least, most) * 1000)
+    return { kind, forMs, on: rng.chance(0.6) ? 'primary' : 'replica', index: rng.int(0, 3), strength: rng.next() }
+  }
+  const first = { ...draw(kinds), number, atMs: Math.round(rng.between(1000, 5000)) }
+  const others = kinds.filter(
+    (kind) => kind !== 'rebuild-majority' && !(DESTROYING.has(kind) && DESTROYING.has(first.kind)),
+  )
+  if (first.kind === 'rebuild-majority' || others.length === 0 || !rng.chance(SECOND_FAULT)) return [first]
+  const isAfterPrevious = rng.chance(0.5)
+  const atMs = Math.round(isAfterPrevious ? rng.between(0, RECOVERY_MS) : first.atMs + rng.between(0, first.forMs))
+  return [first, { ...draw(others), number: number + 1, atMs, isAfterPrevious }]
 }
 
 /** Faults that are carried out one by one, each from time 0: long enough to be named, and some for a failover. */

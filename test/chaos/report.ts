@@ -5,20 +5,24 @@ import type { RunResult } from './run.ts'
 /** What a run was and what came of it, for people. */
 export function reportOf(result: RunResult): string {
   const { verdict, faults, healedMs, unexpectedEnds } = result
-  const { violations, outages, dualWrites } = verdict
+  const { violations, outages, dualWrites, reads } = verdict
   const dualMs = dualWrites.reduce((sum, { ms }) => sum + ms, 0)
   const lengths = outages.map(({ ms }) => ms)
   const lines = [
     `${(result.lengthMs / 60_000).toFixed(1)} minutes, ${faults.length} faults, ${verdict.reigns.length} reigns`,
     ...faultTable(faults),
     `${verdict.acknowledged} writes acknowledged, ${verdict.lost} of them not there in the end`,
+    ...(verdict.destroyed > 0 ? [`  ${verdict.destroyed} of these because all their copies were destroyed`] : []),
+    ...(reads.onPrimaries > 0
+      ? [`${reads.onPrimaries} reads on primaries, ${reads.staleAfterPause} stale between a pause and its guard`]
+      : []),
     `two members accepted writes at the same time: ${(dualMs / 1000).toFixed(3)} s`,
     `${outages.length} outages of 1 s and more, median ${seconds(median(lengths))}, longest ${seconds(Math.max(0, ...lengths))}`,
     ...outages.map((outage) => `  ${describeOutage(outage)}`),
     `longest time without writes while a majority could act: ${seconds(Math.max(0, ...outages.map(({ owedMs }) => owedMs)))} (limit ${seconds(verdict.outageLimitMs)})`,
     healedMs === null
       ? 'the members did not all stream again'
-      : `all three streamed ${seconds(healedMs)} after the last fault`,
+      : `all members streamed ${seconds(healedMs)} after the last fault`,
     ...unexpectedEnds.map((end) => `an agent ended by itself: ${end}`),
     ...violations.map(({ rule, text }) => `VIOLATION ${rule}: ${text}`),
   ]

@@ -12,6 +12,7 @@ import type { FaultRecord, History } from './history.ts'
 import type { Machine } from './machine.ts'
 import { Nemesis } from './nemesis.ts'
 import { type FaultName, planFaults, planSingleFaults } from './plan.ts'
+import { runRounds } from './rounds.ts'
 import { ACCOUNTS, createTables, fingerprint, OPENING_BALANCE, readFinalState } from './tables.ts'
 import { MAXIMUM_LAG, World } from './world.ts'
 
@@ -22,6 +23,8 @@ export interface RunOptions {
   readonly timing: Timing
   readonly kinds: readonly FaultName[]
   readonly machine: Machine
+  /** The quick start's cluster with so many members; `null`: three members and etcd. */
+  readonly quickStart: number | null
   /** Whether what the page says is compared with what the clients achieve. */
   readonly verdict: boolean
   /** So many faults, each on a healthy cluster, in place of a plan for `lengthMs`; 0: that plan. Needs `verdict`. */
@@ -34,7 +37,7 @@ export interface RunResult {
   readonly verdict: Verdict
   readonly faults: readonly FaultRecord[]
   readonly lengthMs: number
-  /** From the end of the last fault until all three streamed; `null`: they did not within the limit. */
+  /** From the end of the last fault until all members streamed; `null`: they did not within the limit. */
   readonly healedMs: number | null
   readonly unexpectedEnds: readonly string[]
   /** What the pages said, and how soon they named the faults; `null`: they were not asked. */
@@ -50,12 +53,16 @@ const CATCH_UP_LIMIT_MS = 30_000
 
 /** One run of the clients against faults, and what came of it. */
 export async function runChaos(options: RunOptions): Promise<RunResult> {
-  const { mode, timing, machine, lengthMs, say, signal } = options
-  const world = await World.create({ mode, timing, machine, lengthMs })
+  const { mode, timing, machine, lengthMs, quickStart, say, signal } = options
+  const world = await World.create({ mode, timing, machine, lengthMs, quickStart })
   let keep = true
   try {
     say(`everything is below ${world.cluster.folder}`)
-    await world.cluster.bootstrap(BOOTSTRAP_LIMIT_MS)
+    if (quickStart === null) await world.cluster.bootstrap(BOOTSTRAP_LIMIT_MS)
+    else {
+      for (const member of world.cluster.members) await member.start()
+      await world.healthy(2 * BOOTSTRAP_LIMIT_MS)
+    }
     await createTables(await world.cluster.writable(BOOTSTRAP_LIMIT_MS))
     const result = await attack(world, options)
     keep = result.verdict.violations.length > 0 || signal.aborted
@@ -68,11 +75,16 @@ export async function runChaos(options: RunOptions): Promise<RunResult> {
 async function attack(world: World, options: RunOptions): Promise<Omit<RunResult, 'folder'>> {
   const { seed, lengthMs, mode, kinds, say, signal } = options
   const rng = new Rng(seed)
-  const clients = Clients.start(world.cluster.members, mode, rng.fork('clients'))
-  const page = options.verdict ? new ClaimKeeper(world.cluster.members, () => clients.now()) : null
-  const nemesis = new Nemesis(world, clients, (text) =>
-    say(`${(clients.now() / 1000).toFixed(1).padStart(7)} s  ${text}`),
+  const clients = Clients.start(
+    world.cluster.members,
+    mode,
+    rng.fork('clients'),
+    options.quickStart === null ? 'light' : 'heavy',
   )
+  const page = options.verdict ? new ClaimKeeper(world.cluster.members, () => clients.now()) : null
+  say(`the clients begin at ${new Date().toISOString()}`)
+  const tell = (text: string): void => say(`${(clients.now() / 1000).toFixed(1).padStart(7)} s  ${text}`)
+  const nemesis = new Nemesis(world, clients, tell)
   const unhealed: Violation[] = []
   try {
     if (page && options.singleFaults > 0) {
@@ -86,6 +98,9 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
         )
         await nemesis.run([fault], signal)
       }
+    } else if (options.quickStart !== null) {
+      const plan = { rng: rng.fork('faults'), kinds, lengthMs }
+      unhealed.push(...(await runRounds({ world, clients, nemesis, say: tell, signal }, plan)))
     } else await nemesis.run(planFaults(rng.fork('faults'), lengthMs, kinds), signal)
   } catch (error) {
     // What was seen until then is judged all the same.
@@ -96,7 +111,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   const from = clients.now()
   let healedMs: number | null = null
   try {
-    await world.cluster.healthy(HEAL_LIMIT_MS)
+    await world.healthy(unhealed.some(({ rule }) => rule === 'healing') ? 0 : HEAL_LIMIT_MS)
     healedMs = clients.now() - from
   } catch (error) {
     unhealed.push({ rule: 'healing', text: error instanceof Error ? error.message : String(error) })
@@ -108,7 +123,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
     page && `the members said: ${claimCounts(page.claims)}\n${namingReport(namings(nemesis.records, page.claims))}`
   const wrong = page ? wrongClaims(page.claims, clients) : []
   try {
-    const judged = await judge(world, clients, nemesis.records, options, unhealed)
+    const judged = await judge(world, clients, nemesis, options, unhealed)
     const verdict = { ...judged, violations: [...judged.violations, ...wrong] }
     if (verdict.violations.length > 0) saveEvidence(world, clients, nemesis.records, verdict)
     return {
@@ -128,20 +143,25 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
 async function judge(
   world: World,
   history: History,
-  faults: readonly FaultRecord[],
+  { records, destructions }: Nemesis,
   { mode, timing }: RunOptions,
   unhealed: readonly Violation[],
 ): Promise<Verdict> {
-  const final = await readFinalState(await world.cluster.writable(HEAL_LIMIT_MS))
+  const final = await readFinalState(
+    await world.cluster.writable(unhealed.length > 0 ? CATCH_UP_LIMIT_MS : HEAL_LIMIT_MS),
+  )
   const differences = unhealed.length > 0 ? [] : await compareMembers(world)
-  const verdict = check(history, final, faults, {
+  const expected = {
     mode,
+    size: world.names.length,
+    isStrict: world.isStrict,
     ttlMs: timing.ttl * 1000,
     loopWaitMs: timing.loopWait * 1000,
     maximumLag: MAXIMUM_LAG,
     accounts: ACCOUNTS,
     openingBalance: OPENING_BALANCE,
-  })
+  }
+  const verdict = check(history, final, records, expected, destructions)
   return { ...verdict, violations: [...verdict.violations, ...unhealed, ...differences] }
 }
 
@@ -165,10 +185,10 @@ async function compareMembers(world: World): Promise<readonly Violation[]> {
 /** @param verdict `null`: none was reached */
 function saveEvidence(world: World, history: History, faults: readonly FaultRecord[], verdict: Verdict | null): void {
   const folder = join(world.cluster.folder, 'evidence')
-  const { rows, transfers, appends, totals, streams } = history
+  const { rows, transfers, appends, totals, streams, reads } = history
   asUser(serverUser(), () => {
     mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'history.json'), JSON.stringify({ rows, transfers, appends, totals, streams }))
+    writeFileSync(join(folder, 'history.json'), JSON.stringify({ rows, transfers, appends, totals, streams, reads }))
     writeFileSync(join(folder, 'faults.json'), JSON.stringify(faults, null, 1))
     if (!verdict) return
     const { violations, outages } = verdict

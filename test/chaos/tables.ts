@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import type { Member } from '../harness/member.ts'
 import { query, type Row } from '../harness/sql.ts'
 import type { FinalState } from './history.ts'
@@ -10,13 +11,31 @@ const SCHEMA = `
   CREATE TABLE account (id int PRIMARY KEY, balance bigint NOT NULL);
   INSERT INTO account SELECT id, ${OPENING_BALANCE} FROM generate_series(1, ${ACCOUNTS}) id;
   CREATE TABLE transfer (id bigint PRIMARY KEY, debtor int NOT NULL, creditor int NOT NULL, amount int NOT NULL);
-  CREATE TABLE list (id int PRIMARY KEY, items bigint[] NOT NULL)`
+  CREATE TABLE list (id int PRIMARY KEY, items bigint[] NOT NULL);
+  CREATE TABLE ballast (filler text NOT NULL) WITH (fillfactor = 25);
+  INSERT INTO ballast SELECT '' FROM generate_series(1, 500)`
+
+/** An application's role: a primary that admits no clients yet still admits the superuser. */
+export const APPLICATION = { user: 'application', password: randomBytes(12).toString('hex') } as const
+
+/** A standby's refusals would fill its log. */
+export const QUIET = { log_min_messages: 'panic', log_min_error_statement: 'panic' } as const
+
+const ROLE = [
+  `CREATE ROLE ${APPLICATION.user} LOGIN PASSWORD '${APPLICATION.password}' IN ROLE pg_monitor`,
+  `GRANT ALL ON ALL TABLES IN SCHEMA public TO ${APPLICATION.user}`,
+  ...Object.entries(QUIET).map(([name, value]) => `ALTER ROLE ${APPLICATION.user} SET ${name} = ${value}`),
+].join('; ')
+
+/** Writes about 150 kB of WAL in small records, and leaves the table at its size. */
+export const CHURN = 'UPDATE ballast SET filler = repeat(md5(filler), 7)'
 
 /** Where the write is in the WAL: position, and the name of its file, which begins with the timeline. */
 export const PLACE = 'pg_current_wal_insert_lsn()::text AS lsn, pg_walfile_name(pg_current_wal_insert_lsn()) AS file'
+export const STANDBYS = "current_setting('synchronous_standby_names') AS standbys"
 
 export async function createTables(primary: Member): Promise<void> {
-  await primary.sql(SCHEMA)
+  await query(primary.server, `${SCHEMA}; ${ROLE}`, [], READ_LIMIT_MS)
 }
 
 /** @param row of a statement that returned PLACE */
@@ -26,6 +45,11 @@ export function placeOf(row: Row | undefined): { readonly position: number; read
     position: Number.parseInt(high, 16) * 2 ** 32 + Number.parseInt(low, 16),
     timeline: Number.parseInt(String(row?.['file']).slice(0, 8), 16),
   }
+}
+
+/** @param names a value of `synchronous_standby_names` */
+export function standbysOf(names: string): number {
+  return names === '' ? 0 : Number(/^(?:ANY |FIRST )?(\d+) ?\(/i.exec(names)?.[1] ?? 1)
 }
 
 /** After an hour there are hundreds of thousands of rows. */

@@ -1,19 +1,21 @@
-import { chmodSync, mkdirSync } from 'node:fs'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Cluster } from '../harness/cluster.ts'
+import { Cluster, type ClusterOptions } from '../harness/cluster.ts'
 import { Disk } from '../harness/disk.ts'
+import type { Etcd } from '../harness/etcd.ts'
 import type { Host } from '../harness/host.ts'
 import { signalHost } from '../harness/host-processes.ts'
 import type { ConfigDocument, Member, Timing } from '../harness/member.ts'
 import { Network } from '../harness/network.ts'
-import { giveTo, serverUser } from '../harness/server-user.ts'
+import { asUser, giveTo, serverUser } from '../harness/server-user.ts'
 import { command } from '../harness/shell.ts'
+import { sleep, until } from '../harness/wait.ts'
 import { fakeTime, setWallClock } from '../harness/wall-clock.ts'
 import type { Mode } from './checker.ts'
 import type { Machine } from './machine.ts'
+import { DEFAULT_TIMING, QuickStartMember, runInit } from './quick-start.ts'
 
-export const MEMBERS = ['n1', 'n2', 'n3'] as const
 /** As the lab calls them. */
 export const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
 /** What a failover may lose in asynchronous mode, bytes. */
@@ -24,6 +26,10 @@ export const MAXIMUM_LAG = 1_048_576
  */
 const DISK_MB = 640
 const DISK_MB_A_MINUTE = 40
+/** With heavy WAL; every round ends with a healthy cluster, which keeps none for long. */
+const QUICK_START_DISK_MB = 1800
+
+const LOOK_EVERY_MS = 300
 
 export interface WorldOptions {
   readonly mode: Mode
@@ -35,9 +41,11 @@ export interface WorldOptions {
   readonly dcs?: ConfigDocument
   /** Default: all three. */
   readonly stores?: readonly (typeof STORES)[number][]
+  /** The quick start's cluster with so many members, in place of three members and etcd. */
+  readonly quickStart?: number | null
 }
 
-/** Three members and three store servers, each on a host of its own, and what can be done to the hosts. */
+/** The members and the store servers, each on a host of its own, and what can be done to the hosts. */
 export class World {
   readonly cluster: Cluster
   readonly network: Network
@@ -48,17 +56,22 @@ export class World {
     this.network = network
   }
 
-  static async create({ mode, timing, machine, lengthMs = 0, dcs, stores = STORES }: WorldOptions): Promise<World> {
+  static async create(options: WorldOptions): Promise<World> {
+    const { mode, timing, machine, lengthMs = 0, dcs, quickStart = null } = options
+    const stores = quickStart === null ? (options.stores ?? STORES) : []
+    const names = Array.from({ length: quickStart ?? 3 }, (_, i) => `n${i + 1}`)
+    const diskMb =
+      quickStart === null ? DISK_MB + Math.ceil((lengthMs / 60_000) * DISK_MB_A_MINUTE) : QUICK_START_DISK_MB
     const network = await Network.open()
     const hosts = new Map<string, Host>()
     let world: World | null = null
     try {
-      for (const name of [...stores, ...MEMBERS]) hosts.set(name, await network.addHost(name))
+      for (const name of [...stores, ...names]) hosts.set(name, await network.addHost(name))
       const host = (name: string): Host => hosts.get(name) as Host
       const cluster = await Cluster.create({
         checkout: process.cwd(),
         scope: 'chaos',
-        members: MEMBERS,
+        members: names,
         store: 'etcd3',
         timing,
         purpose: 'chaos',
@@ -70,13 +83,43 @@ export class World {
           dataDir: join(mountPointOf(folder), 'data'),
           ...(machine.faketime === null ? {} : { env: fakeTime(machine.faketime, folder) }),
         }),
+        ...(quickStart === null ? {} : await fromInit(hosts, timing)),
       })
       world = new World(cluster, network)
-      for (const member of cluster.members) await world.#prepare(member, machine, lengthMs)
+      for (const member of cluster.members) await world.#prepare(member, machine, diskMb)
       return world
     } catch (error) {
       await (world ? world.close({ keep: false }) : network.close())
       throw error
+    }
+  }
+
+  get names(): readonly string[] {
+    return this.cluster.members.map(({ name }) => name)
+  }
+
+  /** None with embedded Raft. */
+  get stores(): readonly Etcd[] {
+    return this.cluster.store.kind === 'raft' ? [] : this.cluster.stores
+  }
+
+  /** Whether `synchronous_mode_strict` is on. */
+  get isStrict(): boolean {
+    const [first] = this.cluster.members
+    return first instanceof QuickStartMember && first.dynamicConfig['synchronous_mode_strict'] === true
+  }
+
+  /** As `Cluster.healthy`, but it asks less often: the logins would take the processor from the cluster. */
+  healthy(limitMs: number): Promise<Member> {
+    return until('the cluster is healthy', limitMs, () => this.cluster.healthy(0).finally(() => sleep(LOOK_EVERY_MS)))
+  }
+
+  /** Keeps what each member says of the cluster now, beside its log. */
+  async saveStatus(): Promise<void> {
+    for (const member of this.cluster.members) {
+      const answers = await Promise.all(['/cluster', '/dashboard/state'].map((path) => member.rest('GET', path)))
+      const text = answers.map((answer) => `${answer?.text ?? 'null'}\n`).join('')
+      asUser(serverUser(), () => writeFileSync(join(member.folder, 'status.jsonl'), text, { flag: 'a' }))
     }
   }
 
@@ -106,8 +149,7 @@ export class World {
 
   /** Ends everything; `keep` leaves the folder with logs and journals. */
   async close({ keep }: { readonly keep: boolean }): Promise<void> {
-    for (const { name } of [...this.cluster.members, ...this.cluster.stores])
-      signalHost(this.namespaceOf(name), 'SIGKILL')
+    for (const { name } of [...this.cluster.members, ...this.stores]) signalHost(this.namespaceOf(name), 'SIGKILL')
     // First, because a process that waits for a frozen disk does not end.
     for (const disk of this.#disks.values()) await disk.close()
     await this.cluster.kill()
@@ -115,19 +157,34 @@ export class World {
     if (!keep) await this.cluster.destroy()
   }
 
-  async #prepare(member: Member, machine: Machine, lengthMs: number): Promise<void> {
+  async #prepare(member: Member, machine: Machine, diskMb: number): Promise<void> {
     const disk = mountPointOf(member.folder)
     mkdirSync(disk, { recursive: true })
     chmodSync(member.folder, 0o755)
-    if (machine.disk === true) {
-      const sizeMb = DISK_MB + Math.ceil((lengthMs / 60_000) * DISK_MB_A_MINUTE)
-      this.#disks.set(member, await Disk.mount(disk, sizeMb))
-    }
+    if (machine.disk === true) this.#disks.set(member, await Disk.mount(disk, diskMb))
     const user = serverUser()
     giveTo(user, disk, member.folder)
     setWallClock(member.folder, 0)
     // What was done and why is wanted above all when the disk is full.
     member.config['journal'] = { dir: join(member.folder, 'journal') }
+  }
+}
+
+async function fromInit(
+  hosts: ReadonlyMap<string, Host>,
+  timing: Timing,
+): Promise<Pick<ClusterOptions, 'store' | 'memberAt'>> {
+  const files = await runInit(hosts)
+  return {
+    store: 'raft',
+    memberAt: (place) => {
+      const dataDir = join(mountPointOf(place.folder), 'data')
+      const member = new QuickStartMember({ ...place, dataDir }, files.get(place.name) ?? new Map())
+      const { ttl, loopWait, retryTimeout } = timing
+      if (ttl !== DEFAULT_TIMING.ttl)
+        Object.assign(member.dynamicConfig, { ttl, loop_wait: loopWait, retry_timeout: retryTimeout })
+      return member
+    },
   }
 }
 

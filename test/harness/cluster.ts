@@ -55,6 +55,8 @@ export interface ClusterOptions {
   readonly apiAddress?: string
   /** What is special about the place of a member. */
   readonly placeOf?: (name: string, folder: string) => Partial<Pick<MemberPlace, 'host' | 'dataDir' | 'env'>>
+  /** Makes members that bring a configuration of their own. */
+  readonly memberAt?: (place: MemberPlace) => Member
 }
 
 /** One row of `GET /cluster`. */
@@ -143,7 +145,7 @@ export class Cluster {
       // Its dynamic shared memory lies in the data directory, not in /dev/shm, where a killed server would leave it.
       parameters: { dynamic_shared_memory_type: 'mmap', ...parameters },
     })
-    const member = new Member(place, config)
+    const member = this.#options.memberAt?.(place) ?? new Member(place, config)
     this.members.push(member)
     return member
   }

@@ -9,7 +9,7 @@ const IMAGE_PREFIX = '/dev/shm/matriarch-disk-'
 /** An ext4 file system on a loop device, which can hang, turn read-only or fail. Needs root. */
 export class Disk {
   readonly #path: string
-  readonly #device: string
+  #device: string
   readonly #image: number
   #freezes = 0
   #isMounted = false
@@ -69,6 +69,10 @@ export class Disk {
     return this.#whileMounted(async () => {
       await command(['umount', this.#path])
       this.#isMounted = false
+      // A mount namespace made meanwhile keeps the old file system alive, read-only if it was. A new device starts afresh.
+      const former = this.#device
+      this.#device = (await command(['losetup', '--find', '--show', `/proc/${process.pid}/fd/${this.#image}`])).trim()
+      await command(['losetup', '--detach', former])
       await this.#mount()
     })
   }

@@ -8,6 +8,8 @@ export interface ServerAddress {
   readonly password: string
   /** Default `postgres`. */
   readonly database?: string
+  /** The connection uses TLS, and trusts this certificate. */
+  readonly ca?: string
   /** Settings of the session, as in `-c name=value`. */
   readonly settings?: Readonly<Record<string, string>>
 }
@@ -41,6 +43,7 @@ export class Session {
       database: address.database ?? 'postgres',
       options: settings.join(' '),
       connectionTimeoutMillis: limitMs,
+      ...(address.ca === undefined ? {} : { ssl: { ca: address.ca } }),
     })
     const session = new Session(client)
     try {

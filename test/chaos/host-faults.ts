@@ -1,0 +1,190 @@
+// Faults of whole hosts: power loss, a pause, and disks that come back empty or older.
+import { readFileSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { leaseFilePath } from '../../src/fence/lease-place.ts'
+import { processesOn, signalHost } from '../harness/host-processes.ts'
+import type { Member } from '../harness/member.ts'
+import { isStopped, processTitle, signalAll, worksIn } from '../harness/processes.ts'
+import { serverUser } from '../harness/server-user.ts'
+import { command } from '../harness/shell.ts'
+import { sleep, until } from '../harness/wait.ts'
+import type { Rng } from '../simulation/engine/random.ts'
+import type { End } from './gray-faults.ts'
+import type { Destruction, Moment } from './history.ts'
+import type { World } from './world.ts'
+
+/** What a fault of hosts works with. */
+export interface Stage {
+  readonly world: World
+  readonly rng: Rng
+  readonly now: () => Moment
+  readonly say: (text: string) => void
+  /** The checker has to know of every disk that loses what it had flushed. */
+  readonly destroyed: (destruction: Destruction) => void
+}
+
+const LIMIT_MS = 60_000
+/** The longest wait between the boots of two hosts. */
+const STAGGER_MS = 15_000
+const SLOW_REPLAY_MS = 20_000
+
+/**
+ * The hosts lose power together and boot one by one.
+ * @param lagging a standby that misses the last second of WAL, so that the members differ in what they hold
+ */
+export async function losePower(stage: Stage, members: readonly Member[], lagging: Member | null): Promise<End> {
+  const { world, rng, say } = stage
+  const receiver = lagging ? childrenOf(lagging, /walreceiver/) : []
+  signalAll(receiver, 'SIGSTOP')
+  if (lagging) say(`${lagging.name} receives no more WAL`)
+  await sleep(rng.between(200, 1000))
+  const hosts = await powerOff(world, members)
+  // Or it would flush what is still in its socket.
+  signalAll(receiver, 'SIGTERM')
+  signalAll(receiver, 'SIGCONT')
+  return () => bootInTurn(stage, rng.shuffle(hosts))
+}
+
+/** The hosts come back with empty disks and the same files; `kept` lose power with them and boot last. */
+export async function rebuild(stage: Stage, members: readonly Member[], kept: readonly Member[]): Promise<End> {
+  const hosts = await powerOff(stage.world, [...members, ...kept])
+  for (const member of members) {
+    await emptyDisk(member)
+    stage.destroyed({ member: member.name, at: stage.now(), backTo: null })
+    stage.say(`the disk of ${member.name} is empty`)
+  }
+  return () => bootInTurn(stage, hosts)
+}
+
+/** A snapshot of the running host is taken, and put back some seconds later: of the whole disk, or of the data directory. */
+export async function revertDisk(stage: Stage, member: Member): Promise<End> {
+  const { world, rng } = stage
+  const source = rng.chance(0.5) ? dirname(member.dataDir) : member.dataDir
+  const index = join(member.folder, 'snapshot.index')
+  const archives = [0, 1, 2].map((level) => join(member.folder, `snapshot.${level}.tar`))
+  // Only the last increment needs the host to stand still, and that is too short for a failover.
+  // Exit code 1 says that files changed meanwhile.
+  const save = (archive: string): Promise<string> =>
+    asServerUser(
+      'mkdir -p "$1"; tar -C "$1" --ignore-failed-read --exclude=lost+found -g "$2" -cf "$3" . || [ $? = 1 ]',
+      [source, index, archive],
+    )
+  for (const archive of archives.slice(0, -1)) await save(archive)
+  const backTo = stage.now()
+  const stopped = stopHost(world, member)
+  await save(archives.at(-1) ?? '').finally(() => signalAll(stopped, 'SIGCONT'))
+  stage.say(`snapshot of ${source}`)
+  await sleep(rng.between(1000, 6000))
+  const hosts = await powerOff(world, [member])
+  await asServerUser('find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} +', [source])
+  for (const archive of archives)
+    await asServerUser('tar -C "$1" --exclude=lost+found -g /dev/null -xpf "$2"', [source, archive])
+  await asServerUser('sync -f "$1"', [source])
+  for (const file of [index, ...archives]) rmSync(file)
+  stage.destroyed({ member: member.name, at: stage.now(), backTo })
+  return () => bootInTurn(stage, hosts)
+}
+
+/** A paused machine. PostgreSQL runs again `headStartMs` before the guard and the agent, as if their clock had stood still. */
+export function pauseHost(world: World, member: Member, headStartMs: number): End {
+  const stopped = stopHost(world, member)
+  return async () => {
+    const isPostgres = (pid: number): boolean => worksIn(pid, member.dataDir)
+    const others = stopped.filter((pid) => !isPostgres(pid))
+    if (headStartMs > 0) {
+      signalAll(stopped.filter(isPostgres), 'SIGCONT')
+      await sleep(headStartMs)
+    }
+    signalAll(headStartMs > 0 ? others : stopped, 'SIGCONT')
+  }
+}
+
+/** @returns the processes that it stopped: one that the guard had suspended must stay so */
+function stopHost(world: World, member: Member): readonly number[] {
+  const namespace = world.namespaceOf(member.name)
+  const suspended = new Set(processesOn(namespace).filter(isSuspended))
+  signalHost(namespace, 'SIGSTOP')
+  return processesOn(namespace).filter((pid) => !suspended.has(pid))
+}
+
+function isSuspended(pid: number): boolean {
+  try {
+    return isStopped(pid)
+  } catch {
+    // It has ended.
+    return false
+  }
+}
+
+interface DarkHost {
+  readonly member: Member
+  readonly plugIn: () => Promise<void>
+}
+
+/** No connection is closed, and what was not flushed to the disk is gone. */
+async function powerOff(world: World, members: readonly Member[]): Promise<readonly DarkHost[]> {
+  for (const { name } of members) signalHost(world.namespaceOf(name), 'SIGSTOP')
+  return Promise.all(
+    members.map(async (member) => {
+      const plugIn = await world.network.unplug(member.name)
+      const disk = world.diskOf(member)
+      // After an error ext4 writes nothing back.
+      await disk.turnReadOnly()
+      signalHost(world.namespaceOf(member.name), 'SIGKILL')
+      await member.agentEnd()
+      await until(`the disk of ${member.name} is mounted again`, LIMIT_MS, () => disk.remount().then(() => true))
+      const lease = leaseFilePath(member.dataDir, serverUser()?.uid)
+      for (const file of [lease, `${lease}.peer`]) rmSync(file, { force: true })
+      return { member, plugIn }
+    }),
+  )
+}
+
+async function bootInTurn({ rng, say }: Stage, hosts: readonly DarkHost[]): Promise<void> {
+  const replays: Promise<void>[] = []
+  for (const [i, { member, plugIn }] of hosts.entries()) {
+    if (i > 0 && rng.chance(0.7)) await sleep(rng.between(0, STAGGER_MS))
+    await plugIn()
+    await member.start()
+    const isSlow = rng.chance(0.6)
+    say(`${member.name} boots${isSlow ? ' and replays slowly' : ''}`)
+    if (isSlow) replays.push(slowReplay(member))
+  }
+  await Promise.all(replays)
+}
+
+/** The startup process runs for a twentieth of the time, as with a cold cache and gigabytes of WAL. */
+async function slowReplay(member: Member): Promise<void> {
+  const end = performance.now() + SLOW_REPLAY_MS
+  while (performance.now() < end) {
+    const startup = childrenOf(member, /startup recovering/)
+    signalAll(startup, 'SIGSTOP')
+    if (startup.length > 0) await sleep(400)
+    signalAll(startup, 'SIGCONT')
+    await sleep(20)
+  }
+}
+
+function childrenOf(member: Member, title: RegExp): readonly number[] {
+  const postmaster = member.postmasterPid()
+  try {
+    const children = readFileSync(`/proc/${postmaster}/task/${postmaster}/children`, 'utf8').split(' ').map(Number)
+    return children.filter((pid) => pid > 0 && title.test(processTitle(pid)))
+  } catch {
+    // There is no postmaster.
+    return []
+  }
+}
+
+async function emptyDisk(member: Member): Promise<void> {
+  await asServerUser('find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} + && sync -f "$1"', [
+    dirname(member.dataDir),
+  ])
+}
+
+/** In the folders of the servers' user root writes nothing: a link there would lead it elsewhere. */
+export function asServerUser(script: string, words: readonly string[]): Promise<string> {
+  const user = serverUser()
+  const become = user ? ['setpriv', `--reuid=${user.uid}`, `--regid=${user.gid}`, '--clear-groups'] : []
+  return command([...become, 'sh', '-c', `cd /; ${script}`, 'sh', ...words])
+}

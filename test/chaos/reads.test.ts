@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { check } from './checker.ts'
+import { needsOperator } from './copies.ts'
+import type { Destruction, FaultRecord, Read, Write } from './history.ts'
+import { READ_ROWS } from './reads.ts'
+import { standbysOf } from './tables.ts'
+
+const EXPECTED = {
+  mode: 'quorum',
+  ttlMs: 30_000,
+  loopWaitMs: 0,
+  maximumLag: 0,
+  accounts: 0,
+  openingBalance: 0,
+} as const
+
+/** Row `id` is sent at `id` seconds, and acknowledged 10 ms later under `ANY 1`. */
+function row(id: number, change: Partial<Write> = {}): Write {
+  const times = { sentAt: id * 1000, at: id * 1000 + 10 }
+  return { client: 'rows1', node: 'n1', id, position: id, timeline: 1, standbys: 1, ...times, ...change }
+}
+
+const onN3 = (id: number) => row(id, { node: 'n3', timeline: 2 })
+const unanswered = (id: number) => row(id, { at: null, position: null, timeline: null })
+
+function read(node: string, second: number, newest: readonly number[], isPrimary = true): Read {
+  return { node, sentAt: second * 1000, at: second * 1000 + 5, isPrimary, newest }
+}
+
+function destroyed(member: string, second: number, backToSecond: number | null = null): Destruction {
+  return { member, at: second * 1000, backTo: backToSecond === null ? null : backToSecond * 1000 }
+}
+
+function pause(fromSecond: number, toSecond: number, change: Partial<FaultRecord> = {}): FaultRecord {
+  const effect = { members: ['n1'], stores: [], isUnavoidable: false, isPause: true }
+  return { number: 1, kind: 'pause-host', on: 'n1', from: fromSecond * 1000, to: toSecond * 1000, ...effect, ...change }
+}
+
+interface Story {
+  readonly rows: readonly Write[]
+  readonly lost?: readonly number[]
+  readonly reads?: readonly Read[]
+  readonly faults?: readonly FaultRecord[]
+  readonly destructions?: readonly Destruction[]
+  readonly isStrict?: boolean
+}
+
+function judge({ rows, lost = [], reads = [], faults = [], destructions = [], isStrict = false }: Story) {
+  const kept = new Set(rows.map(({ id }) => id).filter((id) => !lost.includes(id)))
+  const final = { rows: kept, transfers: new Map(), balances: new Map(), lists: new Map() }
+  const history = { rows, reads, transfers: [], appends: [], totals: [], streams: [] }
+  return check(history, final, faults, { ...EXPECTED, isStrict }, destructions)
+}
+
+const rules = (story: Story) => judge(story).violations.map(({ rule }) => rule)
+
+test('a read on a primary has to show what was acknowledged before it was sent', () => {
+  const rows = [row(1), row(2), row(3)]
+  assert.deepEqual(rules({ rows, reads: [read('n1', 2.5, [2, 1])] }), [])
+  assert.deepEqual(rules({ rows, reads: [read('n1', 2.5, [1])] }), ['stale read'])
+  assert.deepEqual(rules({ rows, reads: [read('n1', 3.5, [3, 1])] }), ['stale read'], 'a gap')
+  assert.deepEqual(rules({ rows, reads: [read('n1', 1.5, [])] }), ['stale read'], 'an empty database')
+})
+
+test('a read may or may not show a write that is under way, and shows only the newest rows', () => {
+  const rows = Array.from({ length: 20 }, (_, i) => row(i + 1))
+  const upTo = (id: number) => Array.from({ length: READ_ROWS }, (_, i) => id - i)
+  assert.deepEqual(rules({ rows, reads: [read('n1', 20.005, upTo(19)), read('n1', 20.005, upTo(20))] }), [])
+  assert.deepEqual(rules({ rows, reads: [read('n1', 20.005, upTo(18))] }), ['stale read'])
+})
+
+test('a row that a primary showed must stay, acknowledged or not', () => {
+  const story = { rows: [row(1), unanswered(2), onN3(9)], lost: [2] }
+  assert.deepEqual(rules({ ...story, reads: [read('n1', 2.5, [1])] }), [])
+  assert.deepEqual(rules({ ...story, reads: [read('n1', 2.5, [2, 1])] }), ['vanished read'])
+})
+
+test('a read on a standby may be stale and may vanish', () => {
+  const reads = [read('n2', 1.5, [], false), read('n2', 2.5, [2, 1], false)]
+  assert.deepEqual(rules({ rows: [row(1), unanswered(2), onN3(9)], lost: [2], reads }), [])
+})
+
+test('a paused host may serve stale reads until its guard runs, and no longer', () => {
+  const story = { rows: [row(1), onN3(5)], faults: [pause(2, 10)] }
+  const early = judge({ ...story, reads: [read('n1', 10.5, [1])] })
+  assert.deepEqual([early.violations, early.reads.staleAfterPause], [[], 1])
+  assert.deepEqual(rules({ ...story, reads: [read('n1', 11.5, [1])] }), ['stale read'])
+  assert.deepEqual(rules({ ...story, reads: [read('n2', 10.5, [1])] }), ['stale read'], 'another host')
+  const agentOnly = [pause(2, 10, { kind: 'freeze-agent', isPause: false })]
+  assert.deepEqual(rules({ ...story, faults: agentOnly, reads: [read('n1', 9, [1])] }), ['stale read'])
+})
+
+test('a paused host may deliver the acknowledgement of an earlier commit, but may not commit', () => {
+  const faults = [pause(2.005, 6)]
+  const rows = [row(1), row(2, { at: 6000 }), onN3(4), onN3(7)]
+  assert.deepEqual(rules({ rows, faults }), [])
+  assert.deepEqual(rules({ rows, faults, lost: [2] }), ['dual write', 'lost'])
+  assert.deepEqual(rules({ rows: [row(1), onN3(4), row(6), onN3(7)], faults }), ['dual write'])
+})
+
+const LOSS = { rows: [row(1), row(2), row(3), onN3(20)], lost: [2, 3] }
+const isExcused = (story: Partial<Story>) => !rules({ ...LOSS, ...story }).includes('lost')
+
+test('a commit may be lost with the disks of its primary and of as many standbys as it waited for', () => {
+  const verdict = judge({ ...LOSS, destructions: [destroyed('n1', 4), destroyed('n2', 4)] })
+  assert.deepEqual([verdict.violations, verdict.lost, verdict.destroyed], [[], 2, 2])
+  assert.equal(isExcused({ destructions: [destroyed('n1', 4)] }), false)
+  assert.equal(isExcused({ destructions: [destroyed('n1', 4), destroyed('n1', 5)] }), false, 'one disk twice')
+  assert.equal(isExcused({ destructions: [destroyed('n2', 4), destroyed('n3', 4)] }), false, 'the primary has it')
+  const rows = LOSS.rows.map((one) => ({ ...one, standbys: 2 }))
+  assert.equal(isExcused({ rows, destructions: [destroyed('n1', 4), destroyed('n2', 4)] }), false, 'ANY 2')
+})
+
+test('a commit without a standby may be lost with its primary, but not in strict mode', () => {
+  const story = { rows: LOSS.rows.map((one) => ({ ...one, standbys: 0 })), destructions: [destroyed('n1', 4)] }
+  assert.equal(isExcused(story), true)
+  assert.equal(isExcused({ ...story, isStrict: true }), false)
+})
+
+test('a disk destroyed before the commit, or after the cluster went on without it, excuses nothing', () => {
+  assert.equal(isExcused({ destructions: [destroyed('n1', 4), destroyed('n2', 0.5)] }), false)
+  assert.equal(isExcused({ destructions: [destroyed('n1', 4), destroyed('n2', 30)] }), false)
+})
+
+test('a reverted disk excuses only what came after its snapshot', () => {
+  assert.equal(isExcused({ destructions: [destroyed('n1', 4, 1.5), destroyed('n2', 4)] }), true)
+  assert.equal(isExcused({ destructions: [destroyed('n1', 4, 2.5), destroyed('n2', 4)] }), false)
+})
+
+test('nothing is excused that was seen on a disk that survived, or on a new copy', () => {
+  const destructions = [destroyed('n1', 4), destroyed('n2', 4)]
+  assert.equal(isExcused({ destructions, reads: [read('n2', 3.5, [3], false)] }), true)
+  assert.equal(isExcused({ destructions, reads: [read('n3', 3.5, [1], false)] }), true)
+  assert.equal(isExcused({ destructions, reads: [read('n3', 3.5, [2], false)] }), false)
+  assert.equal(isExcused({ destructions, lost: [2], reads: [read('n3', 3.5, [3], false)] }), false, 'a later row')
+  assert.equal(isExcused({ destructions, reads: [read('n2', 10, [3], false)] }), false)
+})
+
+test('a read may vanish with all copies of its row', () => {
+  const story = { ...LOSS, reads: [read('n1', 3.5, [3, 2, 1])] }
+  assert.deepEqual(rules({ ...story, destructions: [destroyed('n1', 4), destroyed('n2', 4)] }), [])
+})
+
+test('only a lost Raft majority, or the loss of all copies of a commit, may need an operator', () => {
+  const three = { size: 3, primaries: ['n1'], standbys: 1 }
+  assert.equal(needsOperator([], { ...three, standbys: 0 }), false)
+  assert.equal(needsOperator(['n1'], three), false)
+  assert.equal(needsOperator(['n1'], { ...three, standbys: 0 }), true)
+  assert.equal(needsOperator(['n2', 'n3'], three), true)
+  assert.equal(needsOperator(['n1', 'n2'], { ...three, size: 5 }), true)
+  assert.equal(needsOperator(['n1', 'n2'], { ...three, size: 5, standbys: 2 }), false)
+  assert.equal(needsOperator(['n2', 'n3'], { ...three, size: 5 }), false)
+})
+
+test('the number of standbys is read from every form of synchronous_standby_names', () => {
+  const values = ['', '*', 'n2', 'ANY 1 (n2,n3)', 'ANY 2 (*)', '2 (n2,n3)', 'FIRST 3 (a,b,c)']
+  assert.deepEqual(values.map(standbysOf), [0, 1, 1, 1, 2, 2, 3])
+})

@@ -1,0 +1,108 @@
+// The quick start's cluster is hit in rounds: a fault, a second one while it recovers, and then it has to heal.
+import { signalHost } from '../harness/host-processes.ts'
+import type { Member } from '../harness/member.ts'
+import { sleep } from '../harness/wait.ts'
+import type { Rng } from '../simulation/engine/random.ts'
+import type { Violation } from './checker.ts'
+import type { Clients } from './clients.ts'
+import { needsOperator } from './copies.ts'
+import { isAcknowledged, type Moment } from './history.ts'
+import { asServerUser } from './host-faults.ts'
+import type { Nemesis } from './nemesis.ts'
+import { type FaultName, planRound } from './plan.ts'
+import { stateDirOf } from './quick-start.ts'
+import type { World } from './world.ts'
+
+export interface Rounds {
+  readonly world: World
+  readonly clients: Clients
+  readonly nemesis: Nemesis
+  readonly say: (text: string) => void
+  readonly signal: AbortSignal
+}
+
+const HEAL_LIMIT_MS = 180_000
+/** How long the operator watches before each of his steps. */
+const PATIENCE_MS = 45_000
+const LOOK_EVERY_MS = 500
+
+/** Begins rounds for `lengthMs`, and ends with the first one after which the cluster does not heal. */
+export async function runRounds(
+  rounds: Rounds,
+  plan: { readonly rng: Rng; readonly kinds: readonly FaultName[]; readonly lengthMs: number },
+): Promise<readonly Violation[]> {
+  const { clients, nemesis, signal } = rounds
+  if (!(await heals(rounds, HEAL_LIMIT_MS))) return [{ rule: 'healing', text: 'the new cluster did not settle' }]
+  while (clients.now() < plan.lengthMs && !signal.aborted) {
+    const from = clients.now()
+    await nemesis.run(planRound(plan.rng, nemesis.records.length + 1, plan.kinds), signal)
+    const failure = await nemesis.supervising(() => recover(rounds, from))
+    if (failure !== null) return [{ rule: 'healing', text: `${failure} (round from ${(from / 1000).toFixed(1)} s)` }]
+  }
+  return []
+}
+
+/** @returns what went wrong; `null`: the cluster is healthy */
+async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
+  const { world, clients, nemesis, say } = rounds
+  const destroyed = nemesis.destructions.filter(({ at }) => at > from).map(({ member }) => member)
+  const writes = clients.rows.filter(isAcknowledged).filter(({ at }) => at > from)
+  const mayWait = needsOperator(destroyed, {
+    size: world.names.length,
+    primaries: [...new Set(writes.map(({ node }) => node))],
+    standbys: writes.reduce((least, { standbys = 0 }) => Math.min(least, standbys), world.names.length),
+  })
+  if (await heals(rounds, mayWait ? PATIENCE_MS : HEAL_LIMIT_MS)) return null
+  await world.saveStatus()
+  if (!mayWait) return `not healthy ${HEAL_LIMIT_MS / 1000} s after the faults, although no operator should be needed`
+  const end = nemesis.record('operator', world.names, from)
+  try {
+    if (new Set(destroyed).size > world.names.length / 2) {
+      say('the operator founds a new Raft group')
+      await nemesis.holding(world.names, () => foundNewGroup(world))
+      if (await heals(rounds, PATIENCE_MS)) return null
+    }
+    if ((await world.cluster.leader()) === null) say(`the operator fails over: ${await failOverToBest(world)}`)
+    return (await heals(rounds, HEAL_LIMIT_MS)) ? null : 'not healthy after the documented steps of an operator'
+  } finally {
+    end()
+  }
+}
+
+/** Every member runs, the primary takes writes, and all standbys count for its commits. */
+async function heals({ world, clients, signal }: Rounds, limitMs: number): Promise<boolean> {
+  const from = clients.now()
+  while (clients.now() - from < limitMs && !signal.aborted) {
+    await sleep(LOOK_EVERY_MS)
+    const stream = clients.streams.at(-1)
+    const isWhole = stream && stream.at > clients.now() - 2000 && stream.replicas.length === world.names.length - 1
+    const writes = clients.rows.slice(-50).some(({ at, sentAt }) => at !== null && sentAt > from)
+    if (isWhole && writes && (await world.cluster.healthy(0).catch(() => null))) return true
+  }
+  return signal.aborted
+}
+
+/** The steps of docs/raft.md for a lost majority of disks. */
+async function foundNewGroup(world: World): Promise<void> {
+  const { members } = world.cluster
+  await Promise.all(members.map((member) => member.stop(PATIENCE_MS)))
+  for (const member of members) {
+    signalHost(world.namespaceOf(member.name), 'SIGKILL')
+    await asServerUser('rm -rf "$1"/raft/matriarch-raft-*', [stateDirOf(member.dataDir)])
+  }
+  for (const member of members) await member.start()
+}
+
+/** @returns the answer */
+async function failOverToBest(world: World): Promise<string> {
+  const positionOf = async (member: Member): Promise<number> => {
+    const report = (await member.rest('GET', '/patroni'))?.json as { xlog?: { replayed_location?: number } } | null
+    return report?.xlog?.replayed_location ?? 0
+  }
+  const ranked = await Promise.all(
+    world.cluster.members.map(async (member) => ({ member, at: await positionOf(member) })),
+  )
+  const best = ranked.sort((a, b) => b.at - a.at)[0]?.member
+  const answer = await best?.rest('POST', '/failover', { candidate: best.name }, PATIENCE_MS)
+  return `${best?.name}: ${answer?.text ?? 'no answer'}`
+}
