@@ -26,7 +26,9 @@ export interface Stage {
 const LIMIT_MS = 60_000
 /** The longest wait between the boots of two hosts. */
 const STAGGER_MS = 15_000
-const SLOW_REPLAY_MS = 20_000
+/** A host may boot so much later still, when the leader lock has expired. */
+const LATE_MS = 45_000
+const SLOW_REPLAY_MS = 40_000
 
 /**
  * The hosts lose power together and boot one by one.
@@ -42,7 +44,11 @@ export async function losePower(stage: Stage, members: readonly Member[], laggin
   // Or it would flush what is still in its socket.
   signalAll(receiver, 'SIGTERM')
   signalAll(receiver, 'SIGCONT')
-  return () => bootInTurn(stage, rng.shuffle(hosts))
+  if (hosts.length === 1 || rng.chance(0.5)) return () => bootInTurn(stage, rng.shuffle(hosts))
+  return async () => {
+    const early = bootInTurn(stage, rng.shuffle(hosts.slice(1)))
+    await Promise.all([early, sleep(LATE_MS).then(() => bootInTurn(stage, hosts.slice(0, 1)))])
+  }
 }
 
 /** The hosts come back with empty disks and the same files; `kept` lose power with them and boot last. */
@@ -153,10 +159,10 @@ async function bootInTurn({ rng, say }: Stage, hosts: readonly DarkHost[]): Prom
   await Promise.all(replays)
 }
 
-/** The startup process runs for a twentieth of the time, as with a cold cache and gigabytes of WAL. */
+/** The startup process runs for a twentieth of the time, as with a cold cache and gigabytes of WAL, until it has replayed what is there. */
 async function slowReplay(member: Member): Promise<void> {
   const end = performance.now() + SLOW_REPLAY_MS
-  while (performance.now() < end) {
+  while (performance.now() < end && childrenOf(member, /walreceiver|walwriter/).length === 0) {
     const startup = childrenOf(member, /startup recovering/)
     signalAll(startup, 'SIGSTOP')
     if (startup.length > 0) await sleep(400)
