@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -31,4 +31,14 @@ test('ports belong to a process as long as it lives, whether anybody listens on 
   holder.kill('SIGKILL')
   await once(holder, 'exit')
   assert.deepEqual(asked(), [19000, 19001], 'and who is killed holds none')
+})
+
+test('of two processes that find the claim of a killed one, the slower does not remove that of the faster', () => {
+  const claim = join(folder, 'matriarch-ports-19000')
+  writeFileSync(claim, String(spawnSync('true').pid))
+  const overtaken = `import { writeFileSync } from 'node:fs'
+    const { kill } = process
+    process.kill = (...args) => { writeFileSync('${claim}', '${process.pid}'); return kill(...args) }`
+  const args = ['--import', `data:text/javascript,${encodeURIComponent(overtaken)}`, ...program('')]
+  assert.equal(spawnSync(process.execPath, args, { env: environment, encoding: 'utf8' }).stdout, '19100 19101')
 })

@@ -1,4 +1,4 @@
-import { closeSync, constants, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, constants, mkdirSync, openSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 
@@ -11,7 +11,8 @@ const DEFAULT_RANGE = '20000-32000'
  */
 const BLOCK = 100
 
-const [low = 0, high = 0] = (process.env['MATRIARCH_PORTS'] ?? DEFAULT_RANGE).split('-').map(Number)
+const range = process.env['MATRIARCH_PORTS'] ?? DEFAULT_RANGE
+const [low = 0, high = 0] = range.split('-').map(Number)
 /** Of the block that was claimed last. */
 let left: number[] = []
 
@@ -36,16 +37,27 @@ function claimBlock(): number[] {
     process.once('exit', () => rmSync(claim, { force: true }))
     return Array.from({ length: BLOCK }, (_, i) => first + i)
   }
-  throw new Error(`no free ports in ${low}-${high} (MATRIARCH_PORTS)`)
+  throw new Error(`no free ports in ${range} (MATRIARCH_PORTS, such as ${DEFAULT_RANGE})`)
 }
 
 function claimed(claim: string): boolean {
   try {
-    if (isForsaken(claim)) rmSync(claim, { force: true })
+    if (isForsaken(claim)) removeForsaken(claim)
     writeFileSync(claim, String(process.pid), { flag: 'wx' })
     return true
   } catch {
     return false
+  }
+}
+
+/** Under a lock, and after a second look: another process may have replaced it with its own claim since the first. */
+function removeForsaken(claim: string): void {
+  const lock = `${claim}.lock`
+  mkdirSync(lock)
+  try {
+    if (isForsaken(claim)) rmSync(claim, { force: true })
+  } finally {
+    rmdirSync(lock)
   }
 }
 

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import http from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '../harness/ports.ts'
 import { isStopped } from '../harness/processes.ts'
 import { until } from '../harness/wait.ts'
@@ -140,16 +139,18 @@ export async function startCluster(size: number, extra: readonly string[] = []):
   const servers: EtcdProcess[] = []
   for (let i = 0; i < size; i += 1) servers.push(await EtcdProcess.create(`e${i}`))
   for (const server of servers) server.start(servers, extra)
-  for (const server of servers) await whenHealthy(server)
+  try {
+    for (const server of servers) await whenHealthy(server)
+  } catch (error) {
+    // The caller never gets them, and a child that runs keeps the test file from ending.
+    await Promise.all(servers.map((server) => server.remove()))
+    throw error
+  }
   return servers
 }
 
 export async function whenHealthy(server: EtcdProcess): Promise<void> {
-  for (let i = 0; i < 200; i += 1) {
-    if (await server.isHealthy()) return
-    await pause(50)
-  }
-  throw new Error(`etcd ${server.url} does not start`)
+  await until(`etcd ${server.url} is healthy`, 60_000, () => server.isHealthy())
 }
 
 export function post(url: string, body: string, headers: Record<string, string> = {}): Promise<number | null> {
