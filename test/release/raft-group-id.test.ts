@@ -79,7 +79,11 @@ class Voter {
 
   async asClient<T>(work: (client: RaftClient) => Promise<T>): Promise<T> {
     const client = await RaftClient.create({ addresses: [this.address], password: null }, deps)
-    return work(client).finally(() => client.close())
+    try {
+      return await work(client)
+    } finally {
+      await client.close()
+    }
   }
 
   put(key: string): Promise<unknown> {

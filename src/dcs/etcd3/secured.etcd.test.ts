@@ -89,7 +89,7 @@ describe('etcd with authentication', { skip: missing }, () => {
     opened.push(made)
     assert.equal((await made.store.start(budget(5000).signal)).kind, 'ready')
     const outcome = await made.store.writeConfig({ ttl: 30 }, null, budget(3000))
-    assert.deepEqual(outcome, { kind: 'refused', reason: 'etcdserver: permission denied' })
+    assert.deepEqual(outcome, { kind: 'refused', reason: 'etcdserver: permission denied', isFinal: true })
     assert.equal((await made.store.load(budget(3000))).kind, 'unknown')
   })
 })
