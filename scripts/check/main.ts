@@ -54,7 +54,7 @@ async function main(): Promise<number> {
   const missing = [...provisions].flatMap(([need, result]) => ('missing' in result ? [{ need, ...result }] : []))
   for (const { need, missing: why } of missing) {
     const suites = new Set(jobs.filter(({ needs }) => needs.includes(need)).map(({ suite }) => suite))
-    const text = `no ${need} for ${[...suites].join(', ')}: ${why}`
+    const text = `missing for ${suites.size > 1 ? 'the suites' : 'the suite'} ${[...suites].join(', ')}: ${need} (${why})`
     if (!mayLack(need)) return refuse(`${text}. No test has run; --skip-missing runs the others.`, MISSING)
     say(text)
   }

@@ -31,7 +31,8 @@ const FINDS = {
   ports() {
     const script = `import('./${BUILT}/test/harness/ports.js').then(({ freePorts }) => freePorts(10))
       .catch((error) => { process.stderr.write(error.message); process.exitCode = 1 })`
-    output(process.execPath, ['-e', script])
+    const { status, stderr } = spawnSync(process.execPath, ['-e', script], { encoding: 'utf8' })
+    if (status !== 0) throw new Error(stderr)
   },
   PostgreSQL(options) {
     const [bin, user] = ownPostgres(options)
@@ -44,8 +45,8 @@ const FINDS = {
   tools(options) {
     bootstrap('need_test_tools', options)
   },
-  stack: (options) => findStack(options.all ? 'newest' : 'pinned', options),
-  'oldest stack': (options) => findStack('oldest', options),
+  'server versions': (options) => findStack(options.all ? 'newest' : 'pinned', options),
+  'oldest versions': (options) => findStack('oldest', options),
   'newest companions'(options) {
     const { variables, ...programs } = findStack('newest', options)
     return { ...programs, variables: { ETCD: variables['ETCD'] } }
@@ -137,7 +138,8 @@ function bootstrap(script: string, { provision: maySudo }: Options): string {
     encoding: 'utf8',
     stdio: ['inherit', 'pipe', 'inherit'],
   })
-  if (status !== 0) throw new Error(stdout.trim() || 'the installation was interrupted')
+  if (status !== 0)
+    throw new Error(stdout.trim().replace(/^missing: /, 'it needs ') || 'the installation was interrupted')
   return stdout.trimEnd()
 }
 

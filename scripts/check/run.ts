@@ -57,7 +57,8 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
       ? ['node', '--enable-source-maps', '--test', `--test-reporter=${REPORTER}`, job.work.test]
       : job.work.command
   const TMPDIR = temporaryFolder()
-  const status = await run(program === 'node' ? node : program, args, { ...variables, TMPDIR }, limitMs, hear)
+  const env = { ...variables, TMPDIR, ...(!isTest && { NO_COLOR: '1' }) }
+  const status = await run(program === 'node' ? node : program, args, env, limitMs, hear)
   const isFinished = status !== TOO_LONG && status !== INTERRUPTED
   const killed = await endWhatWorksIn(TMPDIR)
   // A process that writes to a frozen disk cannot even be killed.

@@ -25,7 +25,7 @@ export type Dcs = (typeof DCS_NAMES)[number]
 
 const LIFE = 'test/acceptance/life'
 const MACHINE: readonly Need[] = ['ports', 'PostgreSQL', 'etcd', 'tools']
-const STACK: readonly Need[] = [...MACHINE, 'stack']
+const STACK: readonly Need[] = [...MACHINE, 'server versions']
 const PODS: readonly Need[] = [...MACHINE, 'root', 'Kubernetes', 'tini']
 const UPGRADE: readonly Need[] = [...MACHINE, 'newer PostgreSQL']
 const HOSTS: readonly Need[] = [...MACHINE, 'root', 'Debian hosts', 'package contents']
@@ -113,9 +113,9 @@ export const TABLE: readonly Row[] = [
       'src/postgres/observation.pg',
       'src/router/pgbouncer/pooler.pg',
     ],
-    needs: [...MACHINE, 'oldest stack'],
+    needs: [...MACHINE, 'oldest versions'],
   },
-  { suite: 'oldest', tier: 'long', files: [LIFE], needs: [...MACHINE, 'oldest stack'], dcs: 'etcd3' },
+  { suite: 'oldest', tier: 'long', files: [LIFE], needs: [...MACHINE, 'oldest versions'], dcs: 'etcd3' },
   { suite: 'consul', tier: 'servers', files: ['**.consul', LIFE], needs: MACHINE, dcs: 'consul' },
   { suite: 'zookeeper', tier: 'servers', files: ['**.zookeeper', LIFE], needs: MACHINE, dcs: 'zookeeper' },
   { suite: 'kubernetes', tier: 'servers', files: ['**.kubernetes', LIFE], needs: MACHINE, dcs: 'kubernetes' },
