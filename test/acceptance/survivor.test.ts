@@ -53,12 +53,15 @@ before(async () => {
   rebuilt = cluster.members.slice(0, 2)
   survivor = cluster.member('n3')
   try {
+    survivor.config['tags'] = { nofailover: true }
     for (const member of cluster.members) {
       Object.assign(member.config['bootstrap'] as ConfigDocument, { members: NAMES })
       await member.start()
     }
     await (await cluster.healthy(LIMIT_MS)).sql("CREATE TABLE kept AS SELECT 'real' AS data")
     await until('the survivor has the table', LIMIT_MS, async () => (await survivor.sql('TABLE kept')).length === 1)
+    // The tag has made it a replica.
+    survivor.config['tags'] = {}
   } catch (error) {
     throw withLogs(error, cluster)
   }
@@ -103,5 +106,20 @@ told('after matriarchctl bootstrap the survivor exits with its data intact, and 
   const status = await shows('status', /n3: system ID mismatch.*may hold the real data/)
   assert.doesNotMatch(status, /rejoins automatically|no commit is lost|matriarchctl reinit/)
   assert.ok(existsSync(join(survivor.dataDir, 'global/pg_control')))
+})
+
+told('the procedure for a lost majority makes the survivor writable alone, and the others join it', async () => {
+  for (const member of cluster.members) {
+    await member.killHost()
+    rmSync(raftFolder(member), { recursive: true })
+  }
+  for (const { dataDir } of rebuilt) rmSync(dataDir, { recursive: true, force: true })
+  const raft = survivor.config['raft'] as ConfigDocument
+  raft['partner_addrs'] = [raft['self_addr']]
+  await survivor.start()
+  await (await cluster.writable(LIMIT_MS)).sql("INSERT INTO kept VALUES ('alone')")
+  for (const member of rebuilt) await member.start()
+  await cluster.healthy(LIMIT_MS)
+  for (const member of rebuilt) assert.equal((await member.sql('TABLE kept')).length, 2)
   assertNoBug(cluster)
 })
