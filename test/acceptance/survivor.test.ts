@@ -81,6 +81,7 @@ told('two rebuilt hosts create no cluster while the third is absent, and say who
 told('the survivor stays out with its Raft log; without that log it leads, and the others copy its data', async () => {
   await survivor.start()
   await shows('status', /stays out with the Raft log of another group, and may hold the real data/)
+  await shows('list', /stays out with the Raft log of another group/)
   assert.match(survivor.logSince(), /this member stays out: its log is of another group/)
   const refused = await ctl(cluster, ['bootstrap', '--force'])
   assert.equal(refused.code, 1)

@@ -26,7 +26,10 @@ export default defineCommand({
     if (!force && !(await confirm(terminal, question))) throw new CtlError('Aborted bootstrap')
     const call = { method: 'POST', endpoint: 'bootstrap', body: null, limitMs: QUICK_MS } as const
     const answer = await callMember(session, target, call)
-    if (isAnswer(answer, 200)) terminal.write(`Success: ${target.name} creates cluster ${cluster}\n`)
-    else reportFailure(session, `bootstrap for member ${target.name}`, answer)
+    if (!isAnswer(answer, 200)) {
+      reportFailure(session, `bootstrap for member ${target.name}`, answer)
+      throw new CtlError(`${target.name} has not confirmed the bootstrap. See matriarchctl status`)
+    }
+    terminal.write(`Success: ${target.name} creates cluster ${cluster}\n`)
   },
 })
