@@ -26,6 +26,8 @@ export function layProgram(folder, architectures, withNode) {
   for (const name of PROGRAMS) cpSync(join('dist', name), join(folder, 'dist', name))
   cpSync('dist/THIRD-PARTY-NOTICES', join(folder, 'THIRD-PARTY-NOTICES'))
   cpSync('LICENSE', join(folder, 'LICENSE'))
+  for (const name of ['Makefile', 'matriarch_commit_wait.c'])
+    cpSync(join('extension', name), join(folder, 'extension', name))
   for (const name of KOFFI) cpSync(join('node_modules/koffi', name), join(folder, 'node_modules/koffi', name))
   for (const architecture of architectures) {
     const guard = `fence/guard-linux-${architecture}`

@@ -79,7 +79,12 @@ function instructions(text) {
 
 /** Another one for each change of what it is made of. @returns the archive's place; it may not have been made yet */
 export function imageArchive() {
-  const made = [recipe().fromNetwork.replaceAll(resolve('.'), ''), readFileSync('packaging/image/install-system')]
+  const sources = [
+    'packaging/image/install-system',
+    'packaging/image/install-commit-wait',
+    'extension/matriarch_commit_wait.c',
+  ]
+  const made = [recipe().fromNetwork.replaceAll(resolve('.'), ''), ...sources.map((path) => readFileSync(path))]
   const digest = made
     .reduce((hash, part) => hash.update(part), createHash('sha256'))
     .digest('hex')

@@ -60,7 +60,8 @@ async function ensureBase(folder: string): Promise<void> {
 
 /** What the Containerfile copies, but for the package. @returns the directory */
 export function buildContext(folder: string): string {
-  for (const part of ['packaging/image', 'dist/image']) cpSync(part, join(folder, part), { recursive: true })
+  for (const part of ['packaging/image', 'extension', 'dist/image'])
+    cpSync(part, join(folder, part), { recursive: true })
   mkdirSync(join(folder, 'dist/packages'))
   return folder
 }

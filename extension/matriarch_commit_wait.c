@@ -1,0 +1,118 @@
+/*
+ * Keeps a commit waiting for its synchronous standbys when its session is cancelled or terminated.
+ *
+ * PostgreSQL gives up that wait on SIGINT or SIGTERM. The commit is then visible although no standby has it, and a failover
+ * loses it. This library defers both signals from just before the commit record until the transaction has ended. A SIGTERM from
+ * the postmaster is never deferred: that is a fast shutdown, which ends all other sessions too.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/xact.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "tcop/utility.h"
+
+#if PG_VERSION_NUM < 140000
+#error "matriarch_commit_wait needs PostgreSQL 14 or later"
+#endif
+
+PG_MODULE_MAGIC;
+
+void _PG_init(void);
+
+static ProcessUtility_hook_type next_utility_hook;
+static struct sigaction cancel_action, terminate_action;
+static bool handlers_installed;
+static volatile sig_atomic_t deferring, cancel_deferred, terminate_deferred;
+
+static void
+on_signal(int number, siginfo_t *info, void *context)
+{
+	const struct sigaction *original = number == SIGINT ? &cancel_action : &terminate_action;
+
+	if (deferring && number == SIGINT)
+		cancel_deferred = true;
+	else if (deferring && info->si_pid != PostmasterPid)
+		terminate_deferred = true;
+	else if (original->sa_flags & SA_SIGINFO)
+		original->sa_sigaction(number, info, context);
+	else
+		original->sa_handler(number);
+}
+
+static void
+wrap_handler(int number, struct sigaction *original)
+{
+	struct sigaction wrapper;
+
+	if (sigaction(number, NULL, original) != 0 || original->sa_handler == SIG_IGN || original->sa_handler == SIG_DFL)
+		return;
+	wrapper = *original;
+	wrapper.sa_sigaction = on_signal;
+	wrapper.sa_flags |= SA_SIGINFO;
+	sigaction(number, &wrapper, NULL);
+}
+
+static void
+defer_signals(void)
+{
+	if (!IsUnderPostmaster || synchronous_commit <= SYNCHRONOUS_COMMIT_LOCAL_FLUSH)
+		return;
+	/* Not in _PG_init: each process sets its own handlers after the postmaster has loaded this library. */
+	if (!handlers_installed)
+	{
+		wrap_handler(SIGINT, &cancel_action);
+		wrap_handler(SIGTERM, &terminate_action);
+		handlers_installed = true;
+	}
+	deferring = true;
+	/* A signal that came earlier would end the wait at once. It can still abort the transaction. */
+	CHECK_FOR_INTERRUPTS();
+}
+
+static void
+deliver_signals(void)
+{
+	deferring = false;
+	if (cancel_deferred)
+		raise(SIGINT);
+	if (terminate_deferred)
+		raise(SIGTERM);
+	cancel_deferred = terminate_deferred = false;
+}
+
+static void
+on_transaction_event(XactEvent event, void *argument)
+{
+	if (event == XACT_EVENT_PRE_PREPARE ||
+		(event == XACT_EVENT_PRE_COMMIT && TransactionIdIsValid(GetTopTransactionIdIfAny())))
+		defer_signals();
+	else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE || event == XACT_EVENT_ABORT)
+		deliver_signals();
+}
+
+/* COMMIT PREPARED and ROLLBACK PREPARED wait inside the statement. The end of its own transaction delivers the signals. */
+static void
+on_utility(PlannedStmt *statement, const char *text, bool read_only_tree, ProcessUtilityContext context,
+		   ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination, QueryCompletion *completion)
+{
+	if (IsA(statement->utilityStmt, TransactionStmt) && context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock())
+	{
+		TransactionStmtKind kind = ((TransactionStmt *) statement->utilityStmt)->kind;
+
+		if (kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED)
+			defer_signals();
+	}
+	(next_utility_hook ? next_utility_hook : standard_ProcessUtility)
+		(statement, text, read_only_tree, context, parameters, environment, destination, completion);
+}
+
+void
+_PG_init(void)
+{
+	RegisterXactCallback(on_transaction_event, NULL);
+	next_utility_hook = ProcessUtility_hook;
+	ProcessUtility_hook = on_utility;
+}

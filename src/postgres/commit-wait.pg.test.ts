@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { chmodSync, cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import { leaveRoot, newCluster, postgresBinDir } from '../../test/support/postgres.ts'
+import { until } from '../../test/support/real.ts'
+
+const LIMIT_MS = 60_000
+const WAITING = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+const folder = mkdtempSync('/tmp/mt-commit-wait-')
+
+before(async () => {
+  cpSync('extension', folder, { recursive: true })
+  const config = `PG_CONFIG=${join(await postgresBinDir(), 'pg_config')}`
+  execFileSync('make', ['-C', folder, config, 'COPT=-Werror'], { stdio: 'pipe' })
+  // The test goes on as another user, who loads and removes the library.
+  chmodSync(folder, 0o777)
+  if (process.getuid?.() === 0) execFileSync('chown', ['postgres', folder])
+  await leaveRoot()
+})
+after(() => rmSync(folder, { recursive: true }))
+
+/** A primary whose synchronous standby is away. */
+async function primary(t: TestContext, library = join(folder, 'matriarch_commit_wait')) {
+  const cluster = await newCluster()
+  t.after(() => cluster.remove())
+  await cluster.configure(`shared_preload_libraries = '${library}'\nmax_prepared_transactions = 2\n`)
+  await cluster.start()
+  await cluster.sql('CREATE TABLE t ()')
+  await cluster.sql("BEGIN; INSERT INTO t DEFAULT VALUES; PREPARE TRANSACTION 'p'")
+  const waitFor = async (names: string) => {
+    await cluster.sql(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`)
+    await cluster.sql('SELECT pg_reload_conf()')
+  }
+  await waitFor('away')
+  // The checkpointer tells the sessions of it, and reads the configuration before it takes a request.
+  await until('it is in force', LIMIT_MS, async () => (await cluster.sql('SHOW synchronous_standby_names')) === 'away')
+  await cluster.sql('CHECKPOINT')
+  const begin = async (statement: string) => {
+    const ended = cluster.sql(statement).then(
+      () => 'acknowledged',
+      () => 'failed',
+    )
+    await until('it waits', LIMIT_MS, async () => (await cluster.sql(WAITING)) !== '')
+    return { ended, pid: await cluster.sql(WAITING) }
+  }
+  return { cluster, waitFor, begin }
+}
+
+test('without the library a cancelled commit is acknowledged and visible, although no standby has it', async (t) => {
+  const { cluster, begin } = await primary(t, '')
+  const { ended, pid } = await begin('INSERT INTO t DEFAULT VALUES')
+  await cluster.sql(`SELECT pg_cancel_backend(${pid})`)
+  assert.deepEqual([await ended, await cluster.sql('SELECT count(*) FROM t')], ['acknowledged', '1'])
+})
+
+for (const statement of ['INSERT INTO t DEFAULT VALUES', "COMMIT PREPARED 'p'"])
+  test(`${statement} stays invisible and waits on when it is cancelled and terminated`, async (t) => {
+    const { cluster, waitFor, begin } = await primary(t)
+    const { ended, pid } = await begin(statement)
+    await cluster.sql(`SELECT pg_cancel_backend(${pid}), pg_terminate_backend(${pid}), pg_sleep(0.5)`)
+    assert.deepEqual([await cluster.sql(WAITING), await cluster.sql('SELECT count(*) FROM t')], [pid, '0'])
+    await waitFor('')
+    await ended
+    assert.equal(await cluster.sql('SELECT count(*) FROM t'), '1')
+  })
+
+test('a deferred termination ends the session after its commit, and other statements can be cancelled', async (t) => {
+  const { cluster, waitFor, begin } = await primary(t)
+  const commit = 'BEGIN; INSERT INTO t DEFAULT VALUES; COMMIT'
+  const { ended, pid } = await begin(`${commit}; SELECT pg_sleep(600)`)
+  await cluster.sql(`SELECT pg_terminate_backend(${pid})`)
+  await waitFor('')
+  assert.equal(await ended, 'failed')
+  await assert.rejects(cluster.sql(`${commit}; SET statement_timeout = 50; SELECT pg_sleep(600)`), /statement timeout/)
+})
+
+test('a fast shutdown ends a commit that waits', async (t) => {
+  const { cluster, begin } = await primary(t)
+  const { ended } = await begin('INSERT INTO t DEFAULT VALUES')
+  execFileSync(join(cluster.binDir, 'pg_ctl'), ['-D', cluster.dataDir, '-m', 'fast', 'stop'])
+  assert.equal(await ended, 'failed')
+})
