@@ -4,6 +4,7 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { isLocked, lockOwner } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
+import { watchAdmission } from './admission/watch.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lease.ts'
 import { type CycleResult, isHeartbeat } from './messages.ts'
@@ -46,6 +47,7 @@ export class Loop {
     const unsubscribe = [
       dcs.onChange((event) => void this.#onStoreEvent(ha, event, signal)),
       postgres.onEnded(this.wake),
+      ...(ha.gate ? [watchAdmission({ ...ha, gate: ha.gate }, signal)] : []),
     ]
     this.nextRunAt = clock.now()
     try {

@@ -3,6 +3,7 @@ import { ClusterBootstrap } from './bootstrap/bootstrap.ts'
 import { CallbackRunner } from './callbacks.ts'
 import { CitusNodeTable } from './citus/node-table.ts'
 import { ReplicaCopies } from './clone/clone.ts'
+import { HbaGate } from './configuration/client-gate.ts'
 import { Configuration } from './configuration/configuration.ts'
 import { ConfigurationFiles } from './configuration/configuration-files.ts'
 import { type Context, createContext, type Surroundings } from './context.ts'
@@ -46,6 +47,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       } catch (error) {
         context.log.error(`What an earlier agent left behind could not be cleaned up: ${errorText(error)}`)
       }
+      await ports.gate.adopt()
       await lifecycle.adopt(signal)
       await configuration.adopt(signal)
     },
@@ -64,9 +66,11 @@ function createPorts(context: Context, guard: StartGuard) {
   const sql = new SqlSessions(context, server)
   const slotWitness = new SlotWitness(context)
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
-  const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
+  const gate = new HbaGate({ ...context, server, sql })
+  const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard, gate })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
+  lifecycle.preparePromotion = (signal) => files.preparePromotion(signal)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
   return {
     postgres: server,
@@ -80,5 +84,6 @@ function createPorts(context: Context, guard: StartGuard) {
     recovery: new ServerRecovery(parts),
     slots: new ServerSlots({ ...parts, slotWitness }),
     configuration,
+    gate,
   }
 }

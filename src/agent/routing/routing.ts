@@ -1,6 +1,7 @@
 import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
+import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
 import { News } from './news.ts'
 import { RouterRoster } from './roster.ts'
@@ -15,6 +16,7 @@ export interface RoutingFacts extends Omit<RoutingPicture, 'seq' | 'server' | 't
 }
 
 export interface RoutingParts extends Pick<ServerWatchParts, 'clock' | 'postgres' | 'sql'> {
+  readonly gate: Pick<ClientGate, 'closedAt' | 'onChange'>
   readonly random: Random
   readonly facts: () => RoutingFacts
   /** Another member has the lock: what clients write here, say after a promotion by hand, is discarded. */
@@ -61,7 +63,7 @@ export class Routing implements Routers, RoutingDesk {
   readonly #watch = new RouterWatch()
 
   constructor(parts: RoutingParts) {
-    const { clock, random, postgres, sql } = parts
+    const { clock, random, postgres, sql, gate } = parts
     this.#parts = parts
     this.#roster = new RouterRoster(clock)
     this.#news = new News(clock)
@@ -70,6 +72,7 @@ export class Routing implements Routers, RoutingDesk {
       clock,
       postgres,
       sql,
+      gate,
       isWanted: () =>
         parts.virtualAddress !== null || this.present.length > 0 || elapsedMs(this.#polledAt, clock.now()) < POLLED_MS,
       onChange: () => {
@@ -77,6 +80,7 @@ export class Routing implements Routers, RoutingDesk {
         this.#news.tell()
       },
     })
+    gate.onChange(this.noticeServer)
   }
 
   async picture(

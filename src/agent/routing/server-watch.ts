@@ -2,6 +2,7 @@ import type { ServerSeen } from '../../cluster/routing.ts'
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
+import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { ServerSql } from '../../ports/postgres-sql.ts'
 import { News } from './news.ts'
 
@@ -15,6 +16,7 @@ export interface ServerWatchParts {
   readonly clock: Clock
   readonly postgres: Pick<LocalServer, 'role' | 'state' | 'isAlive'>
   readonly sql: Pick<ServerSql, 'look'>
+  readonly gate: Pick<ClientGate, 'closedAt'>
   /** Nobody is asked while nobody wants to know. */
   readonly isWanted: () => boolean
   readonly onChange: () => void
@@ -100,6 +102,7 @@ export class ServerWatch {
       // A server that is too busy to answer us has not gone.
       if (look.kind !== 'observed') return null
       const { inRecovery, timeline } = look.observation
+      if (!inRecovery && this.#parts.gate.closedAt !== null) return AWAY
       return inRecovery ? { server: 'standby', timeline: null } : { server: 'writable', timeline }
     } finally {
       done()

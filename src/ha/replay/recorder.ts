@@ -39,7 +39,8 @@ export class CycleRecorder {
     }
     const actions = this.#recorded('actions', ha.actions)
     const hooks = ha.fastFailover && { fastFailover: this.#recorded('fastFailover', ha.fastFailover) }
-    this.ha = { ...ha, ...(ports as Partial<World>), ...hooks, actions, identity }
+    const gate = ha.gate && { gate: this.#recorded('gate', ha.gate) }
+    this.ha = { ...ha, ...(ports as Partial<World>), ...hooks, ...gate, actions, identity }
   }
 
   /** @param result how the cycle ended, for comparison */

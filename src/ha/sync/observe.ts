@@ -30,7 +30,10 @@ export interface SyncObservation {
 
 /** What the steps of synchronous replication see and change. */
 export type SyncScope = Look &
-  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration' | 'identity'>
+  Pick<
+    Cycle,
+    'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration' | 'identity' | 'gate'
+  >
 
 interface Candidate {
   readonly member: Member

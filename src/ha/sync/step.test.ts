@@ -233,6 +233,23 @@ test('17.2 the key names a standby at most 0.2 s after it has caught up: until t
   }
 })
 
+test('without strict mode a new primary keeps absent standbys for retry_timeout, and no longer', async () => {
+  for (const [mode, names, quorum] of [
+    [true, 'b', 0],
+    ['quorum', 'ANY 1 (b)', 0],
+  ] as const) {
+    const s = new Synchronous({ synchronous_mode: mode }).key('a', 'b', quorum)
+    Object.assign(s, { live: names, streaming: {} })
+    Object.assign(s.ha.postgres, { stateSince: s.nowMs })
+    Object.assign(s.ha, { gate: { closedAt: s.nowMs } })
+    await s.step()
+    assert.equal(s.live, names)
+    s.nowMs += 10_000
+    await s.step()
+    assert.equal(s.live, '')
+  }
+})
+
 /** What a standby does before it is promoted. */
 async function callsBeforePromotion(s: Synchronous): Promise<readonly string[]> {
   s.leader('c').server.inRecovery = true
@@ -250,7 +267,12 @@ const PROMOTIONS: readonly (readonly [
   key: readonly [leader: string, standbys: string, quorum: number],
   calls: readonly string[],
 ])[] = [
-  ['16.5, postgres 8.6 without strict nobody', { synchronous_mode: true }, ['b', 'a', 0], ['sync a::0']],
+  [
+    '16.5 without strict too: the others of the key',
+    { synchronous_mode: true },
+    ['b', 'a', 0],
+    ['sync a:b:0', 'names b'],
+  ],
   [
     '16.5, postgres 8.6 strict: the others of the key',
     { synchronous_mode: true, synchronous_mode_strict: true },

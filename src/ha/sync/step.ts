@@ -1,6 +1,7 @@
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings.ts'
 import { printStandbyNames } from '../../cluster/standby-names.ts'
+import { keepsStandbys } from '../admission/hold.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumActive } from './active.ts'
 import { excludeForeignSenders } from './foreign-senders.ts'
@@ -53,9 +54,8 @@ async function prepareQuorum(c: SyncScope): Promise<'ready' | 'refused'> {
 
 async function preparePriority(c: SyncScope): Promise<'ready' | 'refused'> {
   const sync = knownSync(c)
-  const strict = minimumSync(c.settings) > 0
   const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
-  const names = strict ? before.without([c.name]) : new NameSet()
+  const names = keepsStandbys(c) ? before.without([c.name]) : new NameSet()
   if ((await writeSync(c, c.name, names, 0)) !== 'done') return 'refused'
   await announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
   return 'ready'

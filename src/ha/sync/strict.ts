@@ -1,5 +1,5 @@
 import { NameSet } from '../../cluster/name-set.ts'
-import { minimumSync } from '../../cluster/settings.ts'
+import { minimumSyncNow } from '../admission/hold.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { isSiteExcluded } from './by-site.ts'
@@ -13,7 +13,7 @@ import { noteTooFewStandbys } from './readiness.ts'
  * (spec ha.md 16.4). @returns whether that ends the step
  */
 export async function holdInStrictMode(c: SyncScope, observed: SyncObservation): Promise<boolean> {
-  const minimum = minimumSync(c.settings)
+  const minimum = minimumSyncNow(c)
   if (observed.active.size < minimum && !(await dropExcludedVoters(c))) return true
   const voters = votersOf(knownSync(c))
   if (observed.active.size >= minimum) {
@@ -26,7 +26,7 @@ export async function holdInStrictMode(c: SyncScope, observed: SyncObservation):
   const count = Math.max(minimum, voters.size - (quorumMode ? knownSync(c).quorum : 0))
   const kind = quorumMode ? 'quorum' : 'priority'
   const same = observed.liveNames.equals(voters) && observed.live.count === count && observed.live.kind === kind
-  warnOnce(c, same && voters.size > 0 ? observed.liveText : null)
+  if (c.settings.synchronousModeStrict) warnOnce(c, same && voters.size > 0 ? observed.liveText : null)
   if (!same) await assignNames(c, { kind, count, names: voters })
   return true
 }

@@ -27,9 +27,10 @@ import {
 } from './access-files.ts'
 import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } from './backups.ts'
 import { type BinaryFacts, binaryFacts, refusedParameters } from './binary-facts.ts'
+import type { HbaGate } from './client-gate.ts'
 import { checkDirectories } from './directories.ts'
-import { printAccessFile } from './layout.ts'
-import { type CustomBootstrap, writeMainFile } from './main-file.ts'
+import { parseRecoveryFile, printAccessFile } from './layout.ts'
+import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 import { putRecoveryFiles, removeRecoveryFiles } from './recovery-files.ts'
 import { triggerFileName } from './recovery-names.ts'
@@ -50,6 +51,7 @@ export interface ConfigurationParts extends Context {
   readonly sql: SqlSessions
   readonly dataDirectory: LocalDataDirectory
   readonly guard: StartGuard
+  readonly gate: HbaGate
 }
 
 /**
@@ -151,6 +153,7 @@ export class ConfigurationFiles implements ServerFiles {
     }
     if (this.trust === 'start failed') this.trust = 'accepted only'
     this.raised = {}
+    await this.recallSyncNames(role)
     const computed = this.compute(role)
     const parameters = await this.#raisedFor(role, computed.parameters, signal)
     this.effective = { ...computed, parameters }
@@ -165,7 +168,28 @@ export class ConfigurationFiles implements ServerFiles {
     await this.writeServerConfiguration(signal, role)
     if (this.trust === 'accepted only') await this.#leaveOutRefused(role, signal)
     await this.writeAccess(role)
+    await this.#parts.gate.beforeStart(this.#hbaPath, this.#isSynchronousPrimary(role) && !this.custom)
     return { options: commandLineOptions(parameters), ...listeningBy(parameters) }
+  }
+
+  async preparePromotion(signal: AbortSignal): Promise<void> {
+    if (this.#isSynchronousPrimary('primary')) await this.#parts.gate.beforePromotion(this.#hbaPath, signal)
+  }
+
+  /** An agent that could not ask its primary yet must not drop the standbys that the last one made it wait for. */
+  async recallSyncNames(role = this.#parts.server.role): Promise<void> {
+    if (this.syncNames !== undefined || !this.#isSynchronousPrimary(role)) return
+    const lines = (await readText(mainFilePath(this.config(role))))?.split('\n')
+    const written = parseRecoveryFile(lines?.findLast((line) => line.startsWith(SYNC_NAMES)) ?? '')?.get(SYNC_NAMES)
+    if (written) this.syncNames ??= written
+  }
+
+  #isSynchronousPrimary(role: Role): boolean {
+    return roleClass(role) === 'primary' && syncMode(this.#parts.settings()) !== 'off'
+  }
+
+  get #hbaPath(): string {
+    return valueOf(this.inForce.parameters, 'hba_file') ?? accessPath('pg_hba.conf', this.config())
   }
 
   /** A standby starts with no less than its primary had. */
@@ -232,7 +256,8 @@ export class ConfigurationFiles implements ServerFiles {
       }
       const wanted = printAccessFile(lines)
       const text = provisional ? wanted : await this.#usableRules(file, config, wanted)
-      isNew = (await writeAccessFile(file, config, text, originalUmask)) || isNew
+      const write = (whole: string): Promise<boolean> => writeAccessFile(file, config, whole, originalUmask)
+      isNew = (await this.#parts.gate.keeping(accessPath(file, config), text, write)) || isNew
     }
     return isNew
   }

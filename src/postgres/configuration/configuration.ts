@@ -114,6 +114,7 @@ export class Configuration implements ServerConfiguration {
       files.effective = files.compute()
     } else if (this.#parts.server.state === 'running') await this.#applyToRunning(force, signal)
     else {
+      await files.recallSyncNames()
       files.effective = files.compute()
       if (force) await this.#writeWhileNotRunning(signal)
     }

@@ -46,6 +46,7 @@ export function serverParameters(input: ParametersInput): ServerParameters {
   const configured = withDefaults(parametersFrom(config.postgresql.parameters))
   let parameters = withParameters(configured, { ...derivedParameters(config), ...syncNames(configured, input) })
   parameters = withParameters(parameters, standbySlots(configured, input))
+  parameters = withParameters(parameters, crashRestart(configured, input.settings))
   parameters = withParameters(parameters, walLevel(parameters, major))
   parameters = withParameters(parameters, walKeep(parameters, major))
   if (config.citus) parameters = withParameters(parameters, citusParameters(parameters, config))
@@ -77,6 +78,12 @@ function syncNames(configured: Parameters, input: ParametersInput): Record<strin
   }
   const strict = settings.synchronousModeStrict && isPrimary ? STRICT_PLACEHOLDER : null
   return { synchronous_standby_names: managed === undefined ? strict : managed }
+}
+
+/** A postmaster that recovers by itself would admit clients at once. In pause nobody else would start it. */
+function crashRestart(configured: Parameters, settings: ClusterSettings): Record<string, string> {
+  const isOurs = syncMode(settings) !== 'off' && !settings.paused && !configured.has('restart_after_crash')
+  return isOurs ? { restart_after_crash: 'off' } : {}
 }
 
 function walLevel(parameters: Parameters, major: ServerVersion): Record<string, string> {

@@ -1,4 +1,4 @@
-import type { Role } from '../../cluster/instance.ts'
+import { type Role, roleClass } from '../../cluster/instance.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type {
   FollowRequest,
@@ -35,6 +35,8 @@ export class Lifecycle implements ServerLifecycle {
   #launch: Launch | null = null
   /** Called before a promotion is requested. */
   onPromotion: () => void = () => {}
+  /** Awaited before a promotion is requested. */
+  preparePromotion: (signal: AbortSignal) => Promise<void> = async () => {}
   /** The agent's own question before a promotion. While it applies, it counts as a `pre_promote` script. */
   promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> } | null = null
 
@@ -173,6 +175,7 @@ export class Lifecycle implements ServerLifecycle {
 
   async promote(waitMs: number, signal: AbortSignal, begins?: Timeline): Promise<'promoted' | 'failed'> {
     this.onPromotion()
+    if (roleClass(this.#parts.server.role) !== 'primary') await this.preparePromotion(signal)
     const outcome = await promoteServer(this.#parts, waitMs, signal, begins)
     this.#parts.sql.forgetObservation()
     return outcome

@@ -5,6 +5,7 @@ import { step } from '../../../src/router/core/step.ts'
 import { Process } from '../engine/process.ts'
 import type { Rng } from '../engine/random.ts'
 import type { Timer } from '../engine/scheduler.ts'
+import { admitsClients } from './gate.ts'
 import type { Host } from './host.ts'
 import type { World } from './world.ts'
 
@@ -154,7 +155,7 @@ export class Application {
 function pictureOf(host: Host, handover: Handover | null): RoutingPicture {
   const { server } = host
   const { postmaster } = server
-  const isWritable = server.isWritable
+  const isWritable = admitsClients(server)
   return {
     seq: '',
     scope: 'sim',
