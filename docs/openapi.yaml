@@ -3399,6 +3399,20 @@ components:
                 blocked_by:
                   description: disabled, paused, rate_limit, no_candidate or candidate_stalled
                   type: [string, 'null']
+        vote:
+          description: What a standby tells the candidates of an election. Absent on a primary and while the server does not answer
+          type: object
+          required: [wal_end, follows]
+          properties:
+            wal_end:
+              description: Where the valid WAL on its disk ends, as a byte position; null while that is not proven
+              type: [integer, 'null']
+            follows:
+              description: The holder of the leader lock, once this standby no longer confirms the WAL of the primary before
+              type: [string, 'null']
+            incomplete:
+              description: Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete
+              type: boolean
         wal_on_disk:
           description: >-
             The server is about to be started, and its data go at least this far; null while the agent has not looked yet. Absent

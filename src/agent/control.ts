@@ -1,9 +1,9 @@
 import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import type { Tags } from '../cluster/tags.ts'
-import { elapsedMs } from '../cluster/time.ts'
 import { bootstrapOnRequest } from '../ha/bootstrap.ts'
 import { isOnDeadTimeline } from '../ha/dead-timeline.ts'
 import { isFailsafeActive, receiveFailsafe } from '../ha/failsafe.ts'
+import { voterFacts } from '../ha/leadership/own-position.ts'
 import { switchoverObstacle } from '../ha/leadership/request-check.ts'
 import { isLeader } from '../ha/lease.ts'
 import type { Loop } from '../ha/loop.ts'
@@ -130,9 +130,9 @@ function memberStatus({
   cycles,
   backups,
 }: ControlParts): MemberStatus {
-  const { memory, actions, postgres, configuration, sql, clock, fence, name, problems } = ha
+  const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
-  const fresh = elapsedMs(store.viewAt, clock.now()) < settings.ttlMs
+  const { view, proof, isIncomplete } = voterFacts(ha)
   return {
     name,
     scope,
@@ -142,7 +142,7 @@ function memberStatus({
     state: postgres.state,
     holdsLock: isLeader(ha),
     isClosed: isClosed(),
-    view: fresh ? store.view : null,
+    view,
     dcsLastSeen: store.lastSeen,
     settings,
     dynamicConfig: store.dynamicConfig,
@@ -161,6 +161,8 @@ function memberStatus({
     systemIdentifier: memory.bootstrap.systemIdentifier,
     serverVersion: sql.serverVersion,
     walOnDisk: memory.start.walOnDisk,
+    walProof: proof,
+    isIncomplete,
     localTimeline: position.timeline,
     onDeadTimeline: isOnDeadTimeline(ha),
     nextRunAt: loop.nextRunAt,

@@ -7,6 +7,7 @@ import { isVoter } from '../cluster/sync-state.ts'
 import { publishedTags } from '../cluster/tags.ts'
 import { parseTimestamp, printTimestamp } from '../cluster/timestamp.ts'
 import { lockOwner } from '../cluster/view.ts'
+import { printVote, voteOf } from '../cluster/vote.ts'
 import type { MemberStatus } from '../ports/control.ts'
 import type { Observation, SlotFact } from '../ports/postgres-sql.ts'
 
@@ -88,10 +89,15 @@ export function statusDocument(picture: Picture): JsonObject {
     ...(status.site === undefined ? {} : { site: status.site }),
     ...(status.scheduledRestart ? { scheduled_restart: withoutStartTime(status.scheduledRestart) } : {}),
     ...flag('watchdog_failed', status.watchdogFailed),
-    ...(observation ? {} : walOnDiskPart(status)),
+    ...(observation ? votePart(status, observation) : walOnDiskPart(status)),
     ...clonePart(status),
     ...logPart(status),
   }
+}
+
+function votePart({ view, walProof = null, isIncomplete }: MemberStatus, seen: Observation): JsonObject {
+  if (!seen.inRecovery || isIncomplete === undefined) return {}
+  return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete })) }
 }
 
 /** So that another member does not take over with an older copy a second before this one is up. */

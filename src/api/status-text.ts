@@ -30,6 +30,8 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   systemIdentifier: true,
   serverVersion: true,
   walOnDisk: true,
+  walProof: true,
+  isIncomplete: true,
   localTimeline: true,
   nextRunAt: false,
   longAction: false,

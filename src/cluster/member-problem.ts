@@ -128,6 +128,12 @@ export const PROBLEMS = {
       'Killed PostgreSQL processes hang in I/O (state D). The agent does not start or rewind PostgreSQL until they exit.',
     remedy: 'Check the storage and the kernel log, or reboot the host.',
   },
+  wal_incomplete: {
+    meaning:
+      'The data directory may lack WAL that this member has confirmed: it is a new copy, its disk was reverted, or part of `pg_wal` is unreadable. The member neither votes nor leads.',
+    remedy:
+      'It ends once the member has streamed from a primary. Without a primary, start the other members, or put the unreadable WAL file back and restart PostgreSQL. A manual failover to this member loses what it lacks.',
+  },
   dcs_outdated: {
     meaning:
       'The DCS is older than the data, as after a restore from a snapshot, so this member does not take the leader lock.',

@@ -16,6 +16,7 @@ import { forgetDivergence } from './recovery/divergence.ts'
 import { notRunning } from './recovery/recover.ts'
 import { learnWalOnDisk, settleWalOnDisk } from './recovery/start.ts'
 import { stillStarting, verifyStart } from './recovery/starting.ts'
+import { settleDoubt } from './recovery/wal-doubt.ts'
 import { CycleRecorder } from './replay/recorder.ts'
 import { scheduledRestart } from './scheduled-restart.ts'
 import { syncSlotsAndFirstCallback } from './slots.ts'
@@ -104,6 +105,7 @@ async function decide(c: Cycle): Promise<CycleResult> {
     (await foreignData(c))
   if (unusable) return unusable
   await learnWalOnDisk(c)
+  await settleDoubt(c)
   if (!postgres.isAlive()) return notRunning(c)
   if (!isLocked(c.view)) return race(c)
   const decided = await locked(c)

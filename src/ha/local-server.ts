@@ -2,12 +2,13 @@ import { isStarting } from '../cluster/instance.ts'
 import { type Lsn, maxLsn } from '../cluster/lsn.ts'
 import { slotName } from '../cluster/slot-name.ts'
 import type { Timeline } from '../cluster/timeline.ts'
+import { observedWalEnd, runOf, type WalEnd } from '../cluster/wal-end.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import type { Memory } from './memory.ts'
 import type { OwnPosition } from './state/own-position.ts'
 import type { Cycle, Ha } from './world.ts'
 
-export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null }
+export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null, proof: null }
 
 type Known = Pick<Memory, 'position'>
 
@@ -59,6 +60,7 @@ export async function isPrimaryOrPromoting(c: Look & Pick<Cycle, 'log'>): Promis
   return (c.postgres.isAlive() && c.postgres.role === 'promoted') || isPrimary(c)
 }
 
+/** How far the server has come, for lag and progress. An election needs `WalEnd`. */
 export function walPosition(seen: Observation): Lsn {
   return seen.inRecovery ? maxLsn(seen.receivedLsn, seen.replayedLsn) : seen.primaryLsn
 }
@@ -80,6 +82,13 @@ export function forgetTimeline(memory: Known): void {
  */
 export function correctTimeline(memory: Known, seen: Observation): void {
   change(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
+  if (streamedTimeline(seen) !== null) noteWalEnd(memory, seen, observedWalEnd(seen))
+}
+
+/** One proof lasts for a run of the server: from then on its received and replayed positions tell the rest. */
+export function noteWalEnd(memory: Known, seen: Observation, end: WalEnd | null): void {
+  const run = runOf(seen)
+  if (end !== null && memory.position.proof?.run !== run) change(memory, { proof: { run, end } })
 }
 
 /** A WAL receiver that does not stream may name the timeline that it was started for, and cannot have. */
@@ -110,6 +119,7 @@ export async function learnTimeline(
   if (isPromoting) forgetTimeline(c.memory)
   const timeline = await standbyTimeline(c, seen, signal)
   change(c.memory, { timeline: isPromoting ? null : timeline })
+  noteWalEnd(c.memory, seen, observedWalEnd(seen))
   return timeline
 }
 

@@ -8,6 +8,7 @@ import type { LastRead } from './state/last-read.ts'
 import type { OwnLease } from './state/own-lease.ts'
 import type { OwnPosition } from './state/own-position.ts'
 import type { OwnReport } from './state/own-report.ts'
+import type { OwnWal } from './state/own-wal.ts'
 import type { Progress } from './state/progress.ts'
 import type { Promotion } from './state/promotion.ts'
 import type { ScheduledRestart } from './state/scheduled-restart.ts'
@@ -26,6 +27,7 @@ export interface Memory {
   idleness: Idleness
   progress: Progress
   position: OwnPosition
+  wal: OwnWal
   report: OwnReport
   freeLock: FreeLock
   bootstrap: Bootstrapping

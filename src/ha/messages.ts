@@ -95,6 +95,8 @@ const TEXTS = {
   'pre-promote-failed': () => 'Promotion cancelled because the pre-promote script failed',
   'promotion-postponed-sync': () =>
     'Postponing promotion because synchronous replication state was updated by somebody else',
+  'promotion-postponed-votes': (reason: string) => `Postponing promotion: ${reason}`,
+  'lock-released-votes': (reason: string) => `released the leader key before the promotion: ${reason}`,
   'promotion-postponed-timeline': () => 'Postponing promotion because its timeline could not be reserved in DCS',
   'stuck-promotion-handed-over': () =>
     'stopped PostgreSQL because its promotion is stuck and another member has the same WAL',

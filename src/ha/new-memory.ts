@@ -30,6 +30,7 @@ export function newMemory(
     idleness: NOT_IDLE,
     progress: NO_PROGRESS_SEEN,
     position: NO_POSITION,
+    wal: { isRead: false, doubt: null },
     report: NO_REPORT,
     freeLock: NO_FREE_LOCK,
     bootstrap: NO_BOOTSTRAP,

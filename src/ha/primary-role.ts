@@ -2,6 +2,7 @@ import { swapObjectionToPromotion } from './cluster-swap.ts'
 import { forgetFailsafe } from './failsafe.ts'
 import { maintainHistory } from './history.ts'
 import { whyNotPromoteOnInheritedLock } from './leadership/inherited-lock.ts'
+import { collectPromises } from './leadership/promises.ts'
 import { forgetTimeline, isPrimary, isPrimaryOrPromoting } from './local-server.ts'
 import { releaseLock, stepAside } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
@@ -71,6 +72,13 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
     await staysStandby()
     await releaseLock(c, c.signal)
     return result('lock-released-found', objection)
+  }
+  const promises = await collectPromises(c)
+  if (promises.kind !== 'promote') {
+    await staysStandby()
+    if (promises.kind === 'wait') return result('promotion-postponed-votes', promises.because)
+    await releaseLock(c, c.signal)
+    return result('lock-released-votes', promises.because)
   }
   // A number that is taken is used up, and a promotion passes over a limited number of them. A script that says no every time
   // would use them up in some hours.

@@ -1,4 +1,5 @@
 import type { Member } from '../cluster/member.ts'
+import { isSyncLeader } from '../cluster/sync-state.ts'
 import { isNostream, replicatefrom } from '../cluster/tags.ts'
 import { isLocked, leaderMember, memberNamed } from '../cluster/view.ts'
 import type { Upstream } from '../ports/upstream.ts'
@@ -16,11 +17,13 @@ export function chooseUpstream(
   if (isNostream(tags)) return null
   if (c.settings.standbyCluster && (holdsLock(c) || (!isLocked(c.view) && !c.settings.paused))) return remoteMember(c)
   const cascade = replicatefrom(tags)
-  const named = cascade === c.name ? null : memberNamed(c.view, cascade)
+  // The winner of a quorum election waits until its voters have left the old primary.
+  const isOldPrimary = isLocked(c.view) && cascade !== null && isSyncLeader(c.view.sync, cascade)
+  const named = cascade === c.name || isOldPrimary ? null : memberNamed(c.view, cascade)
   const ahead = isLocked(c.view) ? null : memberNamed(c.view, c.memory.freeLock.catchUpFrom)
   const member = ahead ?? named ?? leaderMember(c.view) ?? lastLeader(c)
   if (!member || member.name === c.name) return null
-  return withStandbyCommands(c, { kind: 'member', member })
+  return withStandbyCommands(c, { kind: 'member', member, ...(ahead ? { withoutSlot: true } : {}) })
 }
 
 function lastLeader(c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): Member | null {

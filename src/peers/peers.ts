@@ -4,6 +4,8 @@ import { maxLsn, parseLsn, ZERO_LSN } from '../cluster/lsn.ts'
 import { isNofailover } from '../cluster/tags.ts'
 import { parseTimeline } from '../cluster/timeline.ts'
 import { isTruthy } from '../cluster/values.ts'
+import { parseVote } from '../cluster/vote.ts'
+import { walEnd } from '../cluster/wal-end.ts'
 import type { Credentials, TlsFiles } from '../config/types.ts'
 import {
   createHttpClient,
@@ -170,11 +172,18 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   const role = parseRole(document['role'])
   const inRecovery = !(isTruthy(wal['location']) || role === 'primary')
   const tags = document['tags']
+  const vote = inRecovery ? parseVote(document['vote']) : null
+  if (vote?.walEnd === null) {
+    // It counts as possibly ahead, like a server that is about to start.
+    const start = vote.isIncomplete ? {} : startOf({ ...document, wal_on_disk: null })
+    return { ...unreachable, unproven: true, ...(failsafeActive ? {} : { stopped: true }), ...start }
+  }
   return {
     kind: 'reachable',
     name,
     inRecovery,
-    lsn: inRecovery ? receivedOrReplayed(wal) : ZERO_LSN,
+    lsn: vote?.walEnd ?? walEnd(inRecovery ? receivedOrReplayed(wal) : ZERO_LSN),
+    ...(vote ? { follows: vote.follows } : {}),
     role,
     timeline: parseTimeline(document['timeline']),
     tags: isObject(tags) ? tags : {},
@@ -199,6 +208,7 @@ function isStopped({ state, role }: JsonObject): boolean {
   return state === 'stopped' || state === 'crashed' || state === 'creating replica'
 }
 
+/** All that Patroni and older releases tell. After a restart it may be less than they have. */
 function receivedOrReplayed(wal: JsonObject) {
   return maxLsn(parseLsn(wal['received_location']), parseLsn(wal['replayed_location']))
 }

@@ -13,6 +13,7 @@ import type { Tags } from '../cluster/tags.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 import type { ClusterView } from '../cluster/view.ts'
+import type { Voter } from '../cluster/vote.ts'
 import type { Amount } from '../cluster/work-progress.ts'
 import type { BackupDesk, BackupFigures } from './backups.ts'
 import type { CoordinatorDesk } from './citus.ts'
@@ -75,6 +76,9 @@ export interface MemberStatus {
   readonly onDeadTimeline?: boolean
   /** How far the data of a server go that is about to be started; `unread`: not known yet; `null` or not said: none is. */
   readonly walOnDisk?: WalOnDisk | 'unread' | null
+  /** What its vote rests on; not said: it has none. */
+  readonly walProof?: Voter['proof']
+  readonly isIncomplete?: Voter['isIncomplete']
   /** Cached timeline of a replica. */
   readonly localTimeline: Timeline | null
   /** When the next (or the running) cycle was due. */

@@ -2,6 +2,7 @@ import type { Role } from '../cluster/instance.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { Tags } from '../cluster/tags.ts'
 import type { Timeline } from '../cluster/timeline.ts'
+import type { WalEnd } from '../cluster/wal-end.ts'
 import type { Budget } from './clock.ts'
 
 /** What another member says about itself over REST (spec ha.md 6.4). */
@@ -9,8 +10,10 @@ export type PeerStatus =
   | {
       readonly kind: 'unreachable'
       readonly name: string
-      /** Its agent does answer, and says that its server is stopped. */
+      /** Its agent does answer, and says that its server is stopped, or at least no primary. */
       readonly stopped?: true
+      /** Its server runs as a standby, but the end of its WAL is not proven. Only an operator's order promotes it. */
+      readonly unproven?: true
       /**
        * Its agent is about to start its server, and may take over then: from this position, or from a later one. `null`: the agent
        * has not looked yet. Missing: nothing is known of a start.
@@ -21,8 +24,10 @@ export type PeerStatus =
       readonly kind: 'reachable'
       readonly name: string
       readonly inRecovery: boolean
-      /** Received or replayed position of a standby; 0 for a primary. */
-      readonly lsn: Lsn
+      /** 0 for a primary. */
+      readonly lsn: WalEnd
+      /** See `Vote`. Missing: it is Patroni or an older release, and its position may be that of an unfinished replay. */
+      readonly follows?: string | null
       readonly role: Role | null
       readonly timeline: Timeline | null
       readonly tags: Tags

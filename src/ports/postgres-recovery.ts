@@ -1,6 +1,7 @@
 import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { Timeline, TimelineSwitch } from '../cluster/timeline.ts'
+import type { WalDoubt, WalEnd } from '../cluster/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** Taking a server that crashed or diverged back into the history of the cluster (spec postgres.md 6). */
@@ -11,6 +12,15 @@ export interface Recovery {
   readonly removeOnDivergedTimelines: boolean
   /** `null`: cannot be known now. */
   localPosition(signal: AbortSignal): Promise<LocalPosition | null>
+  /**
+   * Reads `pg_wal` to its end, and changes nothing.
+   * @param replayed how far a running standby is; `null`: the server is stopped
+   * @returns `null`: it cannot be measured
+   */
+  measureWal(replayed: Lsn | null, signal: AbortSignal): Promise<MeasuredWal | null>
+  /** Why this data directory may lack WAL that its member has confirmed; `null`: nothing suggests it. */
+  readDoubt(): Promise<WalDoubt | null>
+  writeDoubt(doubt: WalDoubt | null): Promise<void>
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
   /** The last record of a stopped primary that is more than its own bookkeeping; `null`: cannot be known. */
@@ -40,6 +50,13 @@ export interface LocalPosition {
   readonly timeline: Timeline
   readonly lsn: Lsn
   readonly inRecovery: boolean
+}
+
+export interface MeasuredWal {
+  readonly lsn: WalEnd
+  readonly timeline: Timeline
+  /** Why there is WAL beyond this end that recovery cannot reach; `null`: there is none. */
+  readonly damage: string | null
 }
 
 export interface DivergedWalRequest {

@@ -75,6 +75,8 @@ export interface Observation {
     /** The server that sends the WAL; `null`: it is not told. */
     readonly sender?: { readonly host: string; readonly port: string } | null
   } | null
+  /** The server that `primary_conninfo` names; `null`: none. */
+  readonly configuredSender?: { readonly host: string; readonly port: string } | null
   readonly walSenders: readonly WalSender[]
   readonly slots: readonly SlotFact[]
   /** What clients wait for to have their commits done at this moment; `null` or not said: nothing. */

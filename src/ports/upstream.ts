@@ -6,6 +6,8 @@ export type Upstream =
   | {
       readonly kind: 'member'
       readonly member: Member
+      /** For catching up: a standby that may not lead keeps no slots for other members. */
+      readonly withoutSlot?: true
       readonly restoreCommand?: string
       readonly archiveCleanupCommand?: string
     }

@@ -4,6 +4,7 @@ import type { Violation } from './checks/violations.ts'
 import { Rng } from './engine/random.ts'
 import { putRight, sayWhichCopyCounts } from './faults/aftermath.ts'
 import { CATALOGUE } from './faults/catalogue.ts'
+import { drill } from './faults/drills.ts'
 import type { PlannedFault } from './faults/fault.ts'
 import { withSites } from './faults/sites.ts'
 import { planFaults, swarm, traitsOf } from './faults/swarm.ts'
@@ -45,6 +46,7 @@ export interface RunResult {
 
 const STRETCH_MS = 600_000
 const MEAN_MS = 50_000
+const DRILL_CHANCE = 0.5
 
 /** How long after the last fault the cluster may take to be whole: the lease, some cycles, restarts and copies. */
 export function healingBoundMs(ttlSeconds: number): number {
@@ -73,6 +75,10 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
       firstIndex: stretch * 1000,
     }).filter((fault) => !request.without.has(fault.index))
     await endure(world, request.seed, faults, happened)
+    orders += await mustHeal(world, bound)
+    const drills = new Rng(`drill/${request.seed}/${stretch}`)
+    if (world.violations.found.length > 0 || !drills.chance(DRILL_CHANCE)) continue
+    await drill({ world, rng: drills }, bound)
     orders += await mustHeal(world, bound)
   }
   const result: RunResult = {

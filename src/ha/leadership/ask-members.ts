@@ -78,14 +78,13 @@ export function noteAnswers(c: Pick<Cycle, 'journal'>, answers: readonly PeerSta
   }
 }
 
-/** As `askMembers`, and is less patient with the former leader. */
+/** As `askMembers`, and is less patient with the former leader and with members whose answers cannot decide. */
 export async function askInRace(
   c: Pick<Cycle, 'settings' | 'clock' | 'signal' | 'journal' | 'peers'>,
   members: readonly PeerAddress[],
-  formerLeader: string | null,
+  isAwaited: (member: PeerAddress) => boolean,
 ): Promise<readonly PeerStatus[]> {
-  const former = members.filter(({ name }) => name === formerLeader)
-  const others = members.filter(({ name }) => name !== formerLeader)
-  const answers = await Promise.all([askMembers(c, others), askMembers(c, former, FORMER_LEADER_MS)])
+  const others = members.filter((member) => !isAwaited(member))
+  const answers = await Promise.all([askMembers(c, members.filter(isAwaited)), askMembers(c, others, FORMER_LEADER_MS)])
   return answers.flat()
 }

@@ -50,9 +50,11 @@ export function compareWith(facts: RaceFacts, rivals: readonly KnownMember[], fo
   if (!found) return { verdict: 'stand-back', because: 'PostgreSQL does not say how far it is' }
   const { result, considered } = found
   const { notes, because } = result
-  return result.won
-    ? { verdict: 'undecided', notes, considered }
-    : { verdict: 'stand-back', because: because ?? 'not enough votes', notes, considered }
+  if (result.won) return { verdict: 'undecided', notes, considered }
+  // Nothing in the DCS changes when a member has proven its position.
+  const isProofDue = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
+  const again = isProofDue ? { lookAgainAt: later(facts.now, LOOK_AGAIN_MS) } : {}
+  return { verdict: 'stand-back', because: because ?? 'not enough votes', notes, considered, ...again }
 }
 
 /** `null`: this member does not know its own position. */

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
 import type { SyncState } from '../../cluster/sync-state.ts'
 import { timeline } from '../../cluster/timeline.ts'
+import { walEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { type Ballot, compare, standing } from './comparison.ts'
 
 const OWN: Ballot = {
   name: 'b',
-  lsn: lsn(100),
+  lsn: walEnd(100),
   timeline: timeline(1),
   priority: 1,
   quorum: null,
@@ -22,7 +22,7 @@ function standby(name: string, position: number, tags = {}): PeerStatus {
     kind: 'reachable',
     name,
     inRecovery: true,
-    lsn: lsn(position),
+    lsn: walEnd(position),
     role: 'replica',
     timeline: timeline(1),
     tags,

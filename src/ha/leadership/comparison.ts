@@ -2,6 +2,7 @@ import type { Lsn } from '../../cluster/lsn.ts'
 import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/sync-state.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
+import type { WalEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { inability } from './member-rules.ts'
 import { type SiteRanks, siteAdvantage } from './site-preference.ts'
@@ -9,7 +10,7 @@ import { type SiteRanks, siteAdvantage } from './site-preference.ts'
 /** What a member compares the answers of the others with. */
 export interface Ballot {
   readonly name: string
-  readonly lsn: Lsn
+  readonly lsn: WalEnd
   /** `null`: not known, positions alone are compared. */
   readonly timeline: Timeline | null
   readonly priority: number
@@ -80,7 +81,7 @@ export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison
     notes.push(...said)
     if (effect === 'blocks') return { won: false, because: said.at(-1)?.text ?? null, votes, notes }
     if (effect === 'votes') votes += 1
-    if (standing === 'ahead') isAnyAhead = true
+    if (peer.kind === 'reachable' && standing !== 'passed-over' && isAhead(peer, own)) isAnyAhead = true
   }
   const won = !quorum || votes >= quorum.quorum || (!isAnyAhead && isSyncLeader(quorum, own.name))
   const because = won ? null : `${Math.max(votes, 0)} of ${quorum.quorum} votes are not enough`
@@ -105,11 +106,15 @@ function weigh(peer: PeerStatus, own: Ballot): Weighed {
   // Whatever its tags say: two primaries are two primaries.
   if (!peer.inRecovery)
     return weighed('primary', 'blocks', { level: 'warning', text: `Primary (${name}) is still alive` })
-  const unable = inability(peer)
-  if (unable) return weighed(unable.rule === 'watchdog-failed' ? 'watchdog-failed' : 'not-allowed')
   if (isPassedOver(peer, own)) {
     const text = `Ignoring timeline ${peer.timeline} of ${name}: it was passed over when this node was elected`
     return weighed('passed-over', 'none', info(text))
+  }
+  const unable = inability(peer)
+  // A member that may not lead has confirmed commits like any other, so it votes. Its WAL is fetched by `catchUpFirst`.
+  if (unable) {
+    const found = unable.rule === 'watchdog-failed' ? 'watchdog-failed' : 'not-allowed'
+    return isAhead(peer, own) || !isVoting(peer, own) ? weighed(found) : weighed(found, 'votes', gotVote(peer))
   }
   if (isAhead(peer, own)) {
     const ahead = info(`Wal position of ${name} is ahead of my wal position`)
@@ -149,13 +154,20 @@ function weighEqualOrBehind(
       return weighed(found, 'blocks', { level: 'info', text })
     }
   }
-  if (!own.quorum || !isSyncMember(own.quorum, peer.name) || !isConfirming(peer, own))
-    return weighed(found, 'none', ...notes)
-  return weighed(found, 'votes', ...notes, { level: 'info', text: `Got quorum vote from ${peer.name}` })
+  return isVoting(peer, own) ? weighed(found, 'votes', ...notes, gotVote(peer)) : weighed(found, 'none', ...notes)
+}
+
+function isVoting(peer: Answering, own: Ballot): boolean {
+  return own.quorum !== null && isSyncMember(own.quorum, peer.name) && isConfirming(peer, own)
+}
+
+function gotVote({ name }: Answering): Note {
+  return { level: 'info', text: `Got quorum vote from ${name}` }
 }
 
 /** Whether a member that is behind shows by that that this one has every commit that it has confirmed. */
-function isConfirming(peer: Answering, own: Ballot): boolean {
+export function isConfirming(peer: Answering, own: Pick<Ballot, 'lsn' | 'timeline'>): boolean {
+  if (peer.lsn === 0) return false
   // Behind by its timeline alone: what it says it has beyond this member may be leftovers, and may be another's commits.
   if (peer.lsn > own.lsn) return false
   // A member that does not know its timeline may have begun it a moment ago, and have acknowledged commits on it.

@@ -1,4 +1,5 @@
 import { bestCopy, betterCopyStarts } from './best-copy.ts'
+import { catchUpFirst } from './catch-up.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
 import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {
@@ -46,9 +47,10 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     synchronousStandbyOrVotes,
     failsafeRecord,
     knownPosition,
-    hasShutdownWal,
     outdatedDcs,
     unconfirmedSyncKey,
+    catchUpFirst,
+    hasShutdownWal,
     enoughWal,
     currentTimeline,
     betterCopyStarts,

@@ -48,8 +48,12 @@ export type OwnServer =
 
 /** What a standby knows when it has asked the others. Nothing in it changes while the rules look at it. */
 export interface RaceFacts extends OwnFacts {
-  /** `null`: PostgreSQL does not say how far it is. */
+  /** `null`: the end of its WAL is not proven. */
   readonly position: WalPosition | null
+  /** Why its data directory may lack WAL; then there is no position. */
+  readonly doubt?: string | null
+  /** Since when a standby that will not lead has had more WAL. */
+  readonly aheadSeenAt?: Instant | null
   /** The former leader, if fast failover has just fenced its server: it counts as stopped and is not asked. */
   readonly revokedLeader?: string | null
   /** One answer of each member that was asked. */

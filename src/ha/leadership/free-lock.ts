@@ -1,13 +1,15 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { Memory } from '../memory.ts'
-import type { FreeLock, Suspect } from '../state/free-lock.ts'
+import type { FreeLock, Suspect, Win } from '../state/free-lock.ts'
 import type { Cycle } from '../world.ts'
 
-const NOBODY_LEADS = { since: null, startSeenAt: null, suspect: null, catchUpFrom: null } as const
+const NOBODY_LEADS = { since: null, startSeenAt: null, aheadSeenAt: null, suspect: null, catchUpFrom: null } as const
 
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
+  win: null,
+  promisesAskedAt: null,
   primarySeen: null,
   promotionFailedAt: null,
   fenceFailedAt: null,
@@ -37,6 +39,25 @@ export function noteSuspect(memory: Known, suspect: Suspect | null): void {
 
 export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
   change(memory, { catchUpFrom })
+}
+
+export function noteStandbyAhead(memory: Known, isAhead: boolean, now: Instant): void {
+  change(memory, { aheadSeenAt: isAhead ? (memory.freeLock.aheadSeenAt ?? now) : null })
+}
+
+export function noteWin(memory: Known, win: Win): void {
+  change(memory, { win, promisesAskedAt: null })
+}
+
+/** @returns when the wait began */
+export function beginPromiseWait(memory: Known, now: Instant): Instant {
+  const promisesAskedAt = memory.freeLock.promisesAskedAt ?? now
+  change(memory, { promisesAskedAt })
+  return promisesAskedAt
+}
+
+export function endPromiseWait(memory: Known): void {
+  change(memory, { promisesAskedAt: null })
 }
 
 /** What the others have answered in a race. */

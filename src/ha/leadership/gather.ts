@@ -2,19 +2,21 @@ import { isStarting } from '../../cluster/instance.ts'
 import { isVoter } from '../../cluster/sync-state.ts'
 import { failsafeMembers } from '../../cluster/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { isPrimary, type Look, observation, standbyTimeline, walPosition } from '../local-server.ts'
+import { isPrimary, type Look, observation } from '../local-server.ts'
+import { doubtText } from '../recovery/wal-doubt.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { askInRace, askMembersUntil, noteAnswers } from './ask-members.ts'
+import { standbyToCatchUpFrom } from './catch-up.ts'
 import { areAnswersEnough } from './enough-answers.ts'
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
-import { livingPrimary, noteFreeLock, noteRaceAnswers } from './free-lock.ts'
+import { livingPrimary, noteFreeLock, noteRaceAnswers, noteStandbyAhead } from './free-lock.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'
 import { withLastLeader } from './last-leader.ts'
-import type { WalPosition } from './lost-bytes.ts'
 import { requestInForce } from './operator-request.ts'
+import { ownPosition } from './own-position.ts'
 import type { SuccessorSearch } from './successors.ts'
 import { unattendedServer } from './unattended-server.ts'
 
@@ -81,8 +83,12 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const now = c.clock.now()
   noteRaceAnswers(c.memory, answers, now)
   noteTimelines(c.memory, answers)
+  noteStandbyAhead(c.memory, standbyToCatchUpFrom({ ...before, answers }) !== null, now)
+  const { doubt } = c.memory.wal
   return {
     ...before,
+    doubt: doubt && doubtText(doubt),
+    aheadSeenAt: c.memory.freeLock.aheadSeenAt,
     now,
     unattended,
     answers,
@@ -94,17 +100,6 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
 function stoppedLeader({ request }: OwnFacts, answers: readonly PeerStatus[]): string | null {
   const answer = answers.find(({ name }) => name === request?.leader)
   return answer?.kind === 'unreachable' && answer.stopped ? answer.name : null
-}
-
-/** Where this standby is in the WAL; how it came there is in its own files. `null`: its server does not say. */
-export async function ownPosition(
-  c: Pick<Cycle, 'memory' | 'signal' | 'dataDirectory' | 'postgres' | 'sql'>,
-): Promise<WalPosition | null> {
-  const seen = await observation(c)
-  if (seen === null) return null
-  const timeline = await standbyTimeline(c, seen, c.signal)
-  const local = timeline === null ? null : await c.dataDirectory.timelineHistory(timeline)
-  return { lsn: walPosition(seen), timeline, cameBy: local?.switches ?? null }
 }
 
 /** @param own with no answers yet */
@@ -119,8 +114,8 @@ async function askOthers(
     .map(({ name }): PeerStatus => ({ kind: 'unreachable', name, stopped: true }))
   noteAnswers(c, revoked)
   if (!own.request) {
-    const former = asksFailsafeRecord(own) ? null : formerLeader(own)
-    return [...(await askInRace(c, members, former)), ...revoked]
+    const awaited = new Set(awaitedMembers(own))
+    return [...(await askInRace(c, members, ({ name }) => awaited.has(name))), ...revoked]
   }
   const isEnough = (said: readonly PeerStatus[]): boolean =>
     areAnswersEnough({ ...own, answers: [...revoked, ...said] })
@@ -129,21 +124,26 @@ async function askOthers(
 }
 
 function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
-  const others = otherMembers(own)
-  if (own.request) return others.flatMap(({ address }) => address ?? [])
-  const former = formerLeader(own)
-  // A member with the tag nofailover says nothing that counts, unless it still is the primary or gives a vote.
-  const counting = withEveryCommit(own, others).filter(
-    ({ name, isNofailover }) => !isNofailover || name === former || isQuorumVoter(own, name),
-  )
-  // Keys that may come from a snapshot do not say which members have the commits.
-  const rivals = (own.trust.isConfirmed ? counting : others).flatMap(({ address }) => address ?? [])
-  if (!asksFailsafeRecord(own)) return rivals
+  const others = otherMembers(own).flatMap(({ address }) => address ?? [])
+  if (own.request || !asksFailsafeRecord(own)) return others
   const recorded = Object.entries(failsafeMembers(own.view) ?? {})
     .filter(([name]) => name !== own.name)
     .map(([name, apiUrl]): PeerAddress => ({ name, apiUrl }))
   const known = new Set(recorded.map(({ name }) => name))
-  return [...recorded, ...rivals.filter(({ name }) => !known.has(name))]
+  return [...recorded, ...others.filter(({ name }) => !known.has(name))]
+}
+
+/** The members whose answers can decide the race. The others are asked only for WAL to catch up with. */
+function awaitedMembers(own: RaceFacts): readonly string[] {
+  const others = otherMembers(own)
+  if (asksFailsafeRecord(own)) return others.map(({ name }) => name)
+  const counting = withEveryCommit(own, others).filter(
+    ({ name, isNofailover }) => !isNofailover || isQuorumVoter(own, name),
+  )
+  // Keys that may come from a snapshot do not say which members have the commits.
+  return (own.trust.isConfirmed ? counting : others)
+    .map(({ name }) => name)
+    .filter((name) => name !== formerLeader(own))
 }
 
 function isQuorumVoter(own: OwnFacts, name: string): boolean {

@@ -1,11 +1,10 @@
 import type { Timeline } from '../../cluster/timeline.ts'
-import type { Look } from '../local-server.ts'
 import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { askMembers } from './ask-members.ts'
-import { ownPosition } from './gather.ts'
 import { otherMembers } from './known-members.ts'
 import { type AgeFacts, memberAhead, whyOutdated } from './outdated-dcs.ts'
+import { ownPosition, type PositionSources } from './own-position.ts'
 import { synchronousStandby } from './race-rules.ts'
 import { decide, type Rule } from './rule.ts'
 import type { SuccessorSearch } from './successors.ts'
@@ -55,6 +54,12 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
   synchronousStandby,
   ...SUCCESSOR_RULES,
   {
+    name: 'an inherited lock is given back where the end of the own WAL is not proven',
+    prevents: 'A member is promoted although it cannot be compared with the others.',
+    judge: ({ position }) =>
+      position === null ? { verdict: 'stand-back', because: 'the end of its WAL is not proven' } : null,
+  },
+  {
     name: 'an inherited lock is given back where another member has more WAL',
     prevents:
       'A leader key from a snapshot promotes a member that lacks commits, and the member that has them is rewound.',
@@ -70,9 +75,7 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
  * store was put back. No race has shown that there is no other primary, so that is asked before promoting.
  * @returns `null`: nothing speaks against it
  */
-export async function whyNotPromoteOnInheritedLock(
-  c: SuccessorSearch & Look & Pick<Cycle, 'dataDirectory'>,
-): Promise<string | null> {
+export async function whyNotPromoteOnInheritedLock(c: SuccessorSearch & PositionSources): Promise<string | null> {
   const position = await ownPosition(c)
   const timeline = c.settings.standbyCluster ? null : await c.sql.identifyTimeline(c.signal)
   return objectionOf(c, INHERITED_LOCK_RULES, { position, timeline })

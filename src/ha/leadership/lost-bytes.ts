@@ -1,11 +1,12 @@
 import { sharedWalEnd } from '../../cluster/history.ts'
 import type { Lsn } from '../../cluster/lsn.ts'
 import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
+import type { WalEnd } from '../../cluster/wal-end.ts'
 import type { ClusterFacts } from './facts.ts'
 
 /** Where a member is in the WAL. */
 export interface WalPosition {
-  readonly lsn: Lsn
+  readonly lsn: WalEnd
   /** `null`: that of the cluster, or not known. */
   readonly timeline: Timeline | null
   /** Where it left the timelines before, by its own files; `null`: not known. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printJson } from '../../cluster/json.ts'
-import { lsn } from '../../cluster/lsn.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { timeline } from '../../cluster/timeline.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
+import { walEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { ABILITY_RULES, DATA_RULES, dataObjection, inability, type MemberObjection } from './member-rules.ts'
 
@@ -13,7 +13,7 @@ const FIT: Extract<PeerStatus, { kind: 'reachable' }> = {
   kind: 'reachable',
   name: 'b',
   inRecovery: true,
-  lsn: lsn(1000),
+  lsn: walEnd(1000),
   role: 'replica',
   timeline: timeline(2),
   tags: {},
@@ -27,7 +27,7 @@ function objectionToData(on: number, at: number): string | null {
     ([key, value]) => [key, { text: printJson(value), version: version('1'), session: null }] as const,
   )
   const settings = clusterSettings({ maximum_lag_on_failover: 100, check_timeline: true }, DEFAULT_TIMING)
-  const position = { lsn: lsn(at), timeline: timeline(on), cameBy: null }
+  const position = { lsn: walEnd(at), timeline: timeline(on), cameBy: null }
   return dataObjection({ view: viewFromKeys(new Map(keys)), settings, position })?.rule ?? null
 }
 

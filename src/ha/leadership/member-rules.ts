@@ -75,6 +75,11 @@ export function inability(member: PeerStatus): MemberObjection | null {
   return firstObjection(ABILITY_RULES, member)
 }
 
+/** A running standby without a proven position. An operator may still order a failover to it. */
+export function isUnproven(member: PeerStatus): boolean {
+  return member.kind === 'unreachable' && member.unproven === true
+}
+
 /** Why this member should not take over with the WAL that it has; `null`: it has enough. */
 export function dataObjection(facts: DataFacts): MemberObjection | null {
   return firstObjection(DATA_RULES, facts)

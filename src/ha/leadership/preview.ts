@@ -19,7 +19,9 @@ export function previewSuccession(
 ): readonly Considered[] {
   const { members, sync } = cluster.view
   // A member that the key names counts itself; any other one needs the word of as many.
-  const voters = heard.filter((peer) => peer.name !== leader && isSyncMember(sync, peer.name) && !inability(peer))
+  const voters = heard.filter(
+    (peer) => peer.name !== leader && isSyncMember(sync, peer.name) && peer.kind === 'reachable',
+  )
   const lacksVotes = isQuorumActive(cluster) && voters.length <= sync.quorum
   return members
     .filter(({ name }) => name !== leader)

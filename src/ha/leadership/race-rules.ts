@@ -131,11 +131,18 @@ export const failsafeRecord: RaceRule = {
   },
 }
 
-export const knownPosition: RaceRule = {
+export const knownPosition: Rule<Pick<RaceFacts, 'position' | 'doubt' | 'now'>> = {
   name: 'a member that does not know how far it is does not race',
-  prevents: 'A server that hangs is promoted, with whatever it has.',
-  judge: ({ position }) =>
-    position === null ? { verdict: 'stand-back', because: 'PostgreSQL does not say how far it is' } : null,
+  prevents: 'A server that hangs, or that lacks WAL which it has confirmed, is promoted with whatever it has.',
+  judge({ position, doubt, now }) {
+    if (position !== null) return null
+    if (doubt) return { verdict: 'stand-back', because: doubt }
+    return {
+      verdict: 'stand-back',
+      because: 'PostgreSQL does not say how far it is',
+      lookAgainAt: later(now, LOOK_AGAIN_MS),
+    }
+  },
 }
 
 export const enoughWal: RaceRule = {

@@ -1,14 +1,14 @@
 import { actionName, bareAction, type FailoverRequest } from '../../cluster/failover-request.ts'
 import { checkPossibility, noGoodCandidates } from '../../cluster/switchover-check.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
+import { observedWalEnd, provenWalEnd, walEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { missingRouters } from '../gentle-stop.ts'
-import { walPosition } from '../local-server.ts'
 import { newCycle } from '../view-loading.ts'
 import { type Cycle, considered, type Ha } from '../world.ts'
 import { askMembers } from './ask-members.ts'
 import { addressesOf } from './known-members.ts'
-import { inability } from './member-rules.ts'
+import { inability, isUnproven } from './member-rules.ts'
 import { consideredAs } from './succession.ts'
 
 /**
@@ -34,14 +34,14 @@ export async function switchoverObstacle(
   if (missing !== null) return `${action} is not possible: ${missing}`
   const others = possible.members.filter((member) => member.name !== name)
   const own = others.length < possible.members.length ? [await ownStatus(c)] : []
-  const answers = own.some((status) => inability(status) === null)
-    ? own
-    : [...own, ...(await askMembers(c, addressesOf(others)))]
+  const isAble = (answer: PeerStatus): boolean =>
+    inability(answer) === null || (request.leader === null && isUnproven(answer))
+  const answers = own.some(isAble) ? own : [...own, ...(await askMembers(c, addressesOf(others)))]
   for (const answer of answers) {
     const { member, verdict } = consideredAs(answer, inability(answer))
     considered(ha, member, verdict)
   }
-  return answers.some((answer) => inability(answer) === null) ? null : noGoodCandidates(action).text
+  return answers.some(isAble) ? null : noGoodCandidates(action).text
 }
 
 /** What this member would answer if another one asked it. */
@@ -58,11 +58,15 @@ async function ownStatus({
   if (outcome.kind !== 'observed') return { kind: 'unreachable', name }
   const { observation } = outcome
   const { inRecovery } = observation
+  const lsn = inRecovery
+    ? (provenWalEnd(observation, memory.position.proof) ?? observedWalEnd(observation))
+    : walEnd(observation.primaryLsn)
+  if (lsn === null || memory.wal.doubt !== null) return { kind: 'unreachable', name, unproven: true }
   return {
     kind: 'reachable',
     name,
     inRecovery,
-    lsn: walPosition(observation),
+    lsn,
     role: postgres.role,
     timeline: inRecovery ? memory.position.timeline : observation.timeline,
     tags: identity().tags,

@@ -9,7 +9,7 @@ import type { Note } from './comparison.ts'
 import type { RaceFacts } from './facts.ts'
 import { isLeftOut, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
-import { inability, inabilityWords, type MemberObjection, tooFarBehind } from './member-rules.ts'
+import { inability, inabilityWords, isUnproven, type MemberObjection, tooFarBehind } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
 import { consideredAs, judgeSuccession } from './succession.ts'
 
@@ -73,7 +73,9 @@ export const leaveToCandidate: RaceRule = {
     const answer = answers.find((one) => one.name === candidate) ?? { kind: 'unreachable', name: candidate }
     const unable: MemberObjection | null = knownMember(member).isNofailover
       ? { rule: 'not-allowed' }
-      : inability(answer)
+      : request.leader === null && isUnproven(answer)
+        ? null
+        : inability(answer)
     const action = actionName(request)
     if (unable === null)
       return {

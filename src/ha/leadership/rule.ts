@@ -77,6 +77,6 @@ function verdictOf(rule: string | null, decisive: Ruling, heard: readonly Ruling
     considered: heard.flatMap(({ considered }) => considered ?? []),
     withdrawsRequest: heard.some(({ withdrawsRequest }) => withdrawsRequest === true),
     lookAgainAt: decisive.lookAgainAt ?? null,
-    catchUpFrom: decisive.catchUpFrom ?? null,
+    catchUpFrom: heard.findLast(({ catchUpFrom }) => catchUpFrom !== undefined)?.catchUpFrom ?? null,
   }
 }

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
 import { printJson } from '../../cluster/json.ts'
-import { lsn } from '../../cluster/lsn.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { timeline } from '../../cluster/timeline.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
+import { walEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { elect, RACE_RULES } from './contests.ts'
 import { NO_TRUST } from './dcs-trust.ts'
@@ -68,7 +68,7 @@ function situation({ keys = {}, config = {}, facts = {}, b, c }: Situation): Rac
     promotionFailedAt: null,
     fenceFailedAt: null,
     watchdogWorks: true,
-    position: { lsn: lsn(1000), timeline: timeline(1), cameBy: null },
+    position: { lsn: walEnd(1000), timeline: timeline(1), cameBy: null },
     answers: [answer('b', b), answer('c', c)],
     unattended: null,
     primarySeen: null,
@@ -80,7 +80,7 @@ function situation({ keys = {}, config = {}, facts = {}, b, c }: Situation): Rac
 const STANDBY = {
   kind: 'reachable',
   inRecovery: true,
-  lsn: lsn(1000),
+  lsn: walEnd(1000),
   role: 'replica',
   timeline: timeline(1),
   tags: {},
@@ -117,10 +117,14 @@ const ONLY_C_HAS_SLOT = {
   'members/a': { api_url: 'http://a:8008/', logical_slots: {} },
   'members/c': { api_url: 'http://c:8008/', logical_slots: { cdc: 'ready' } },
 }
-const ON_TIMELINE_2 = { lsn: lsn(1000), timeline: timeline(2), cameBy: null }
+const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), cameBy: null }
 
 /** Each rule by its name: where it decides, and the situation next to it where it does not. */
 const CASES: Readonly<Record<string, { readonly decides: Situation; readonly silent: Situation }>> = {
+  'a member first streams the WAL of a standby that is ahead and will not lead': {
+    decides: { c: { lsn: walEnd(2000), tags: { nofailover: true } } },
+    silent: { c: { tags: { nofailover: true } } },
+  },
   'a member whose promotion has just failed leaves the lock to others': {
     decides: { facts: { promotionFailedAt: JUST_NOW } },
     silent: { facts: { promotionFailedAt: (NOW - 30_000) as Instant } },
@@ -130,8 +134,8 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     silent: { config: SYNC, keys: SNAPSHOT, facts: { ...JUST_STARTED, position: ON_TIMELINE_2 } },
   },
   'a synchronous standby that cannot vouch for the sync key first fetches the WAL that other members have': {
-    decides: { config: SYNC, keys: SNAPSHOT, facts: JUST_STARTED, c: { lsn: lsn(2000) } },
-    silent: { config: SYNC, keys: SNAPSHOT, c: { lsn: lsn(2000) } },
+    decides: { config: SYNC, keys: SNAPSHOT, facts: JUST_STARTED, c: { lsn: walEnd(2000) } },
+    silent: { config: SYNC, keys: SNAPSHOT, c: { lsn: walEnd(2000) } },
   },
   'a request in a DCS that is older than the data is withdrawn': {
     decides: {
@@ -208,14 +212,14 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
   'a better copy that is about to start is waited for': {
     decides: {
       facts: { startSeenAt: JUST_NOW },
-      c: { kind: 'unreachable', startsFrom: { lsn: lsn(1001), timeline: null } },
+      c: { kind: 'unreachable', startsFrom: { lsn: walEnd(1001), timeline: null } },
     },
     silent: {
       facts: { startSeenAt: JUST_NOW },
-      c: { kind: 'unreachable', startsFrom: { lsn: lsn(1000), timeline: null } },
+      c: { kind: 'unreachable', startsFrom: { lsn: walEnd(1000), timeline: null } },
     },
   },
-  'the member with the best copy leads': { decides: { c: { lsn: lsn(1001) } }, silent: { c: { lsn: lsn(999) } } },
+  'the member with the best copy leads': { decides: { c: { lsn: walEnd(1001) } }, silent: { c: { lsn: walEnd(999) } } },
   'the candidate of a switchover has what the old leader wrote last': {
     decides: { config: { maximum_lag_on_failover: 0 }, keys: { ...TO_ME, status: { optime: 1001 } } },
     silent: { config: { maximum_lag_on_failover: 0 }, keys: TO_ME },
@@ -242,8 +246,8 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     silent: { keys: { failover: { leader: 'a' } }, b: null, c: null },
   },
   'without a candidate the member with the best copy follows a request': {
-    decides: { keys: SWITCHOVER, c: { lsn: lsn(1001) } },
-    silent: { keys: SWITCHOVER, b: { lsn: lsn(1001) } },
+    decides: { keys: SWITCHOVER, c: { lsn: walEnd(1001) } },
+    silent: { keys: SWITCHOVER, b: { lsn: walEnd(1001) } },
   },
   'after a clean shutdown of the primary only a member with all of its WAL leads': {
     decides: { keys: { ...SWITCHOVER, status: { optime: 1001, shutdown_lsn: 1001 } } },
@@ -251,11 +255,11 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
   },
   'among members with the same WAL one that has the logical slots gets a head start': {
     decides: { keys: ONLY_C_HAS_SLOT },
-    silent: { keys: ONLY_C_HAS_SLOT, c: { lsn: lsn(999) } },
+    silent: { keys: ONLY_C_HAS_SLOT, c: { lsn: walEnd(999) } },
   },
   'not even an order makes a second primary': {
     decides: { keys: ORDER, b: { inRecovery: false } },
-    silent: { keys: ORDER, b: { lsn: lsn(5000) } },
+    silent: { keys: ORDER, b: { lsn: walEnd(5000) } },
   },
 }
 

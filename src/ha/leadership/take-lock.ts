@@ -1,10 +1,12 @@
 import { type Cycle, considered, decided } from '../world.ts'
-import { elect } from './contests.ts'
-import { noteCatchUp } from './free-lock.ts'
+import { contestOf, elect } from './contests.ts'
+import { noteCatchUp, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { cleanRequest } from './operator-request.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
+import { ownPosition } from './own-position.ts'
 import { OWN_RULES } from './own-rules.ts'
+import { hasOldPrimaryEnded } from './promise-rule.ts'
 import { primaryWithoutAgent } from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
@@ -18,14 +20,19 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
     // An order in pause is not raced for, but in pause no guard has stopped the old primary either.
     const verdict = decide([primaryWithoutAgent], { ...own, unattended: await unattendedServer(c) })
     await carryOut(c, verdict)
+    noteWin(c.memory, 'order')
     return verdict.verdict !== 'stand-back'
   }
   if (early.verdict !== 'undecided') {
-    // Whoever races asks it too: a standby goes on following a primary that still takes writes.
-    if (own.server.kind === 'standby' && !own.settings.paused) await unattendedServer(c)
+    // As in a race: a standby goes on following a primary that still takes writes, and its vote needs a proven position.
+    if (own.server.kind === 'standby' && !own.settings.paused) await Promise.all([unattendedServer(c), ownPosition(c)])
+    noteWin(c.memory, 'votes')
     return early.verdict === 'lead'
   }
-  const verdict = elect(await gatherRaceFacts(c, own))
+  const facts = await gatherRaceFacts(c, own)
+  const verdict = elect(facts)
+  const votes = hasOldPrimaryEnded(own.view.sync, facts.answers) ? 'final votes' : 'votes'
+  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : votes)
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)
   await carryOut(c, verdict)

@@ -1,4 +1,5 @@
 import { isCloneSource } from '../../cluster/member.ts'
+import { syncMode } from '../../cluster/settings.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/view.ts'
 import type { CopyRequest } from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -6,6 +7,8 @@ import { chooseUpstream, remoteMember, upstreamName } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
 import { beginNewCopy } from './divergence.ts'
+import { isReliedOn } from './wal-check-plan.ts'
+import { type DoubtScope, setDoubt } from './wal-doubt.ts'
 
 export interface CloneSource {
   readonly source: Upstream
@@ -43,7 +46,9 @@ export function copyOfRemote(c: Pick<Cycle, 'name' | 'view' | 'settings'>): Clon
 }
 
 /** What making a copy of another member takes. */
-export type CopyScope = StoreReader & Pick<Ha, 'copies' | 'identity' | 'log' | 'dataDirectory' | 'lifecycle'>
+export type CopyScope = StoreReader &
+  DoubtScope &
+  Pick<Ha, 'copies' | 'identity' | 'log' | 'dataDirectory' | 'lifecycle'>
 
 interface CloneOptions {
   readonly basebackupOnly?: boolean
@@ -107,6 +112,9 @@ export async function cloneAndFollow(
   log.info(`bootstrapped ${text}`)
   dataDirectory.forgetSystemIdentifier()
   const fresh = await freshCycle(ha, signal)
+  // The `sync` key names a member, not its disk: what the old data directory has confirmed may be missing here.
+  const isInherited = fresh ? isReliedOn(fresh, ha.name) : syncMode(memory.settings) !== 'off'
+  await setDoubt(ha, isInherited ? { kind: 'copy', evidence: 'its data directory is a new copy' } : null)
   const upstream = fresh ? chooseUpstream(fresh) : source
   const role = fresh?.settings.standbyCluster && holdsLock(fresh) ? 'standby_leader' : 'replica'
   await lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)

@@ -22,6 +22,7 @@ import { forgetDivergence, repairIsPending, requestDivergenceCheck } from './div
 import { planRecovery, type RecoveryFacts } from './recovery-plan.ts'
 import { type RepairScope, repairDivergence, startSingleUserRecovery } from './repair.ts'
 import { noteStandbyStart, noteStartOrdered, permissionToLaunch } from './start.ts'
+import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
 /** No PostgreSQL runs here (spec ha.md 3.9). */
 export async function notRunning(c: Cycle): Promise<CycleResult> {
@@ -79,7 +80,7 @@ async function recover(c: Cycle): Promise<CycleResult> {
     case 'start in place':
       return startInPlace(c, facts.primaryStartTimeoutMs)
     case 'crash recovery':
-      return startSingleUserRecovery(c)
+      return startSingleUserRecovery(c, (signal) => checkWalBeforeStart(c, true, signal))
     case 'start as standby':
       await reloadView(c)
       return startAsStandby(c, facts.holdsLock ? facts.primaryStartTimeoutMs : null)
@@ -122,11 +123,12 @@ async function recoveryFacts(
 }
 
 function startInPlace(
-  c: Pick<Cycle, 'memory' | 'clock' | 'actions' | 'dataDirectory' | 'fence' | 'lifecycle'>,
+  c: WalCheckScope & Pick<Cycle, 'actions' | 'dataDirectory' | 'fence' | 'lifecycle'>,
   timeoutMs: number,
 ): CycleResult {
   noteStartOrdered(c.memory)
   return beginOrBusy(c, longAction('start-primary'), result('start-in-place'), async (signal) => {
+    if (!(await checkWalBeforeStart(c, !c.memory.lease.taken, signal))) return
     const permission = await permissionToLaunch(c)
     if (permission) await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, signal)
   })
@@ -134,7 +136,7 @@ function startInPlace(
 
 /** @param timeoutMs of a member that has the lock */
 async function startAsStandby(
-  c: RepairScope & Pick<Cycle, 'configuration' | 'alarm'>,
+  c: RepairScope & WalCheckScope & Pick<Cycle, 'configuration' | 'alarm'>,
   timeoutMs: number | null,
 ): Promise<CycleResult> {
   const { settings, memory } = c
@@ -157,6 +159,7 @@ async function startAsStandby(
   noteStartOrdered(memory)
   return beginOrBusy(c, longAction('start-replica'), start.begun, async (signal) => {
     const { upstream, role } = start
+    await checkWalBeforeStart(c, false, signal)
     const outcome = await c.lifecycle.follow({ upstream, role, timeoutMs: timeoutMs || null, reload: false }, signal)
     noteStandbyStart(memory, outcome === 'failed', later(c.clock.now(), memory.settings.loopWaitMs))
     return outcome !== 'failed'

@@ -244,9 +244,17 @@ export async function reinitializeFrom(
   return cloneAndFollow(ha, source, signal, { basebackupOnly })
 }
 
-/** pg_rewind needs a clean shutdown; after a crash PostgreSQL itself has to make one. */
-export function startSingleUserRecovery(c: Pick<Ha, 'memory' | 'actions' | 'recovery'>): CycleResult {
+/**
+ * pg_rewind needs a clean shutdown; after a crash PostgreSQL itself has to make one.
+ * @param mayAddWal asked first, as part of the long action
+ */
+export function startSingleUserRecovery(
+  c: Pick<Ha, 'memory' | 'actions' | 'recovery'>,
+  mayAddWal?: (signal: AbortSignal) => Promise<boolean>,
+): CycleResult {
   noteCrashRecovery(c.memory)
   const action = longAction('single-user-recovery')
-  return beginOrBusy(c, action, result('single-user-recovery'), (signal) => c.recovery.recoverAlone(signal))
+  return beginOrBusy(c, action, result('single-user-recovery'), async (signal) =>
+    !mayAddWal || (await mayAddWal(signal)) ? c.recovery.recoverAlone(signal) : 'done',
+  )
 }

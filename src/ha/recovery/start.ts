@@ -61,6 +61,11 @@ export async function learnWalOnDisk(
   change(memory, { walOnDisk: control && endOfWal(control) })
 }
 
+/** The measured end replaces that of the control file. */
+export function noteWalOnDisk(memory: Known, { lsn, timeline }: WalOnDisk): void {
+  if (memory.start.walOnDisk !== null) change(memory, { walOnDisk: { lsn, timeline } })
+}
+
 /** A cycle has ended without a start: whatever keeps this server down, it is not waited for. */
 export function settleWalOnDisk(memory: Known): void {
   if (memory.start.walOnDisk === 'unread') change(memory, { walOnDisk: null })

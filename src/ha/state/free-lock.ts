@@ -8,6 +8,12 @@ export interface FreeLock {
   readonly since: Instant | null
   /** Since when another member has been about to start its server; `null`: none is. */
   readonly startSeenAt: Instant | null
+  /** Since when a standby that will not lead has had more WAL than this member; `null`: none has. */
+  readonly aheadSeenAt: Instant | null
+  /** How this member last won the race; `null`: it has not. */
+  readonly win: Win | null
+  /** Since when this member has held the lock and waited for voters to follow it. */
+  readonly promisesAskedAt: Instant | null
   /** A server that may be a primary without an agent. */
   readonly suspect: Suspect | null
   /** A standby with more WAL, which this member streams from before it races. */
@@ -19,6 +25,9 @@ export interface FreeLock {
   /** When it gave the lock back because the fence could not be activated. */
   readonly fenceFailedAt: Instant | null
 }
+
+/** `final votes`: the old primary's agent said that it has ended, so the voters have nothing to promise. */
+export type Win = 'order' | 'final votes' | 'votes'
 
 export interface Suspect {
   readonly name: string

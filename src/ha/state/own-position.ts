@@ -1,5 +1,6 @@
 import type { Lsn } from '../../cluster/lsn.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
+import type { WalProof } from '../../cluster/wal-end.ts'
 
 /** How far this member is in the WAL, as it was last seen. Written only by local-server.ts. */
 export interface OwnPosition {
@@ -8,4 +9,6 @@ export interface OwnPosition {
   readonly previousLsn: Lsn | null
   /** Of a replica: what others are told. */
   readonly timeline: Timeline | null
+  /** Set no earlier than `timeline` is right for it. */
+  readonly proof: WalProof | null
 }

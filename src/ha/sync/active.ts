@@ -8,9 +8,12 @@ export function isSyncActive(c: Cluster): boolean {
   return syncMode(c.settings) !== 'off' && c.view.sync.leader !== null
 }
 
-/** Votes are counted. Off in a standby cluster, whatever an old `sync` key says. */
+/**
+ * Votes are counted: also after a change to mode `on`, until a primary has rewritten the key that was made for a quorum. Off in a
+ * standby cluster, whatever an old `sync` key says.
+ */
 export function isQuorumActive(c: Cluster): boolean {
-  return isQuorumMode(c) && c.view.sync.leader !== null
+  return isSyncActive(c) && (isQuorumMode(c) || c.view.sync.quorum > 0)
 }
 
 export function isQuorumMode(c: Cluster): boolean {

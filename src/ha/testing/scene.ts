@@ -9,6 +9,7 @@ import type { Tags } from '../../cluster/tags.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { timeline } from '../../cluster/timeline.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
+import { type WalDoubt, walEnd } from '../../cluster/wal-end.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { type Dcs, keysAsRead, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Fence } from '../../ports/fence.ts'
@@ -61,6 +62,11 @@ export interface ServerFacts {
   starts: boolean
   prePromoteScript: 'passes' | 'fails' | null
   archiver: ArchiverFacts | null
+  /** A restarted standby that has replayed only so far; `null`: it has replayed all that it has. */
+  replaysAt: number | null
+  /** `null`: its WAL cannot be measured. */
+  wal: { readonly damage: string | null } | null
+  doubt: WalDoubt | null
 }
 
 /** What the store answers to writes. */
@@ -119,6 +125,9 @@ export class Scene {
     starts: true,
     prePromoteScript: null,
     archiver: null,
+    replaysAt: null,
+    wal: { damage: null },
+    doubt: null,
   }
   openTransactions: readonly OpenTransaction[] = []
   /** What comes of letting clients wait. */
@@ -259,17 +268,17 @@ export class Scene {
     return this
   }
 
-  peer(name: string, more: Partial<Extract<PeerStatus, { kind: 'reachable' }>> = {}): this {
+  peer(name: string, more: Partial<Omit<Extract<PeerStatus, { kind: 'reachable' }>, 'lsn'> & { lsn: Lsn }> = {}): this {
     this.peers.set(name, {
       kind: 'reachable',
       name,
       inRecovery: true,
-      lsn: lsn(1000),
       role: 'replica',
       timeline: timeline(1),
       tags: {},
       watchdogFailed: false,
       ...more,
+      lsn: walEnd(more.lsn ?? 1000),
     })
     return this
   }
@@ -403,8 +412,8 @@ export class Scene {
       inRecovery,
       timeline: timeline(inRecovery ? 0 : this.server.timeline),
       primaryLsn: inRecovery ? ZERO_LSN : here,
-      receivedLsn: inRecovery ? here : ZERO_LSN,
-      replayedLsn: inRecovery ? here : ZERO_LSN,
+      receivedLsn: inRecovery && this.server.replaysAt === null ? here : ZERO_LSN,
+      replayedLsn: inRecovery ? lsn(this.server.replaysAt ?? here) : ZERO_LSN,
       replayedAt: null,
       replayPaused: false,
       postmasterStartTime: '2026-01-02 11:00:00+00',
@@ -564,6 +573,12 @@ export class Scene {
           lsn: lsn(server.lsn),
           inRecovery: server.inRecovery,
         }),
+        measureWal: async () =>
+          server.wal && { ...server.wal, lsn: walEnd(server.lsn), timeline: timeline(server.timeline) },
+        readDoubt: async () => server.doubt,
+        writeDoubt: async (doubt) => {
+          server.doubt = doubt
+        },
         shutdownCheckpointEnd: async (): Promise<Lsn> => lsn(server.lsn),
         lastChange: async () => null,
         saveDivergedWal: async () => null,

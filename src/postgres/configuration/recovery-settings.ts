@@ -45,7 +45,7 @@ function noTarget(major: ServerVersion): Record<string, string> {
 
 function slotOf(upstream: Upstream | null, { config, version, useSlots }: FollowInput): string | null {
   if (!upstream || !useSlots || version < 90400) return null
-  if (upstream.kind === 'member') return slotName(config.name)
+  if (upstream.kind === 'member') return upstream.withoutSlot ? null : slotName(config.name)
   const { primarySlotName } = upstream.standbyCluster
   return primarySlotName ? slotName(primarySlotName) : null
 }

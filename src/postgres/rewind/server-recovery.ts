@@ -3,10 +3,12 @@ import { join } from 'node:path'
 import type { DivergedWal } from '../../cluster/diverged-wal.ts'
 import { isStarting } from '../../cluster/instance.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import type { WalDoubt } from '../../cluster/wal-end.ts'
 import type {
   DivergedWalRequest,
   LastChange,
   LocalPosition,
+  MeasuredWal,
   Recovery,
   RewindOutcome,
 } from '../../ports/postgres-recovery.ts'
@@ -19,9 +21,11 @@ import { C_LOCALE } from '../control-data.ts'
 import { rewindUser, upstreamKeywords } from '../credentials.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
+import { readDoubtNote, writeDoubtNote } from '../doubt-note.ts'
 import { errorText, syncDirectory } from '../files.ts'
 import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
+import { measureWal } from '../measure-wal.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import { dataFingerprint } from '../unfinished-work.ts'
 import type { WatchedServer } from '../watched-server.ts'
@@ -98,6 +102,18 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (seen.kind !== 'observed' || !seen.observation.inRecovery) return null
     const timeline = await sql.identifyTimeline(signal)
     return timeline && { timeline, lsn: seen.observation.replayedLsn, inRecovery: true }
+  }
+
+  measureWal(replayed: Lsn | null, signal: AbortSignal): Promise<MeasuredWal | null> {
+    return measureWal(this.#parts, replayed, signal)
+  }
+
+  readDoubt(): Promise<WalDoubt | null> {
+    return readDoubtNote(this.#parts.dataDirectory.path)
+  }
+
+  writeDoubt(doubt: WalDoubt | null): Promise<void> {
+    return writeDoubtNote(this.#parts.dataDirectory.path, doubt)
   }
 
   async shutdownCheckpointEnd({ timeline, lsn }: LocalPosition, signal: AbortSignal): Promise<Lsn> {

@@ -3,6 +3,8 @@ import type { Scheduler } from '../engine/scheduler.ts'
 /** What an operator may bring about by his own hand, and no program can prevent. */
 export type Exempted =
   | 'two writers'
+  /** A paused primary runs again before its guard. It must acknowledge nothing that its successor lacks. */
+  | 'resumed writer'
   | 'lost rows'
   /** A failover may lose more than `maximum_lag_on_failover`. */
   | 'unbounded loss'

@@ -31,7 +31,8 @@ export class SingleWriter {
 
   check(): void {
     const writers = this.writers()
-    if (writers.length < 2 || this.#exemptions.allows('two writers')) return
+    if (writers.length < 2 || this.#exemptions.allows('two writers') || this.#exemptions.allows('resumed writer'))
+      return
     this.#violations.report('one writable primary', `${writers.map(({ host }) => host).join(' and ')} take writes`)
   }
 }

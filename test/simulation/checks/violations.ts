@@ -13,6 +13,7 @@ export type Invariant =
   | 'no haste'
   | 'no ambient inputs'
   | 'heals'
+  | 'fails over'
   | 'clients are let go'
   | 'as told'
 

@@ -1,4 +1,5 @@
 import type { Fault, FaultKind } from './fault.ts'
+import * as hosts from './hosts.ts'
 import * as local from './local.ts'
 import * as operator from './operator.ts'
 import * as processes from './processes.ts'
@@ -15,6 +16,8 @@ export const CATALOGUE: Readonly<Record<FaultKind, Fault>> = {
   'postmaster frozen': processes.postmasterFrozen,
   'host crashed': processes.hostCrashed,
   'host frozen': processes.hostFrozen,
+  'power failure': hosts.powerFailure,
+  'host paused': hosts.hostPaused,
   'disk hangs': processes.diskHangs,
   'disk slow': processes.diskSlow,
   'promotion hangs': processes.promotionHangs,

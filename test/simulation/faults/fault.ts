@@ -52,6 +52,8 @@ export const FAULTS = [
   'connections full',
   'disk probe broken',
   'shared storage hangs',
+  'power failure',
+  'host paused',
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 

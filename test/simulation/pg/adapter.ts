@@ -1,8 +1,10 @@
 import type { Role } from '../../../src/cluster/instance.ts'
 import { ServerStatus } from '../../../src/cluster/server-status.ts'
+import { memberNamed } from '../../../src/cluster/view.ts'
 import type { Callbacks, LocalServer, PostgresPorts } from '../../../src/ports/postgres.ts'
 import type { ServerConfiguration } from '../../../src/ports/postgres-settings.ts'
-import { type Local, pause, upstreamHost } from './context.ts'
+import { wantedSlots } from '../../../src/postgres/slots/wanted.ts'
+import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import { simBootstrap, simCopies } from './copies.ts'
 import { SimDataDirectory } from './data-directory.ts'
 import { SimLifecycle } from './lifecycle.ts'
@@ -33,7 +35,13 @@ export function simPostgres(local: Local): SimPostgres {
     copies: simCopies(local, postgres, dataDirectory),
     recovery: simRecovery(local, dataDirectory),
     slots: {
-      sync: async () => [],
+      async sync(view, settings) {
+        const { host: name } = local.server
+        const tags = memberNamed(view, name)?.data.tags ?? {}
+        const { slots } = wantedSlots({ view, settings, name, tags, role: postgres.role, version: sql.serverVersion })
+        local.server.standbySlots = new Set(slots.keys())
+        return []
+      },
       copyLogical: async () => true,
       scheduleReload: () => {},
       states: null,
@@ -101,7 +109,7 @@ function simConfiguration(local: Local): ServerConfiguration {
       const { postmaster, files } = server
       if (!files || postmaster?.phase !== 'ready') return 'none'
       if (!files.standbySignal) return 'restart'
-      return files.upstream === upstreamHost(upstream) ? 'none' : 'reload'
+      return files.upstream === upstreamHost(upstream) && files.usesSlot === usesSlot(upstream) ? 'none' : 'reload'
     },
     syncOverride: null,
     forgetSyncOverride() {},

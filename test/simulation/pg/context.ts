@@ -88,6 +88,10 @@ export function upstreamHost(upstream: Upstream | null): string | null {
   return upstream.kind === 'member' ? upstream.member.name : upstream.standbyCluster.host
 }
 
+export function usesSlot(upstream: Upstream | null): boolean {
+  return upstream?.kind === 'member' && !upstream.withoutSlot
+}
+
 export function serverOf(local: Local, upstream: Upstream | null): PgServer | null {
   const host = upstreamHost(upstream)
   return host === null ? null : (local.around.servers.get(host) ?? null)

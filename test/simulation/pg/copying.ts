@@ -1,13 +1,17 @@
+import { lsn } from '../../../src/cluster/lsn.ts'
 import { timeline } from '../../../src/cluster/timeline.ts'
 import type { RewindOutcome } from '../../../src/ports/postgres-recovery.ts'
 import { callWorld } from '../engine/call.ts'
 import type { Local } from './context.ts'
 import { copiedDataFiles, newDataFiles } from './data.ts'
+import { CHECKPOINT_BYTES } from './postmaster.ts'
 import type { PgServer } from './server.ts'
 import { duration } from './surroundings.ts'
 import { type Branch, commonPoint, FIRST_LSN } from './wal.ts'
 
 const LOOK_MS = 500
+/** Single-user recovery ends the WAL segment. Like the rows of the model, this is smaller than the real one. */
+const SEGMENT_REST_BYTES = 40_000
 
 /** Whether a client on this host can use that server now. */
 export function canReach(local: Local, source: PgServer): boolean {
@@ -130,7 +134,7 @@ export async function rewindTo(local: Local, source: PgServer, signal: AbortSign
   }
 }
 
-/** `postgres --single`: brings a crashed directory to a clean shutdown, on its own timeline. */
+/** `postgres --single`: brings a crashed directory to a clean shutdown, on its own timeline, by adding WAL. */
 export function recoverAlone(local: Local, signal: AbortSignal): Promise<boolean> {
   const { around, server } = local
   return work(
@@ -141,9 +145,14 @@ export function recoverAlone(local: Local, signal: AbortSignal): Promise<boolean
     () => {
       const { files } = server
       if (!files || files.damaged) return
-      const { branch, lsn: end } = files.position
+      const { branch: found, lsn: start } = files.position
+      const isOwnEnd = found.owner === server.host && found.end === start
+      const branch = isOwnEnd ? found : { ...found, owner: server.host, parent: found, forkLsn: start }
+      const end = lsn(start + SEGMENT_REST_BYTES)
+      branch.end = end
+      files.position = { branch, lsn: end }
       files.standbySignal = false
-      files.checkpoint = { start: end, end, timeline: branch.timeline }
+      files.checkpoint = { start: lsn(end - CHECKPOINT_BYTES), end, timeline: branch.timeline }
       files.state = 'shut down'
     },
   )

@@ -1,5 +1,6 @@
 import { type Lsn, ZERO_LSN } from '../../../src/cluster/lsn.ts'
 import type { Timeline } from '../../../src/cluster/timeline.ts'
+import type { WalDoubt } from '../../../src/cluster/wal-end.ts'
 import type { ControlData } from '../../../src/ports/postgres-data.ts'
 import { type Branch, FIRST_LSN, type WalPosition } from './wal.ts'
 
@@ -16,11 +17,17 @@ export interface DataFiles {
   readonly systemIdentifier: string
   /** Flushed WAL. */
   position: WalPosition
+  /** A standby accepts connections from here on, and replays the rest of its WAL afterwards. */
+  minRecoveryLsn: Lsn
   state: ClusterState
   checkpoint: { readonly start: Lsn; readonly end: Lsn; readonly timeline: Timeline }
   standbySignal: boolean
   /** `primary_conninfo`: the member to stream from. */
   upstream: string | null
+  /** `primary_slot_name` is set. */
+  usesSlot: boolean
+  /** The agent's note in the data directory. */
+  doubt: WalDoubt | null
   synchronousStandbyNames: string
   /** Highest timeline of which a history file is known here. */
   newestTimeline: Timeline
@@ -32,9 +39,12 @@ export function newDataFiles(branch: Branch): DataFiles {
   return {
     systemIdentifier: branch.systemIdentifier,
     position: { branch, lsn: branch.end },
+    minRecoveryLsn: branch.end,
     state: 'shut down',
     checkpoint: { start: FIRST_LSN, end: branch.end, timeline: branch.timeline },
     standbySignal: false,
+    usesSlot: true,
+    doubt: null,
     upstream: null,
     synchronousStandbyNames: '',
     newestTimeline: branch.timeline,
@@ -47,6 +57,7 @@ export function copiedDataFiles(source: DataFiles, position: WalPosition): DataF
   return {
     ...source,
     position,
+    minRecoveryLsn: position.lsn,
     state: 'in archive recovery',
     standbySignal: true,
     upstream: null,
@@ -63,7 +74,7 @@ export function controlData(files: DataFiles): ControlData {
     checkpointLsn: files.checkpoint.start,
     redoLsn: files.checkpoint.start,
     checkpointTimeline: files.checkpoint.timeline,
-    minRecoveryLsn: recovering ? files.position.lsn : ZERO_LSN,
+    minRecoveryLsn: recovering ? files.minRecoveryLsn : ZERO_LSN,
     minRecoveryTimeline: recovering ? files.position.branch.timeline : (0 as Timeline),
     walLogHints: true,
     dataChecksums: true,

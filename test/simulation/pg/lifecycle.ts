@@ -11,7 +11,7 @@ import type {
   StopRequest,
 } from '../../../src/ports/postgres.ts'
 import type { SimCallbacks, SimLocalServer } from './adapter.ts'
-import { type Local, pause, upstreamHost } from './context.ts'
+import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import { isReady, promoteServer, reloadServer, startServer, stopServer } from './running.ts'
 import type { SimSql } from './sql.ts'
 
@@ -54,6 +54,7 @@ export class SimLifecycle implements ServerLifecycle {
     if (!files || this.#isUnfinished(request.upstream !== null)) return 'failed'
     files.standbySignal = files.standbySignal || !request.reload
     files.upstream = upstreamHost(request.upstream)
+    files.usesSlot = usesSlot(request.upstream)
     this.#postgres.becomes(request.role)
     if (request.reload) {
       reloadServer(this.#local)

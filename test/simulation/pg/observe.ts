@@ -31,13 +31,14 @@ export function observation(postmaster: Postmaster, at: Instant): Observation {
             sender: { host: link.upstream.server.host, port: '5432' },
           }
         : null,
+    configuredSender: inRecovery && files.upstream !== null ? { host: files.upstream, port: '5432' } : null,
     walSenders: walSenders(postmaster),
     slots: [],
     commitsWaitFor: postmaster.commits.waitsFor,
     activity: {
       freeConnections: 50,
       waitsForIo: false,
-      startupWait: null,
+      startupWait: inRecovery && postmaster.hasReplayedLocalWal && !link ? 'RecoveryRetrieveRetryInterval' : null,
       checkpointerPid: null,
       nextXid: String(postmaster.commits.count),
       clientMark: String(postmaster.server.clientStatements),

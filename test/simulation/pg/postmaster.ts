@@ -1,4 +1,4 @@
-import { type Lsn, lsn } from '../../../src/cluster/lsn.ts'
+import { type Lsn, lsn, maxLsn } from '../../../src/cluster/lsn.ts'
 import { timeline } from '../../../src/cluster/timeline.ts'
 import type { StopMode } from '../../../src/ports/postgres.ts'
 import { EPOCH_MS } from '../engine/clock.ts'
@@ -11,7 +11,7 @@ import type { PgServer } from './server.ts'
 import { duration } from './surroundings.ts'
 import type { Branch } from './wal.ts'
 
-const CHECKPOINT_BYTES = 120
+export const CHECKPOINT_BYTES = 120
 const END_OF_RECOVERY_BYTES = 56
 
 /** One life of a postmaster with its children, from launch to end. */
@@ -24,6 +24,8 @@ export class Postmaster {
   phase: 'starting' | 'ready' | 'stopping' | 'ended' = 'starting'
   inRecovery: boolean
   replayLsn: Lsn
+  /** It has replayed the WAL that was on its disk at the start. Only then does it start a WAL receiver, or end a promotion. */
+  hasReplayedLocalWal = false
   replayPaused = false
   /** Fault: the postmaster alone hangs, in a process state that shows nothing. Open sessions go on. */
   isDeaf = false
@@ -41,7 +43,10 @@ export class Postmaster {
     this.process = new Process(server.around.scheduler, { wakesCode: false })
     this.startTime = new Date(EPOCH_MS + Math.floor(server.around.scheduler.now)).toISOString()
     this.inRecovery = files.standbySignal
-    this.replayLsn = files.position.lsn
+    const wasStandby = files.state === 'in archive recovery' || files.state === 'shut down in recovery'
+    // A former primary has no minimum recovery point, so it replays everything before it accepts connections.
+    if (!wasStandby || !this.inRecovery) files.minRecoveryLsn = files.position.lsn
+    this.replayLsn = files.minRecoveryLsn
     this.receiver = new WalReceiver(this)
     this.commits = new CommitQueue(this)
   }
@@ -56,11 +61,23 @@ export class Postmaster {
     disk.io(this.process, files.damaged ? 50 : ms, () => {
       if (this.phase !== 'starting') return
       if (files.damaged) return this.end()
-      if (this.inRecovery) this.receiver.start()
+      if (this.inRecovery) this.#replayLocalWal()
       else this.#openAsPrimary()
       this.phase = 'ready'
       this.server.changed()
     })
+  }
+
+  #replayLocalWal(): void {
+    const { around, disk } = this.server
+    const replayed = (): void => {
+      if (this.phase === 'stopping') return
+      this.replayLsn = this.files.position.lsn
+      this.hasReplayedLocalWal = true
+      if (!this.#promoting) this.receiver.start()
+    }
+    if (this.replayLsn >= this.files.position.lsn) replayed()
+    else disk.io(this.process, duration(around, around.tempo.replay), replayed)
   }
 
   /** Everything up to here is on the disk: standbys may have it, commits may be acknowledged. */
@@ -165,7 +182,7 @@ export class Postmaster {
     const { server, files } = this
     server.disk.io(this.process, ms, () => {
       if (this.phase !== 'ready') return
-      if (server.promotionHangs || this.replayBlocked) {
+      if (server.promotionHangs || this.replayBlocked || !this.hasReplayedLocalWal) {
         this.process.after(500, () => this.#finishPromotion(0))
         return
       }
@@ -213,6 +230,7 @@ export class Postmaster {
       this.receiver.stop()
       server.disk.io(this.process, 30, () => {
         files.state = 'shut down in recovery'
+        files.minRecoveryLsn = maxLsn(files.minRecoveryLsn, this.replayLsn)
         this.end()
       })
       return

@@ -1,4 +1,5 @@
 import { type Lsn, maxLsn } from '../../../src/cluster/lsn.ts'
+import { slotName } from '../../../src/cluster/slot-name.ts'
 import { timeline } from '../../../src/cluster/timeline.ts'
 import type { Timer } from '../engine/scheduler.ts'
 import { ReplicationLink } from './link.ts'
@@ -8,6 +9,7 @@ import { type Branch, branchOf, includes, sharedUpTo } from './wal.ts'
 /** `wal_retrieve_retry_interval`. */
 const RETRY_MS = 5000
 const CONNECT_TIMEOUT_MS = 10_000
+const RESTARTPOINT_MS = 30_000
 
 /** The standby's side of replication: connects to `primary_conninfo`, again and again, and writes what it is sent. */
 export class WalReceiver {
@@ -16,6 +18,8 @@ export class WalReceiver {
   #attempt = 0
   #timer: Timer | null = null
   #target: string | null = null
+  #usesSlot = true
+  #restartpointAt = Number.NEGATIVE_INFINITY
   link: ReplicationLink | null = null
   /** Since this start something was streamed: only then pg_last_wal_receive_lsn() tells anything. */
   everStreamed = false
@@ -40,7 +44,8 @@ export class WalReceiver {
 
   /** `primary_conninfo` was reloaded. */
   reconfigured(): void {
-    if (!this.#running || this.#postmaster.files.upstream === this.#target) return
+    const { upstream, usesSlot } = this.#postmaster.files
+    if (!this.#running || (upstream === this.#target && usesSlot === this.#usesSlot)) return
     this.link?.close()
     this.#retry(0)
   }
@@ -53,6 +58,13 @@ export class WalReceiver {
 
   wrote(branch: Branch, end: Lsn): void {
     const { files, server } = this.#postmaster
+    const { now } = server.around.scheduler
+    // The model keeps the minimum recovery point on the timeline of the end of WAL.
+    if (branch !== files.position.branch) files.minRecoveryLsn = end
+    else if (now - this.#restartpointAt >= RESTARTPOINT_MS) {
+      this.#restartpointAt = now
+      files.minRecoveryLsn = maxLsn(files.minRecoveryLsn, this.#postmaster.replayLsn)
+    }
     files.position = { branch, lsn: end }
     this.everStreamed = true
     this.#postmaster.ship()
@@ -75,6 +87,7 @@ export class WalReceiver {
     const { network, servers } = server.around
     if (!this.#running || this.link) return
     this.#target = files.upstream
+    this.#usesSlot = files.usesSlot
     const upstream = this.#target === null ? undefined : servers.get(this.#target)
     if (!upstream || this.#target === null || upstream === server) return
     this.#retry(CONNECT_TIMEOUT_MS)
@@ -105,6 +118,9 @@ export class WalReceiver {
     if (files.systemIdentifier !== upstream.files.systemIdentifier) return 'database system identifier differs'
     if (theirs.branch.timeline < mine.branch.timeline)
       return `highest timeline ${theirs.branch.timeline} of the primary is behind recovery timeline ${mine.branch.timeline}`
+    const slot = slotName(server.host)
+    if (this.#usesSlot && upstream.inRecovery && upstream.server.standbySlots?.has(slot) === false)
+      return `replication slot "${slot}" does not exist`
     files.newestTimeline = timeline(Math.max(files.newestTimeline, theirs.branch.timeline))
     const same = branchOf(theirs.branch, mine.branch.timeline)
     const shared = same && sharedUpTo(theirs, same)

@@ -1,6 +1,7 @@
 import { ZERO_LSN } from '../../../src/cluster/lsn.ts'
+import { walEnd } from '../../../src/cluster/wal-end.ts'
 import type { LocalPosition, Recovery } from '../../../src/ports/postgres-recovery.ts'
-import { askServer, type Local, limit, pause, serverOf } from './context.ts'
+import { askServer, type Local, limit, pause, readFile, serverOf } from './context.ts'
 import { canReach, recoverAlone, rewindTo } from './copying.ts'
 import type { SimDataDirectory } from './data-directory.ts'
 import { historyOf } from './wal.ts'
@@ -31,6 +32,15 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
         if (running !== null || server.postmaster?.phase !== 'starting') return running
       }
       return stoppedPosition(signal)
+    },
+    measureWal: (_replayed, signal) =>
+      readFile(local, { signal }, () => {
+        const at = server.files?.damaged ? null : server.files?.position
+        return at ? { lsn: walEnd(at.lsn), timeline: at.branch.timeline, damage: null } : null
+      }),
+    readDoubt: async () => server.files?.doubt ?? null,
+    async writeDoubt(doubt) {
+      if (server.files) server.files.doubt = doubt
     },
     shutdownCheckpointEnd: async () => (server.files?.state === 'shut down' ? server.files.checkpoint.end : ZERO_LSN),
     lastChange: async () => null,

@@ -27,6 +27,8 @@ export class PgServer {
   connectionsFull = false
   /** Fault: the disk probe cannot run. */
   diskProbeBroken = false
+  /** The slots that its agent keeps here. Only a standby refuses a member without one; `null`: it has no agent yet. */
+  standbySlots: ReadonlySet<string> | null = null
   clientStatements = 0
   readonly around: PgSurroundings
   readonly #listeners = new Set<() => void>()

@@ -8,6 +8,8 @@ import type { Branch } from './wal.ts'
 export interface PgTempo {
   readonly start: readonly [number, number]
   readonly crashRecovery: readonly [number, number]
+  /** Of the WAL that a standby has beyond its minimum recovery point. */
+  readonly replay: readonly [number, number]
   readonly promotion: readonly [number, number]
   readonly checkpoint: readonly [number, number]
   readonly baseBackup: readonly [number, number]
@@ -18,6 +20,7 @@ export interface PgTempo {
 export const USUAL_TEMPO: PgTempo = {
   start: [80, 400],
   crashRecovery: [200, 3000],
+  replay: [200, 8000],
   promotion: [30, 300],
   checkpoint: [10, 400],
   baseBackup: [2000, 12_000],

@@ -68,10 +68,11 @@ export function commonPoint(a: WalPosition, b: WalPosition): WalPosition | null 
 export function historyOf(tip: Branch): TimelineSwitch[] {
   const switches: TimelineSwitch[] = []
   for (let at = tip; at.parent !== null; at = at.parent)
-    switches.unshift({
-      timeline: at.parent.timeline,
-      switchpoint: at.forkLsn,
-      reason: 'no recovery target specified',
-    })
+    if (at.parent.timeline !== at.timeline)
+      switches.unshift({
+        timeline: at.parent.timeline,
+        switchpoint: at.forkLsn,
+        reason: 'no recovery target specified',
+      })
   return switches
 }

@@ -1,4 +1,4 @@
-import { lsn } from '../../../src/cluster/lsn.ts'
+import { walEnd } from '../../../src/cluster/wal-end.ts'
 import { cutReplication, requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost, release } from '../faults/processes.ts'
 import type { Scenario } from '../scenario.ts'
@@ -15,7 +15,7 @@ export const replicationBreaksInSwitchover: Scenario = {
       filters: {
         ...SHUTDOWN_POSITION.out.filters,
         ...mishearing((answer) =>
-          answer.kind === 'reachable' ? { ...answer, lsn: lsn(answer.lsn + 100_000) } : answer,
+          answer.kind === 'reachable' ? { ...answer, lsn: walEnd(answer.lsn + 100_000) } : answer,
         ),
       },
     },

@@ -1,5 +1,5 @@
-import { lsn } from '../../../src/cluster/lsn.ts'
 import { type ClusterView, KEYS, viewFromKeys } from '../../../src/cluster/view.ts'
+import { walEnd } from '../../../src/cluster/wal-end.ts'
 import { unmount } from '../faults/local.ts'
 import { requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
@@ -107,7 +107,7 @@ export const candidateDies: Scenario = {
               kind: 'reachable',
               name: answer.name,
               inRecovery: true,
-              lsn: lsn(Number.MAX_SAFE_INTEGER),
+              lsn: walEnd(Number.MAX_SAFE_INTEGER),
               role: 'replica',
               timeline: null,
               tags: {},
@@ -163,7 +163,7 @@ export const candidateMissedCommits: Scenario = {
     out: {
       filters: mishearing((answer, host) =>
         answer.kind === 'reachable' && answer.inRecovery && !host.server.isWritable
-          ? { ...answer, lsn: lsn(1) }
+          ? { ...answer, lsn: walEnd(1) }
           : answer,
       ),
     },

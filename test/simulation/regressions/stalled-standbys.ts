@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../../src/cluster/json.ts'
-import { lsn } from '../../../src/cluster/lsn.ts'
+import { walEnd } from '../../../src/cluster/wal-end.ts'
 import { killAgent } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'
 import { mishearing, overriding } from '../world/filters.ts'
@@ -118,7 +118,7 @@ function handedOver(mode: string, config: JsonObject): Scenario {
       name: 'the lock goes to a member that shows the same WAL',
       out: {
         filters: mishearing((peer) =>
-          peer.kind === 'reachable' ? { ...peer, lsn: lsn(Math.max(peer.lsn - 1, 0)) } : peer,
+          peer.kind === 'reachable' ? { ...peer, lsn: walEnd(Math.max(peer.lsn - 1, 0)) } : peer,
         ),
       },
     },

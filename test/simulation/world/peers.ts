@@ -1,8 +1,10 @@
 import type { JsonObject } from '../../../src/cluster/json.ts'
-import { maxLsn, ZERO_LSN } from '../../../src/cluster/lsn.ts'
 import type { PeerLeaseAnswer } from '../../../src/cluster/peer-lease.ts'
 import { isNofailover } from '../../../src/cluster/tags.ts'
+import { voteOf } from '../../../src/cluster/vote.ts'
+import { walEnd } from '../../../src/cluster/wal-end.ts'
 import { isFailsafeActive } from '../../../src/ha/failsafe.ts'
+import { voterFacts } from '../../../src/ha/leadership/own-position.ts'
 import { Witness } from '../../../src/ha/progress/witness.ts'
 import type { Budget } from '../../../src/ports/clock.ts'
 import type { SendPeerLease } from '../../../src/ports/peer-lease.ts'
@@ -81,11 +83,21 @@ export class SimPeers implements Peers {
         const { server } = agent.host
         if (server.postmaster?.phase !== 'ready') return reply(unreachable)
         const seen = observation(server.postmaster, agent.host.clock.now())
+        const vote = seen.inRecovery ? voteOf(seen, voterFacts(agent.ha)) : null
+        if (vote?.walEnd === null) {
+          const isAwaited = !vote.isIncomplete && !isNofailover(agent.host.tags)
+          const rest = {
+            ...(failsafeActive ? {} : { stopped: true as const }),
+            ...(isAwaited ? { startsFrom: null } : {}),
+          }
+          return reply({ ...unreachable, unproven: true, ...rest })
+        }
         reply({
           kind: 'reachable',
           name,
           inRecovery: seen.inRecovery,
-          lsn: seen.inRecovery ? maxLsn(seen.receivedLsn, seen.replayedLsn) : ZERO_LSN,
+          lsn: vote?.walEnd ?? walEnd(0),
+          ...(vote ? { follows: vote.follows } : {}),
           role: agent.postgres.postgres.role,
           // As its REST server says it: a replica tells what its agent remembers.
           timeline: seen.inRecovery ? agent.ha.memory.position.timeline : seen.timeline,

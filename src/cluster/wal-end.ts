@@ -1,0 +1,63 @@
+import { type Lsn, maxLsn } from './lsn.ts'
+
+/**
+ * Where the valid WAL on a member's disk ends. Only this position counts in an election: the member has confirmed nothing beyond
+ * it, and a promotion keeps everything before it. A replay position is neither, because a restarted standby accepts connections
+ * long before it has replayed its own `pg_wal`.
+ */
+export type WalEnd = Lsn & { readonly __proven: 'WalEnd' }
+
+/** The caller has the proof: it has read the WAL up to here, or has the word of the member that did. */
+export function walEnd(position: number): WalEnd {
+  return position as WalEnd
+}
+
+/** A position that was proven for one run of a standby's processes. */
+export interface WalProof {
+  readonly run: string
+  readonly end: WalEnd
+}
+
+/** What a standby shows of itself. */
+interface Standby {
+  readonly receivedLsn: Lsn
+  readonly replayedLsn: Lsn
+  readonly postmasterStartTime: string
+  readonly walReceiver: { readonly status: string } | null
+  readonly activity?: { readonly startupWait: string | null; readonly checkpointerPid: number | null }
+}
+
+/** After a backend crash PostgreSQL forgets what it has received and replays again, under the same postmaster. */
+export function runOf({ postmasterStartTime, activity }: Standby): string {
+  return `${postmasterStartTime}/${activity?.checkpointerPid ?? ''}`
+}
+
+/** The startup process waits for WAL that is not on the disk. PostgreSQL 12 has the second name for that wait. */
+const WAITS_FOR_WAL: readonly string[] = ['RecoveryRetrieveRetryInterval', 'RecoveryWalStream']
+
+/**
+ * The end of a standby's WAL by its own word. PostgreSQL sets the received position when it first asks for a WAL receiver, and
+ * does so only after it has replayed all of `pg_wal`.
+ * @returns `null`: there may be more on the disk
+ */
+export function observedWalEnd(seen: Standby): WalEnd | null {
+  const hasReplayedAll = seen.receivedLsn > 0 || WAITS_FOR_WAL.includes(seen.activity?.startupWait ?? '')
+  return hasReplayedAll ? walEnd(maxLsn(seen.receivedLsn, seen.replayedLsn)) : null
+}
+
+/** @returns `null`: unknown, and possibly more than any other member has */
+export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | null {
+  if (proof?.run === runOf(seen)) return walEnd(maxLsn(proof.end, seen.receivedLsn, seen.replayedLsn))
+  return seen.walReceiver?.status === 'streaming' ? observedWalEnd(seen) : null
+}
+
+/**
+ * Why a data directory may lack WAL that its member has confirmed or acknowledged. `copy`: it replaced another one. `lost`: its WAL
+ * ends before a position that the member once reported. `unreadable`: valid records follow a damaged or missing part.
+ */
+export const WAL_DOUBTS = ['copy', 'lost', 'unreadable'] as const
+
+export interface WalDoubt {
+  readonly kind: (typeof WAL_DOUBTS)[number]
+  readonly evidence: string
+}

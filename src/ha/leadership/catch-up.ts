@@ -1,0 +1,49 @@
+import { printLsn } from '../../cluster/lsn.ts'
+import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import { isSyncActive } from '../sync/active.ts'
+import { isAhead } from './comparison.ts'
+import type { RaceFacts } from './facts.ts'
+import { inability } from './member-rules.ts'
+import type { RaceRule } from './race-rules.ts'
+
+/** There is no primary meanwhile, and the missing WAL is usually a few records. */
+const POLL_MS = 100
+
+type Standby = Extract<PeerStatus, { kind: 'reachable' }>
+
+/** Of the standbys that have more WAL and that `bestCopy` does not leave the lock to, the one with the most. */
+export function standbyToCatchUpFrom(
+  facts: Pick<RaceFacts, 'view' | 'settings' | 'position' | 'answers'>,
+): Standby | null {
+  const { view, position, answers } = facts
+  if (position === null) return null
+  const isPassedOver = (peer: Standby): boolean =>
+    inability(peer) !== null ||
+    (isSyncActive(facts) && (!isSyncMember(view.sync, peer.name) || isSyncLeader(view.sync, peer.name)))
+  const [best] = answers
+    .filter((peer) => peer.kind === 'reachable')
+    .filter((peer) => peer.inRecovery && peer.lsn > position.lsn && isAhead(peer, position) && isPassedOver(peer))
+    .sort((a, b) => b.lsn - a.lsn)
+  return best ?? null
+}
+
+export const catchUpFirst: RaceRule = {
+  name: 'a member first streams the WAL of a standby that is ahead and will not lead',
+  // Member C has the tag nofailover and every commit. B lacks the last ones.
+  prevents: 'Commits are lost although a running member has them, or no member can ever collect its vote.',
+  judge(facts) {
+    const { aheadSeenAt, now, settings } = facts
+    const peer = standbyToCatchUpFrom(facts)
+    if (peer === null) return null
+    const ahead = `${peer.name} has more WAL (${printLsn(peer.lsn)})`
+    // The rules after this one decide whether the commits that were promised are here.
+    if (elapsedMs(aheadSeenAt ?? now, now) >= settings.retryTimeoutMs) {
+      const text = `${ahead}, which did not arrive within retry_timeout`
+      return { verdict: 'undecided', notes: [{ level: 'warning', text }], catchUpFrom: peer.name }
+    }
+    const because = `${ahead}; it streams that first, for at most retry_timeout`
+    return { verdict: 'stand-back', because, catchUpFrom: peer.name, lookAgainAt: later(now, POLL_MS) }
+  },
+}

@@ -1,0 +1,48 @@
+/**
+ * A vote in the race promises nothing: the voter goes on confirming the old primary's WAL, and that primary may only have been
+ * paused. So the winner counts the votes again while it holds the lock, and only those of voters that follow it.
+ *
+ * Invariant: when the promotion begins, the old primary has too few standbys left to acknowledge a commit that the winner lacks.
+ * A voter returns to it only after that member has taken the lock again.
+ */
+import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/sync-state.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import { isAhead, isConfirming } from './comparison.ts'
+import { mayRunWithoutStore } from './failsafe-members.ts'
+import type { WalPosition } from './lost-bytes.ts'
+
+export interface PromiseFacts {
+  readonly name: string
+  readonly sync: SyncState
+  readonly position: WalPosition
+  readonly answers: readonly PeerStatus[]
+}
+
+export type PromiseVerdict =
+  | { readonly kind: 'promote' }
+  /** `give up`: waiting does not help. */
+  | { readonly kind: 'wait' | 'give up'; readonly because: string }
+
+export function votesNeeded(sync: SyncState, name: string): number {
+  return isSyncLeader(sync, name) ? 0 : sync.quorum + (isSyncMember(sync, name) ? 0 : 1)
+}
+
+/** The agent of the last primary says that its server is none. It cannot become one without the lock. */
+export function hasOldPrimaryEnded(sync: SyncState, answers: readonly PeerStatus[]): boolean {
+  return answers.some((peer) => isSyncLeader(sync, peer.name) && !mayRunWithoutStore(peer))
+}
+
+export function judgePromises({ name, sync, position, answers }: PromiseFacts): PromiseVerdict {
+  const voters = answers.filter((peer) => peer.kind === 'reachable').filter((peer) => isSyncMember(sync, peer.name))
+  const hasEnded = hasOldPrimaryEnded(sync, answers)
+  const behind = voters.filter((peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, position))
+  // Patroni and older releases do not say whom they follow.
+  const promised = behind.filter(({ follows }) => hasEnded || follows === undefined || follows === name)
+  const needed = votesNeeded(sync, name)
+  if (promised.length >= needed) return { kind: 'promote' }
+  const ahead = voters.find((peer) => !peer.inRecovery || isAhead(peer, position))
+  if (ahead) return { kind: 'give up', because: `${ahead.name} has more WAL by now` }
+  const missing = sync.voters.filter((voter) => voter !== name && !promised.some((peer) => peer.name === voter))
+  const count = `${promised.length} of ${needed} voters have stopped confirming the WAL of ${sync.leader}`
+  return { kind: 'wait', because: `${count}; ${missing.join(', ')} may need access to the DCS for that` }
+}

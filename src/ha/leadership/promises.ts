@@ -1,0 +1,62 @@
+import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import { doubtText } from '../recovery/wal-doubt.ts'
+import { isQuorumActive } from '../sync/active.ts'
+import { insideCycleMs } from '../waiting.ts'
+import type { Cycle } from '../world.ts'
+import { askMembersUntil } from './ask-members.ts'
+import { beginPromiseWait, endPromiseWait } from './free-lock.ts'
+import { otherMembers } from './known-members.ts'
+import { ownPosition, type PositionSources } from './own-position.ts'
+import { judgePromises, type PromiseVerdict, votesNeeded } from './promise-rule.ts'
+
+type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journal' | 'peers' | 'alarm'>
+
+/** A voter needs one cycle and a reload. There is no primary meanwhile. */
+const FIRST_POLL_MS = 15
+const FIRST_ANSWER_MS = 200
+const IN_CYCLE_MS = 1000
+
+/** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
+export async function collectPromises(c: Scope): Promise<PromiseVerdict> {
+  const { memory, view, name, settings, clock } = c
+  const wonBy = memory.lease.taken ? memory.freeLock.win : null
+  if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
+  if (memory.wal.doubt !== null) return { kind: 'give up', because: doubtText(memory.wal.doubt) }
+  if (wonBy === 'final votes' || !isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
+  const since = beginPromiseWait(memory, clock.now())
+  const until = later(clock.now(), insideCycleMs(c, IN_CYCLE_MS))
+  let verdict = await askVoters(c, since)
+  for (let ms = FIRST_POLL_MS; verdict.kind === 'wait' && clock.now() < until && !c.signal.aborted; ms *= 1.3) {
+    await clock.sleep(ms, c.signal)
+    verdict = await askVoters(c, since)
+  }
+  if (verdict.kind === 'wait' && elapsedMs(since, clock.now()) < settings.ttlMs) {
+    c.alarm.set(clock.now())
+    return verdict
+  }
+  endPromiseWait(memory)
+  return verdict.kind === 'wait' ? { ...verdict, kind: 'give up' } : verdict
+}
+
+async function askVoters(c: Scope, since: Instant): Promise<PromiseVerdict> {
+  const { memory, view, name, settings } = c
+  const { sync } = view
+  c.sql.forgetObservation()
+  const position = await ownPosition(c)
+  if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
+  const voters = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
+    .filter((member) => isSyncMember(sync, member.name))
+    .flatMap(({ address }) => address ?? [])
+  const judge = (answers: readonly PeerStatus[]): PromiseVerdict => judgePromises({ name, sync, position, answers })
+  const isEnough = (answers: readonly PeerStatus[]): boolean =>
+    judge(answers).kind === 'promote' ||
+    voters.every((voter) => isSyncLeader(sync, voter.name) || answers.some((peer) => peer.name === voter.name))
+  // A silent voter must not hold up the next question to the others. A slow one gets more time with each round.
+  const limitMs = Math.max(FIRST_ANSWER_MS, elapsedMs(since, c.clock.now()))
+  return judge(
+    await withBudget(c.clock, limitMs, c.signal, ({ signal }) => askMembersUntil({ ...c, signal }, voters, isEnough)),
+  )
+}

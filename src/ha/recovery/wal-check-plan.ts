@@ -1,0 +1,64 @@
+import { clusterTimeline } from '../../cluster/history.ts'
+import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { isSyncMember } from '../../cluster/sync-state.ts'
+import type { WalDoubt } from '../../cluster/wal-end.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
+import { walOf } from '../leadership/dcs-trust.ts'
+import type { ClusterFacts } from '../leadership/facts.ts'
+import { isSyncActive } from '../sync/active.ts'
+
+/** A stopped server whose WAL was measured before anything has started it. */
+export interface WalCheckFacts extends ClusterFacts {
+  readonly name: string
+  readonly wal: MeasuredWal
+  readonly answers: readonly PeerStatus[]
+}
+
+export interface WalCheck {
+  /**
+   * Why the server may only be started as a standby; `null`: it may recover as a primary. That recovery writes a checkpoint where
+   * the WAL ends, on the same timeline, and would hide that other members have commits there.
+   */
+  readonly objection: string | null
+  readonly doubt: WalDoubt | null
+}
+
+/** A primary flushes whole pages, so a position at a page boundary may lie inside a record that the crash has torn. */
+const PAGE_BYTES = 8192
+
+/** Whether other members count on this one for commits. */
+export function isReliedOn(facts: ClusterFacts, name: string): boolean {
+  const { sync } = facts.view
+  return isSyncActive(facts) && sync.voters.length > 0 && isSyncMember(sync, name)
+}
+
+export function checkWal(facts: WalCheckFacts): WalCheck {
+  const { wal, name } = facts
+  if (wal.damage !== null) return { objection: wal.damage, doubt: { kind: 'unreadable', evidence: wal.damage } }
+  const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
+  const published = publishedByItself(facts)
+  if (published !== null && published > wal.lsn) {
+    const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
+    const isLost = published % PAGE_BYTES !== 0 && isReliedOn(facts, name)
+    return { objection: evidence, doubt: isLost ? { kind: 'lost', evidence } : null }
+  }
+  const more = moreElsewhere(facts)
+  return { objection: more === null ? null : `${ownEnd}, but ${more}`, doubt: null }
+}
+
+/** Until a new primary has written the history, the published position may still be that of its predecessor. */
+function publishedByItself({ view: { status, history }, name, wal }: WalCheckFacts): Lsn | null {
+  const isOwn = status.leader?.name === name && (status.timeline ?? 1) === wal.timeline
+  return isOwn && Math.max(clusterTimeline(history), 1) === wal.timeline ? status.lastLsn : null
+}
+
+function moreElsewhere({ view, wal, answers }: WalCheckFacts): string | null {
+  const ended = view.history?.records?.find(({ timeline }) => timeline === wal.timeline)
+  if (ended && ended.lsn > wal.lsn) return `timeline ${wal.timeline} went on to ${printLsn(ended.lsn)}`
+  for (const peer of answers) {
+    const theirs = walOf(peer)
+    if (theirs?.timeline === wal.timeline && theirs.lsn > wal.lsn) return `${peer.name} has ${printLsn(theirs.lsn)}`
+  }
+  return null
+}

@@ -1,0 +1,48 @@
+import { later } from '../../cluster/time.ts'
+import { isLocked, leaderMember } from '../../cluster/view.ts'
+import type { WalDoubt } from '../../cluster/wal-end.ts'
+import { type Look, observation, streamedTimeline, walPosition } from '../local-server.ts'
+import type { Cycle } from '../world.ts'
+import { isReliedOn } from './wal-check-plan.ts'
+
+export type DoubtScope = Pick<Cycle, 'memory' | 'recovery' | 'problems' | 'log'>
+
+/** A failover cannot count on this member meanwhile, so it does not wait a whole `loop_wait` to notice that it streams. */
+const POLL_MS = 1000
+
+const STAYS_OUT = 'It neither votes nor leads until it has streamed from a primary'
+const ADVICE = 'It may hold commits that no other member has: keep its data, and start the other members'
+
+export function doubtText({ kind, evidence }: WalDoubt): string {
+  return kind === 'unreadable' ? `${evidence}. ${STAYS_OUT}. ${ADVICE}` : `${evidence}. ${STAYS_OUT}`
+}
+
+/** The doubt is kept in the data directory, because it must outlive the agent. */
+export async function setDoubt(c: DoubtScope, doubt: WalDoubt | null): Promise<void> {
+  remember(c, doubt)
+  await c.recovery.writeDoubt(doubt)
+}
+
+function remember({ memory, problems, log }: DoubtScope, doubt: WalDoubt | null): void {
+  memory.wal = { isRead: true, doubt }
+  const text = doubt && doubtText(doubt)
+  if (problems.report('wal_incomplete', text)) log.warning(`This member may lack WAL: ${text}`)
+}
+
+/** Reads the doubt that an earlier agent has left, and ends one that no longer holds. */
+export async function settleDoubt(
+  c: DoubtScope & Look & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'alarm'>,
+): Promise<void> {
+  const { memory, view, name } = c
+  if (!memory.wal.isRead) remember(c, await c.recovery.readDoubt())
+  const { doubt } = memory.wal
+  if (doubt === null || !isLocked(view)) return
+  const seen = await observation(c)
+  const leaderRole = leaderMember(view)?.data.role
+  const isLed = leaderRole === 'primary' || leaderRole === 'standby_leader'
+  const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
+  // The primary names a standby in the `sync` key again only after it has caught up.
+  const isMoot = doubt.kind !== 'unreadable' && !isReliedOn(c, name)
+  if (seen?.inRecovery === false || isMoot || (isLed && hasCaughtUp)) await setDoubt(c, null)
+  else if (seen !== null && doubt.kind === 'copy') c.alarm.set(later(c.clock.now(), POLL_MS))
+}

@@ -1,0 +1,122 @@
+import { type Lsn, lsn, maxLsn, parseLsn, printLsn } from '../cluster/lsn.ts'
+import { walEnd } from '../cluster/wal-end.ts'
+import type { MeasuredWal } from '../ports/postgres-recovery.ts'
+import type { Commands } from './command-runner.ts'
+import { C_LOCALE } from './control-data.ts'
+import type { LocalDataDirectory } from './data-directory.ts'
+import { type LocalWal, readLocalWal, runsFrom, type SegmentRun } from './diverged/local-wal.ts'
+
+const DEFAULT_PAGE_BYTES = 8192
+const PAGE_HEADER_BYTES = 24
+const SEGMENT_HEADER_BYTES = 40
+const ALIGNMENT_BYTES = 8
+
+/** pg_waldump 12 has no `--quiet`. It verifies every record, whichever it prints, and tablespaces rarely change. */
+const PRINT_LITTLE = ['-r', 'Tablespace']
+
+/** pg_waldump names the last valid record when the next one is invalid. */
+const STOPPED_AFTER = /error in WAL record at ([0-9A-F]+\/[0-9A-F]+)/
+const FOUND_NONE = /could not find a valid record after/
+
+/**
+ * Reads `pg_wal` as recovery would, without changing it.
+ *
+ * A crash can tear only the last record, because PostgreSQL syncs a segment before it writes the next. So a valid record in a
+ * segment after the end shows damage: recovery would stop early and say nothing.
+ * @param replayed how far a running standby is; `null`: where recovery of the stopped server begins
+ * @returns `null`: it could not be measured, for example because recovery will fetch WAL from an archive
+ */
+export async function measureWal(
+  parts: { readonly commands: Commands; readonly dataDirectory: LocalDataDirectory },
+  replayed: Lsn | null,
+  signal: AbortSignal,
+): Promise<MeasuredWal | null> {
+  const { commands, dataDirectory } = parts
+  const control = await dataDirectory.controlData(signal)
+  if (!control?.redoLsn || (await dataDirectory.hasBackupLabel())) return null
+  const wal = await readLocalWal(dataDirectory, control).catch(() => null)
+  if (!wal) return null
+  const reader = new WalReader(commands, wal, Number(control.items['WAL block size']) || DEFAULT_PAGE_BYTES, signal)
+  const isStandby = control.clusterState.endsWith('in recovery') || control.clusterState === 'in archive recovery'
+  const from = replayed ?? maxLsn(control.redoLsn, isStandby ? control.minRecoveryLsn : null)
+  const runs = runsFrom(wal, from)
+  const end = await reader.endOf(runs, from)
+  if (end === null) return null
+  const beyond = await reader.recordBeyond(runs, end)
+  if (signal.aborted) return null
+  const damage =
+    beyond === null ? null : `pg_wal cannot be read after ${printLsn(end)}, but goes on at ${printLsn(beyond)}`
+  return { lsn: walEnd(end), timeline: wal.timeline, damage }
+}
+
+interface WalRecordSize {
+  readonly begin: Lsn
+  readonly bytes: number
+}
+
+class WalReader {
+  readonly #commands: Commands
+  readonly #wal: LocalWal
+  readonly #pageBytes: number
+  readonly #signal: AbortSignal
+
+  constructor(commands: Commands, wal: LocalWal, pageBytes: number, signal: AbortSignal) {
+    this.#commands = commands
+    this.#wal = wal
+    this.#pageBytes = pageBytes
+    this.#signal = signal
+  }
+
+  /** @returns `null`: pg_waldump failed for another reason than the WAL */
+  async endOf(runs: readonly SegmentRun[], from: Lsn): Promise<Lsn | null> {
+    let end = from
+    for (const run of runs) {
+      if (run.from > end) break
+      const { code, stderr } = await this.#dump(run, run.from, PRINT_LITTLE)
+      if (code === 0) {
+        end = run.to
+        continue
+      }
+      if (FOUND_NONE.test(stderr)) break
+      const last = parseLsn(STOPPED_AFTER.exec(stderr)?.[1])
+      const record = last === null ? null : await this.#firstRecord(run, last)
+      return record && maxLsn(end, recordEnd(record, this.#pageBytes, this.#wal.segmentBytes))
+    }
+    return end
+  }
+
+  /** Where a valid record begins in a segment after `end`; `null`: nowhere. */
+  async recordBeyond(runs: readonly SegmentRun[], end: Lsn): Promise<Lsn | null> {
+    for (const run of runs)
+      for (const { begin } of run.segments.filter((segment) => segment.begin >= end)) {
+        const record = await this.#firstRecord(run, maxLsn(begin, run.from))
+        if (record) return record.begin
+      }
+    return null
+  }
+
+  async #firstRecord(run: SegmentRun, from: Lsn): Promise<WalRecordSize | null> {
+    const { stdout } = await this.#dump(run, from, ['-n', '1'])
+    const match = /len \(rec\/tot\):\s*\d+\/\s*(\d+),.*?\blsn: ([0-9A-F/]+),/.exec(stdout)
+    const begin = parseLsn(match?.[2])
+    return match && begin !== null ? { begin, bytes: Number(match[1]) } : null
+  }
+
+  #dump({ segments, to }: SegmentRun, from: Lsn, options: readonly string[]): ReturnType<Commands['tool']> {
+    const names = [segments.findLast(({ begin }) => begin <= from)?.name ?? '', segments.at(-1)?.name ?? '']
+    const args = ['-p', this.#wal.path, '-s', printLsn(from), '-e', printLsn(to), ...options, ...names]
+    return this.#commands.tool('pg_waldump', args, { env: C_LOCALE, signal: this.#signal })
+  }
+}
+
+/** Where a record ends, as PostgreSQL reports positions: after the page headers within it, and aligned. */
+export function recordEnd({ begin, bytes }: WalRecordSize, pageBytes: number, segmentBytes: number): Lsn {
+  let at: number = begin
+  let left = bytes
+  for (let room = pageBytes - (at % pageBytes); left > room; room = pageBytes - (at % pageBytes)) {
+    left -= room
+    at += room
+    at += at % segmentBytes === 0 ? SEGMENT_HEADER_BYTES : PAGE_HEADER_BYTES
+  }
+  return lsn(Math.ceil((at + left) / ALIGNMENT_BYTES) * ALIGNMENT_BYTES)
+}
