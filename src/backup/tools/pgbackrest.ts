@@ -14,8 +14,11 @@ import {
   type WhichBackup,
 } from './port.ts'
 
-/** By default it retries a repository that is down for a minute, as long as we wait for the answer about all of them. */
-const INFO_TIMEOUT = '--io-timeout=10'
+/**
+ * By default it retries a repository that is down for a minute, as long as we wait for the answer about all of them. With S3,
+ * version 2.55 retries for nine times this timeout.
+ */
+const INFO_TIMEOUT = '--io-timeout=5'
 
 /** pgBackRest 2.41 or later. Where and how it stores is in its own file, `/etc/pgbackrest.conf`. */
 export function pgBackRest(command: readonly string[], stanza: string, target?: number): BackupTool {
