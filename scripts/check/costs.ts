@@ -21,13 +21,25 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     ['installation:**', '*:test/kubernetes/**', 'operator:**', '**/hung-disk', '**/stalled-leader.etcd'],
     { lane: 'machine', cpus: 0.8 },
   ],
-  [['**/long/**', 'operator:**'], { seconds: 240 }],
-  [['static:test/**', 'unit:**', 'tools:**'], { seconds: 1, cpus: 0.65 }],
-  [['static:*', 'sim:**', 'packages:**', 'release:**'], { seconds: 20, cpus: 1 }],
+  [['operator:**/chart', 'installation:**/image-backups'], { seconds: 1 }],
+  [
+    ['**/long/**', 'operator:**', '*:test/kubernetes/**', '**/outages', '**/rejoin', '**/hostile-store'],
+    { seconds: 240 },
+  ],
+  [
+    ['**/life', '**/router', '**/pgbackrest-remote.pg', 'installation:**', 'patroni:**', 'release:**', 'upgrade:**'],
+    { seconds: 150 },
+  ],
+  [['**/rewind.pg', '**/configuration.pg', '**/stop.pg', '**/following.pg', '**/pooler.pg'], { seconds: 60 }],
+  [['sim:sim-*', 'sim:**/museum', 'sim:**/plants', 'sim:**/fast-failover'], { seconds: 45 }],
+  [['static:test/**', 'unit:**', 'tools:**'], { seconds: 2, cpus: 0.65 }],
+  [['static:*', 'sim:**', 'packages:**'], { seconds: 10, cpus: 1 }],
   [['**.pg', '**.etcd'], { seconds: 20, cpus: 0.65 }],
+  // They build the project, or run three servers of a heavy DCS beside the cluster.
+  [['release:**', 'kubernetes:**', 'zookeeper:**', 'consul:**'], { cpus: 0.7 }],
 ]
 
 export function costOf(suite: string, key: string): Cost {
   const rows = COSTS.filter(([patterns]) => matches(`${suite}:${key}`, patterns))
-  return Object.assign({ seconds: 60, cpus: 0.5 }, ...rows.toReversed().map(([, cost]) => cost)) as Cost
+  return Object.assign({ seconds: 80, cpus: 0.5 }, ...rows.toReversed().map(([, cost]) => cost)) as Cost
 }

@@ -89,7 +89,7 @@ export const TABLE: readonly Row[] = [
   { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
 
   { suite: 'raft', tier: 'servers', files: ['test/acceptance/outages'], needs: MACHINE, dcs: 'raft' },
-  { suite: 'tools', tier: 'servers', files: WITH_TOOLS, needs: ['root', 'tools', 'promtool'] },
+  { suite: 'tools', tier: 'servers', files: WITH_TOOLS, needs: ['root', 'PostgreSQL', 'tools', 'promtool'] },
   { suite: 'store', tier: 'servers', files: ['**.etcd'], needs: STACK },
   { suite: 'pg', tier: 'servers', files: ['src/backup/**.pg'], needs: [...STACK, 'SeaweedFS'] },
   { suite: 'pg', tier: 'servers', files: ['**.pg'], except: ['test/acceptance/**'], needs: STACK },
