@@ -10,6 +10,7 @@ import type { Upstream } from '../../ports/upstream.ts'
 import type { CallbackRunner } from '../callbacks.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
+import { dataLockDescriptors } from '../data-lock.ts'
 import { errorText } from '../files.ts'
 import type { Listening } from '../local-address.ts'
 import { signalProcess } from '../process-table.ts'
@@ -159,7 +160,7 @@ async function launchServer(
   const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...plan.options]
   const env = serverEnvironment(process.env, foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) })
   const start = (stderr: Writable | 'inherit'): Promise<ChildProcess | string> =>
-    spawnDetached(commands.path('postgres'), argv, env, stderr)
+    spawnDetached(commands.path('postgres'), argv, env, stderr, dataLockDescriptors(dataDir))
   const child = await (retryLog ? retryLog.attach(start) : start('inherit'))
   if (typeof child === 'string') return child
   launch.postmaster = server.adopt(child)
@@ -174,10 +175,11 @@ function spawnDetached(
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
   stderr: Writable | 'inherit',
+  inherited: readonly number[],
 ): Promise<ChildProcess | string> {
   return new Promise((resolve) => {
     try {
-      const child = spawn(program, argv, { env, detached: true, stdio: ['ignore', 'inherit', stderr] })
+      const child = spawn(program, argv, { env, detached: true, stdio: ['ignore', 'inherit', stderr, ...inherited] })
       child.once('error', (error) => resolve(error.message))
       child.once('spawn', () => resolve(child))
       child.unref()
