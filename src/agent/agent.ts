@@ -6,7 +6,7 @@ import { standbyStall } from '../cluster/progress.ts'
 import { publishedTags } from '../cluster/tags.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
-import { type ClusterView, memberNamed } from '../cluster/view.ts'
+import type { ClusterView } from '../cluster/view.ts'
 import { saveCache } from '../config/cache.ts'
 import { WalHistory } from '../diagnostics/status/wal-history.ts'
 import { createHa } from '../ha/create.ts'
@@ -20,6 +20,7 @@ import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
 import type { Ha, Identity } from '../ha/world.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
+import { lockDataDirectory } from '../postgres/data-lock.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
@@ -27,10 +28,11 @@ import { createControl, knownMembers } from './control.ts'
 import { Disks } from './disks.ts'
 import { peerLeasePorts } from './fast-failover.ts'
 import { type Formation, formationOf } from './formation.ts'
+import { FormerPrimaries, primarySearch } from './former-primaries.ts'
 import { connUrl, serverAddress } from './identity.ts'
 import { createInsight } from './insight.ts'
 import { LostMembers } from './lost-members.ts'
-import { isNameTaken } from './name-check.ts'
+import { awaitOwnName, memberKeyExpiryMs } from './name-check.ts'
 import { Observer } from './observer.ts'
 import type { AgentParts } from './parts.ts'
 import { networkTools } from './routing/network-tools.ts'
@@ -59,6 +61,7 @@ export class Agent {
   readonly #formation: Formation
   readonly #disks: Disks
   readonly #lost = new LostMembers()
+  readonly #formerPrimaries = new FormerPrimaries()
   readonly #history = new WalHistory()
   readonly #backups: BackupKeeper
   readonly #upgrade: UpgradeKeeper
@@ -166,6 +169,7 @@ export class Agent {
     const { settings, store, clock, log, service, server } = this.#parts
     const { signal } = this.#end
     void service.starts()
+    if (!(await lockDataDirectory(settings.config.postgresql.dataDir, clock, log.log('agent'), signal))) return 0
     const started = await store.start(signal)
     if (started.kind === 'stopped') return 0
     if (started.kind === 'fatal') {
@@ -176,15 +180,27 @@ export class Agent {
       await this.#attempt(started.undo?.())
       return 1
     }
-    const view = await this.#firstView()
-    if (!view) return 0
     const { name, scope } = settings.config
-    if (await isNameTaken(view, name, this.#parts.peers, clock)) {
-      const other = memberNamed(view, name)?.data.apiUrl
-      const at = other ? ` at ${new URL(other).host}` : ''
-      log.log('agent').critical(`Can't start; there is already a node named '${name}' running${at}`)
+    const named = await awaitOwnName({
+      name,
+      own: this.#ha.identity(),
+      expiryMs: (found) => memberKeyExpiryMs(found, settings.config),
+      load: async () => {
+        const found = await this.#firstView()
+        this.#formerPrimaries.note(found, clock.now())
+        return found
+      },
+      peers: this.#parts.peers,
+      clock,
+      log: log.log('agent'),
+      signal,
+    })
+    if (named.kind === 'stopped') return 0
+    if (named.kind === 'taken') {
+      log.log('agent').critical(named.text)
       return refused()
     }
+    const { view } = named
     await this.#fastFailover.start()
     await this.#inPlace.start(view)
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
@@ -204,21 +220,24 @@ export class Agent {
       logQueue: () => ({ size: log.queueSize(), lost: log.recordsLost() }),
       cycles: this.#parts.journal.cycles.totals,
       routing: this.#routing,
-      insight: createInsight(this.#ha, {
-        disks: this.#disks,
-        lost: this.#lost,
-        history: this.#history,
-        work: () =>
-          [server.ports.copies.running, this.#backups.running, this.#inPlace.running].filter((one) => one !== null),
-        probe: new StoreProbe({ clock, log: log.log('api'), open: this.#parts.openQuietClient, signal }),
-        postmaster,
-        activity: new ActivityWatch({
-          clock,
+      insight: {
+        ...createInsight(this.#ha, {
+          disks: this.#disks,
+          lost: this.#lost,
+          history: this.#history,
+          work: () =>
+            [server.ports.copies.running, this.#backups.running, this.#inPlace.running].filter((one) => one !== null),
+          probe: new StoreProbe({ clock, log: log.log('api'), open: this.#parts.openQuietClient, signal }),
           postmaster,
-          sessions: (signal) => server.ports.sql.sessions(signal),
+          activity: new ActivityWatch({
+            clock,
+            postmaster,
+            sessions: (signal) => server.ports.sql.sessions(signal),
+          }),
+          ask: this.#parts.peers.ask,
         }),
-        ask: this.#parts.peers.ask,
-      }),
+        strayPrimaries: (budget) => this.#formerPrimaries.find(primarySearch(this.#ha, this.#parts.peers.ask), budget),
+      },
       backups: this.#backups,
       coordinator: this.#formation.desk,
       receivePeerLease: (request) => this.#fastFailover.receive(request),
@@ -340,6 +359,7 @@ export class Agent {
     this.#parts.problems.report('router_fails', this.#routing.watchRouters())
     const { memory } = this.#ha
     this.#lost.note(memory.store.view, this.#parts.clock.now())
+    this.#formerPrimaries.note(memory.store.view, this.#parts.clock.now())
     this.#noteHistory()
     await this.#withDisk(() => this.#followConfiguration())
     await this.#inPlace.notice()

@@ -4,32 +4,73 @@ import { version } from '../cluster/stored.ts'
 import type { Instant } from '../cluster/time.ts'
 import { viewFromKeys } from '../cluster/view.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { Peers } from '../ports/peers.ts'
-import { isNameTaken } from './name-check.ts'
+import type { Log } from '../ports/log.ts'
+import { awaitOwnName } from './name-check.ts'
 
-const view = viewFromKeys(
-  new Map([
-    ['members/a', { text: '{"api_url": "http://10.0.0.1:8008/patroni"}', version: version('1'), session: null }],
-    ['members/b', { text: '{"state": "running"}', version: version('1'), session: null }],
-  ]),
-)
-const clock = {
-  now: () => 0 as Instant,
-  deadline: () => ({ signal: new AbortController().signal, done: () => {} }),
-} as unknown as Clock
+const at = (host: string) => ({ conn_url: `postgres://${host}:5432/postgres`, api_url: `http://${host}:8008/patroni` })
+const HERE = at('192.0.2.1')
+const THERE = at('192.0.2.2')
 
-test('ha.md 2.1 a name is taken where the member of that name answers; whoever does not, or has no address, has left its key behind', async () => {
-  const asked: string[] = []
-  const peers = (answers: boolean): Peers =>
-    ({
-      isAlive: async (url: string) => {
-        asked.push(url)
-        return answers
+interface Case {
+  readonly key?: object
+  readonly leader?: string
+  readonly expiresAt?: number
+  readonly answersAt?: number
+  readonly expiryMs?: null
+}
+
+/** @returns the verdict, and after how many milliseconds */
+async function check({
+  key,
+  leader = 'b',
+  expiresAt = Infinity,
+  answersAt = Infinity,
+  expiryMs,
+}: Case): Promise<string> {
+  let now = 0
+  const stored = (text: string) => ({ text, version: version('1'), session: null })
+  const verdict = await awaitOwnName({
+    name: 'a',
+    own: { connUrl: HERE.conn_url, apiUrl: HERE.api_url },
+    expiryMs: () => (expiryMs === undefined ? 60_000 : expiryMs),
+    load: async () => {
+      const keys = new Map([['leader', stored(leader)]])
+      if (key && now < expiresAt) keys.set('members/a', stored(JSON.stringify(key)))
+      return viewFromKeys(keys)
+    },
+    peers: {
+      isAlive: async (url) => {
+        assert.equal(url, (key as typeof HERE).api_url)
+        return now >= answersAt
       },
-    }) as unknown as Peers
-  assert.equal(await isNameTaken(view, 'a', peers(true), clock), true)
-  assert.equal(await isNameTaken(view, 'a', peers(false), clock), false)
-  assert.equal(await isNameTaken(view, 'b', peers(true), clock), false)
-  assert.equal(await isNameTaken(view, 'c', peers(true), clock), false)
-  assert.deepEqual(asked, ['http://10.0.0.1:8008/patroni', 'http://10.0.0.1:8008/patroni'])
-})
+    },
+    clock: {
+      now: () => now as Instant,
+      sleep: async (ms: number) => void (now += ms),
+      deadline: () => ({ signal: new AbortController().signal, done: () => {} }),
+    } as unknown as Clock,
+    log: { warning: () => {} } as unknown as Log,
+    signal: new AbortController().signal,
+  })
+  return `${verdict.kind} ${now}`
+}
+
+const CASES: readonly (readonly [string, Case, string])[] = [
+  ['a name without a key is free', {}, 'free 0'],
+  ['ha.md 2.1 a key without an address was left behind', { key: { state: 'running' }, answersAt: 0 }, 'free 0'],
+  ['ha.md 2.1 a name is taken where the member of that name answers', { key: HERE, answersAt: 0 }, 'taken 0'],
+  ['a restarted leader does not wait', { key: HERE, leader: 'a' }, 'free 0'],
+  ['a new REST address alone is no other host', { key: { ...HERE, api_url: THERE.api_url }, leader: 'a' }, 'free 0'],
+  ['a member that was stopped may come back elsewhere at once', { key: { ...THERE, state: 'stopped' } }, 'free 0'],
+  [
+    'a stopped server whose agent leads is waited for',
+    { key: { ...THERE, state: 'stopped' }, leader: 'a', expiresAt: 9000 },
+    'free 9000',
+  ],
+  ['the key of a silent agent elsewhere has to expire', { key: THERE, expiresAt: 9000 }, 'free 9000'],
+  ['an agent that answers later keeps its name', { key: THERE, answersAt: 5000 }, 'taken 5000'],
+  ['a silent agent that renews its key keeps its name', { key: THERE }, 'taken 60500'],
+  ['a pod does not wait for its own annotation', { key: THERE, leader: 'a', expiryMs: null }, 'free 0'],
+]
+
+for (const [title, given, expected] of CASES) test(title, async () => assert.equal(await check(given), expected))

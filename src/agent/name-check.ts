@@ -1,22 +1,78 @@
-import { later } from '../cluster/time.ts'
-import { type ClusterView, memberNamed } from '../cluster/view.ts'
-import type { Clock } from '../ports/clock.ts'
+import { type Addresses, authority, isElsewhere } from '../cluster/namesake.ts'
+import { DEFAULT_TIMING } from '../cluster/settings.ts'
+import { elapsedMs } from '../cluster/time.ts'
+import { parseInteger } from '../cluster/values.ts'
+import { type ClusterView, lockOwner, memberNamed } from '../cluster/view.ts'
+import type { Config } from '../config/types.ts'
+import { type Clock, withBudget } from '../ports/clock.ts'
+import type { Log } from '../ports/log.ts'
 import type { Peers } from '../ports/peers.ts'
 
 const ANSWER_MS = 3000
+const POLL_MS = 500
+
+export interface NameCheck {
+  readonly name: string
+  readonly own: Addresses
+  /** The longest that a member key outlives its agent; `null`: the DCS ties each name to one pod, and no key expires. */
+  readonly expiryMs: (view: ClusterView) => number | null
+  /** `null`: the agent ends. */
+  readonly load: () => Promise<ClusterView | null>
+  readonly peers: Pick<Peers, 'isAlive'>
+  readonly clock: Clock
+  readonly log: Log
+  readonly signal: AbortSignal
+}
+
+export type NameVerdict =
+  | { readonly kind: 'free'; readonly view: ClusterView }
+  | { readonly kind: 'taken'; readonly text: string }
+  | { readonly kind: 'stopped' }
 
 /**
- * Whether another agent runs under our name: its member key is there and its REST server answers, whatever it says
- * (spec ha.md 2.1 step 3). A key that an agent left behind when it died does not answer.
+ * Whether another agent runs under our name (spec ha.md 2.1 step 3). An answer from its REST address proves that it does. Silence
+ * proves nothing, so a key from another host has to expire first.
  */
-export async function isNameTaken(view: ClusterView, name: string, peers: Peers, clock: Clock): Promise<boolean> {
-  const apiUrl = memberNamed(view, name)?.data.apiUrl
-  if (!apiUrl) return false
-  const deadline = later(clock.now(), ANSWER_MS)
-  const { signal, done } = clock.deadline(deadline)
-  try {
-    return await peers.isAlive(apiUrl, { deadline, signal })
-  } finally {
-    done()
+export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
+  const { name, peers, clock, log, signal } = check
+  const taken = (at: string, more = ''): NameVerdict => ({
+    kind: 'taken',
+    text: `Can't start; there is already a node named '${name}' running at ${at}${more}`,
+  })
+  let since = clock.now()
+  for (let round = 0; ; round++) {
+    const view = await check.load()
+    if (!view) return { kind: 'stopped' }
+    if (round === 0) since = clock.now()
+    const waitedMs = elapsedMs(since, clock.now())
+    const apiUrl = memberNamed(view, name)?.data.apiUrl
+    if (!apiUrl) return { kind: 'free', view }
+    const at = authority(apiUrl) ?? apiUrl
+    // Later questions are short: they must not delay the start once the key is gone.
+    const answerMs = round === 0 ? ANSWER_MS : POLL_MS
+    if (await withBudget(clock, answerMs, signal, (budget) => peers.isAlive(apiUrl, budget))) return taken(at)
+    const limitMs = check.expiryMs(view)
+    if (limitMs === null || !mustExpire(view, check)) return { kind: 'free', view }
+    if (waitedMs > limitMs) return taken(at, ': it does not answer, but it keeps renewing its member key')
+    if (round === 0)
+      log.warning(
+        `The member key of '${name}' belongs to an agent at ${at}, which does not answer. Waiting for the key to expire.`,
+      )
+    await clock.sleep(POLL_MS, signal)
   }
+}
+
+/** An agent that has stopped its server and does not lead loses nothing by a takeover, even if it still runs. */
+function mustExpire(view: ClusterView, { name, own }: NameCheck): boolean {
+  const data = memberNamed(view, name)?.data
+  return data !== undefined && isElsewhere(data, own) && (data.state !== 'stopped' || lockOwner(view) === name)
+}
+
+/** Twice the longest `ttl` that the other agent may use. On Kubernetes the key is an annotation of our own pod. */
+export function memberKeyExpiryMs(
+  view: ClusterView,
+  { store, timing }: Pick<Config, 'store' | 'timing'>,
+): number | null {
+  if (store.kind === 'kubernetes') return null
+  return 2000 * Math.max(timing.ttl, parseInteger(view.config?.document['ttl']) ?? DEFAULT_TIMING.ttl)
 }

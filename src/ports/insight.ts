@@ -40,6 +40,15 @@ export interface LostMember {
   readonly lastProblems?: readonly MemberProblem[]
 }
 
+/** A running primary other than the leader. */
+export interface StrayPrimary {
+  readonly name: string
+  /** `host:port` of its PostgreSQL. */
+  readonly address: string
+  /** The member of that name is another server. */
+  readonly isNamesake: boolean
+}
+
 export interface MemberLag {
   readonly member: string
   /** WAL that it had not replayed. */
@@ -68,6 +77,8 @@ export interface Insight {
   /** The store has stopped answering, whether the loop has noticed or not. Known only while this is asked every second or two. */
   isStoreSilent(): boolean
   lostMembers(): readonly LostMember[]
+  /** Asks the servers that were primaries lately, whether or not a member key still leads to them. */
+  strayPrimaries?(budget: Budget): Promise<readonly StrayPrimary[]>
   /** For how long this member keeps the lock without another renewal; 0 where it does not have it. */
   leaseLeftMs(): number
   /** The postmaster stands still: open sessions work, that of the agent too, and new ones hang. */

@@ -81,6 +81,11 @@ export class Dashboard {
     const known = new Map(view.members.map(({ name, data }) => [name, { apiUrl: data.apiUrl, silentForMs: 0 }]))
     const lostMembers = control.insight.lostMembers()
     for (const lost of lostMembers) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
+    const strays = onItsOwn(
+      call,
+      ASK_LIMIT_MS,
+      async (budget) => (await control.insight.strayPrimaries?.(budget)) ?? [],
+    )
     const answers = await onItsOwn(call, ASK_LIMIT_MS, (budget) =>
       Promise.all(
         [...known].map(([name, { apiUrl, silentForMs }]) =>
@@ -107,6 +112,7 @@ export class Dashboard {
       storeHeardMsAgo: control.insight.storeHeardMsAgo(),
       members: members.sort((a, b) => (a.name < b.name ? -1 : 1)),
       silentOwner: await this.#silentOwner(call, members, owner),
+      strayPrimaries: await strays,
       candidates: control.insight.successors(leader, documents),
     }
     return stateOf(facts)

@@ -5,6 +5,7 @@ import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
+import type { StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { verdictWords } from '../incidents/step-words.ts'
 import type { MemberReport } from './report.ts'
@@ -47,6 +48,7 @@ export interface ClusterFacts {
   readonly candidates: readonly Candidate[]
   /** What the PostgreSQL of the lock's owner says, where its agent says nothing; `null`: it was not asked. */
   readonly silentOwner: ServerRole | null
+  readonly strayPrimaries?: readonly StrayPrimary[]
 }
 
 export type HeardMember = SeenMember & { readonly report: MemberReport }
@@ -68,6 +70,13 @@ export function leaderOf(facts: ClusterFacts): HeardMember | null {
 /** Its server runs and is no standby. */
 export function isPrimary({ report }: HeardMember): boolean {
   return report.state === 'running' && report.inRecovery === false
+}
+
+/** Primaries whose agents have not answered as members, in words. */
+export function unheardPrimaries(facts: ClusterFacts): readonly string[] {
+  const heard = new Set(heardMembers(facts).map(({ name }) => name))
+  const strays = (facts.strayPrimaries ?? []).filter(({ name, isNamesake }) => isNamesake || !heard.has(name))
+  return strays.map(({ name, address, isNamesake }) => `${isNamesake ? 'a second ' : ''}${name} at ${address}`)
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   isPrimary,
   leaderOf,
   successors,
+  unheardPrimaries,
 } from './facts.ts'
 import { sharedProblem } from './outsiders.ts'
 import { failoverWords, hasStall, stallWords } from './stalls.ts'
@@ -65,12 +66,19 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'two members are primaries',
     judge(facts) {
-      const primaries = heardMembers(facts).filter(isPrimary)
+      const silentOwner = facts.silentOwner === 'primary' ? lockOwner(facts.view) : null
+      const heard = heardMembers(facts)
+        .filter(isPrimary)
+        .map(({ name }) => name)
+      const primaries = [...(silentOwner === null ? [] : [silentOwner]), ...heard, ...unheardPrimaries(facts)]
       if (primaries.length < 2) return null
-      const leader = leaderOf(facts)
-      const others = primaries.filter((one) => one !== leader).map(({ name }) => name)
-      const todo = leader ? `${leader.name} has the lock: stop ${namesText(others)}.` : 'None of them has the lock.'
-      return say('two-primaries', `${namesText(primaries.map(({ name }) => name))} take writes. ${todo}`)
+      const leader = leaderOf(facts)?.name ?? silentOwner
+      const others = primaries.filter((name) => name !== leader)
+      // Two agents of one name may both claim the lock.
+      const hasNamesake = facts.strayPrimaries?.some(({ isNamesake }) => isNamesake)
+      const byLock = leader ? `${leader} has the lock: stop ${namesText(others)}.` : 'None of them has the lock.'
+      const todo = hasNamesake ? 'One is a clone of the other: stop the clone, and keep its data.' : byLock
+      return say('two-primaries', `${namesText(primaries)} take writes. ${todo}`)
     },
   },
   ofLeader('the server of the leader does not run yet, or no longer', ({ name, report }) =>

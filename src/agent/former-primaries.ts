@@ -1,0 +1,96 @@
+import { isObject, parseJson } from '../cluster/json.ts'
+import type { Member } from '../cluster/member.ts'
+import { type Addresses, authority, isElsewhere } from '../cluster/namesake.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { type ClusterView, EMPTY_VIEW, lockOwner, memberNamed } from '../cluster/view.ts'
+import type { Ha } from '../ha/world.ts'
+import type { Budget, Clock } from '../ports/clock.ts'
+import type { Insight, StrayPrimary } from '../ports/insight.ts'
+import type { ServerRole } from '../ports/postgres-recovery.ts'
+
+/** Counted from when the DCS or the server itself last said "primary". Later its address may be another's. */
+const REMEMBERED_MS = 600_000
+
+interface Entry {
+  readonly member: Member
+  at: Instant
+}
+
+export interface PrimarySearch {
+  readonly view: ClusterView
+  readonly self: Addresses & { readonly name: string }
+  readonly clock: Clock
+  readonly ask: Insight['ask']
+  readonly roleOf: (member: Member, signal: AbortSignal) => Promise<ServerRole>
+}
+
+export function primarySearch({ name, identity, memory, clock, recovery }: Ha, ask: Insight['ask']): PrimarySearch {
+  return {
+    view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW,
+    self: { ...identity(), name },
+    clock,
+    ask,
+    roleOf: (member, signal) => recovery.roleOf({ kind: 'member', member }, signal),
+  }
+}
+
+/**
+ * Servers that a member key has called a primary. Asking the members by their keys misses one whose agent is gone, and one whose
+ * key a namesake has overwritten.
+ */
+export class FormerPrimaries {
+  /** By name and address. */
+  readonly #entries = new Map<string, Entry>()
+
+  note(view: ClusterView | null, now: Instant): void {
+    for (const [id, { at }] of this.#entries) if (elapsedMs(at, now) > REMEMBERED_MS) this.#entries.delete(id)
+    for (const member of view?.members ?? []) {
+      const { role, state, connUrl } = member.data
+      const id = `${member.name} ${authority(connUrl)}`
+      if (role === 'primary' && state !== 'stopped' && connUrl !== null) this.#entries.set(id, { member, at: now })
+      else this.#entries.delete(id)
+    }
+  }
+
+  /** Those that are primaries now, except the leader. In a healthy cluster this asks nobody. */
+  async find(search: PrimarySearch, budget: Budget): Promise<readonly StrayPrimary[]> {
+    const found = await Promise.all(
+      [...this.#entries.values()].map(async (entry) => {
+        const stray = await asStray(entry.member, search, budget)
+        if (stray) entry.at = search.clock.now()
+        return stray ?? []
+      }),
+    )
+    return found.flat()
+  }
+}
+
+async function asStray(member: Member, search: PrimarySearch, budget: Budget): Promise<StrayPrimary | null> {
+  const { view, self } = search
+  const { name, data } = member
+  const address = authority(data.connUrl) ?? ''
+  const listed = name === self.name ? self : memberNamed(view, name)?.data
+  if (listed && isElsewhere(data, listed)) {
+    const [former, current] = await Promise.all([data, listed].map((one) => primaryAt(one, name, search, budget)))
+    // One server may be reachable at both addresses.
+    return former && former !== current ? { name, address, isNamesake: true } : null
+  }
+  const isRenamed = view.members.some((one) => one.name !== name && authority(one.data.connUrl) === address)
+  if (name === self.name || name === lockOwner(view) || isRenamed) return null
+  return (await search.roleOf(member, budget.signal)) === 'primary' ? { name, address, isNamesake: false } : null
+}
+
+/** @returns what tells that server from any other; `null`: no running primary of that name and cluster answers there */
+async function primaryAt(
+  { apiUrl }: Addresses,
+  name: string,
+  { ask, view }: PrimarySearch,
+  budget: Budget,
+): Promise<string | null> {
+  const reply = apiUrl === null ? null : await ask(apiUrl, { method: 'GET', endpoint: 'patroni' }, budget)
+  const document = reply?.kind === 'answered' ? parseJson(reply.body) : null
+  if (!isObject(document) || !isObject(document['patroni']) || document['patroni']['name'] !== name) return null
+  const { state, role, database_system_identifier: cluster, postmaster_start_time: startedAt } = document
+  const isPrimary = state === 'running' && (role === 'primary' || role === 'master') && cluster === view.initialize
+  return isPrimary && typeof startedAt === 'string' ? startedAt : null
+}

@@ -1,0 +1,20 @@
+import type { MemberData } from './member.ts'
+
+export type Addresses = Pick<MemberData, 'connUrl' | 'apiUrl'>
+
+/** `host:port` of a URL, without credentials. */
+export function authority(url: string | null): string | null {
+  return /^[a-z]+:\/\/(?:[^@/]*@)?([^/?]+)/i.exec(url ?? '')?.[1]?.toLowerCase() ?? null
+}
+
+/**
+ * Whether two member keys of one name come from different hosts. Both addresses must differ: an operator who changes only the
+ * REST address, or only that of PostgreSQL, restarts the same member.
+ */
+export function isElsewhere(one: Addresses, other: Addresses): boolean {
+  const differ = (key: keyof Addresses): boolean => {
+    const [a, b] = [authority(one[key]), authority(other[key])]
+    return a !== null && b !== null && a !== b
+  }
+  return differ('connUrl') && differ('apiUrl')
+}
