@@ -116,3 +116,22 @@ told('one bad value is refused; forced, it hides no other, also from an agent th
   await until('all is well', LIMIT_MS, async () => (await problems(replica)).length === 0)
   assertNoBug(cluster)
 })
+
+// Each DCS has a limit and words of its own. etcd's is 1.5 MiB.
+if (testStore() === 'etcd3')
+  told('a configuration that is too large for etcd is rejected with its reason, not as a conflict', async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    // On a busy machine etcd needs seconds to decode the request, and a timeout would hide its answer.
+    assert.equal((await edit({ ttl: 90, retry_timeout: 40 })).code, 0)
+    await until('the leader uses the longer timeout', LIMIT_MS, async () =>
+      (await leader.rest('GET', '/config'))?.text.includes('"retry_timeout": 40'),
+    )
+    const large = { padding: 'x'.repeat(1_900_000) }
+    const answer = await leader.rest('PATCH', '/config', large, LIMIT_MS)
+    assert.equal(answer?.status, 413)
+    assert.match(answer.text, /request is too large/)
+    const edited = await edit(large)
+    assert.equal(edited.code, 1)
+    assert.match(edited.stderr, /rejected the configuration: .*request is too large/)
+    assert.doesNotMatch((await leader.rest('GET', '/config'))?.text ?? 'padding', /padding/)
+  })
