@@ -54,3 +54,17 @@ test('members that lag, idle, or keep renewing an unchanged key are not lost', (
     '',
   )
 })
+
+test('a member that has stopped is forgotten with its key, unless it left with foreign data', () => {
+  const problems = [{ code: 'foreign_data', text: 'system ID mismatch' }]
+  const key = (data: object) => ({ text: JSON.stringify(data), version: version('1'), session: null })
+  const keys = { 'members/a': key({ state: 'stopped' }), 'members/b': key({ state: 'stopped', problems }) }
+  const lost = new LostMembers()
+  lost.note(viewFromKeys(new Map(Object.entries(keys))), 0 as Instant)
+  lost.note(viewFromKeys(new Map()), 30_000 as Instant)
+  const found = lost.list(3_600_000 as Instant, { ttlMs: 20_000, loopWaitMs: 2000 })
+  assert.deepEqual(
+    found.map(({ name, lastProblems }) => [name, lastProblems]),
+    [['b', problems]],
+  )
+})

@@ -65,6 +65,7 @@ function statusOf(body: JsonObject): RaftStatus {
     committed: number('committed'),
     applied: number('applied'),
     logLength: number('logLength'),
+    group: text('group'),
     waiting: text('waiting'),
     members: members.filter(isObject).map(memberOf),
   }

@@ -122,6 +122,8 @@ export interface RaftStatus {
   readonly committed: number
   readonly applied: number
   readonly logLength: number
+  /** `null` from a release without group IDs. */
+  readonly group?: string | null
   /** Why the teller takes no part in a group, where it says so. */
   readonly waiting?: string | null
   readonly members: readonly RaftMember[]

@@ -106,3 +106,13 @@ test('a slow DCS is waited for, except by the commands that can ask the members 
   assert.match((await world.run('why')).out, /did not answer/)
   assert.equal((await world.run('resume')).err, 'Error: Cluster is not paused\n')
 })
+
+test('list and status repeat why the local member takes no part in a Raft group', async () => {
+  const world = lonely()
+  const { raft } = world
+  const waiting = 'raft: this member stays out'
+  world.raft = { ...raft, status: async (budget) => ({ ...(await raft.status(budget)), waiting }) }
+  world.answer = () => ({ kind: 'not sent', reason: 'connect ECONNREFUSED' })
+  assert.match((await world.run('list')).err, /10\.0\.0\.1:2380 says: raft: this member stays out/)
+  assert.match((await world.run('status')).out, /10\.0\.0\.1:2380 says: raft: this member stays out/)
+})

@@ -55,7 +55,9 @@ function showStatus({ terminal }: Session, status: RaftStatus): void {
   terminal.write(prettyTable(columns, rows, ` Raft group, term ${status.term} `))
   terminal.write(`Reported by ${status.self} (${status.role}): entry ${status.committed} is committed, `)
   terminal.write(`${status.logLength} entries in the log\n`)
+  if (status.group) terminal.write(`Group ID: ${status.group}\n`)
   if (status.leader === null) terminal.write('No member leads the group\n')
+  if (status.waiting) terminal.write(`${status.waiting}\n`)
 }
 
 /** A change has several steps, and each must be settled before the next. */

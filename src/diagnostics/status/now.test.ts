@@ -544,3 +544,27 @@ test('a silent store is named before loop_wait is over, for the teller and for a
     [null, 'n2 has heard nothing from the DCS for 3 s'],
   ])
 })
+
+test('a member that has exited with foreign data is named so, also after its key expired, and nothing is promised', () => {
+  const problems = [{ code: 'foreign_data', text: 'system ID mismatch' }] as const
+  const scene = { members: { n3: null }, config: { synchronous_mode: true }, fit: ['n2'] }
+  const withKey = factsOf({ ...scene, keys: { 'members/n3': { state: 'stopped', problems } } })
+  const members = withKey.members.map((one) => (one.name === 'n3' ? { ...one, lastProblems: problems } : one))
+  const view = { ...withKey.view, members: withKey.view.members.filter(({ name }) => name !== 'n3') }
+  assert.notEqual(stateOf(factsOf(scene)).ifLeaderIsLost, null)
+  for (const state of [stateOf(withKey), stateOf({ ...withKey, view, members })]) {
+    const said = state.problems.filter(({ member }) => member === 'n3').map(({ text, todo }) => text + todo)
+    assert.deepEqual(said, ['system ID mismatch'])
+    assert.equal(state.ifLeaderIsLost, null)
+  }
+})
+
+test('a member with the log of another Raft group is one problem of the cluster, however many report it', () => {
+  const problems = [{ code: 'raft_outsider', text: 'stays out' }]
+  const state = stateOf(factsOf({ members: { n1: leader({ problems }), n2: replica({ problems }) } }))
+  assert.deepEqual(
+    state.problems.map(({ member, text }) => [member, text]),
+    [[null, 'stays out']],
+  )
+  assert.equal(state.ifLeaderIsLost, null)
+})

@@ -108,8 +108,8 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
           severity: 'error',
           text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
           todo: facts.settings.failsafeMode
-            ? 'Restore access to the DCS. Until then the primary works only while all members agree.'
-            : 'Restore access to the DCS. Without it no primary may work for longer than its lease.',
+            ? 'Restore access to the DCS; for the built-in Raft, see matriarchctl list. Until then the primary works only while all members agree.'
+            : 'Restore access to the DCS; for the built-in Raft, see matriarchctl list. Without it no primary may work for longer than its lease.',
         },
   (facts) => {
     const others = facts.members.length - 1
