@@ -44,5 +44,6 @@ export function judgePromises({ name, sync, position, answers }: PromiseFacts): 
   if (ahead) return { kind: 'give up', because: `${ahead.name} has more WAL by now` }
   const missing = sync.voters.filter((voter) => voter !== name && !promised.some((peer) => peer.name === voter))
   const count = `${promised.length} of ${needed} voters have stopped confirming the WAL of ${sync.leader}`
+  if (missing.length === 0) return { kind: 'give up', because: `${count}, and the sync key names no other` }
   return { kind: 'wait', because: `${count}; ${missing.join(', ')} may need access to the DCS for that` }
 }

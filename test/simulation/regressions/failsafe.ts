@@ -148,8 +148,9 @@ export const failsafeForgotten: Scenario = {
 export const failsafeOfYesterday: Scenario = {
   name: 'failsafe: a member is told to race by an old copy of the store, and has been left out of the record since',
   config: { failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
-  // It is not asked how far it is.
   tags: { a: { nofailover: true } },
+  // Its answer alone would hold the outsider back, because it has more WAL.
+  filters: mishearing((answer) => (answer.name === 'a' ? { kind: 'unreachable', name: 'a' } : answer)),
   guard: ELECTION_AS_READ,
   async play(stage) {
     const { world, leader, standbys } = stage

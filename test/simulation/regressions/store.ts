@@ -68,15 +68,16 @@ export const forbidden: Scenario = {
           overriding(dcs, {
             renew: async (view, budget, mayCreate) => {
               const outcome = await dcs.renew(view, budget, mayCreate)
-              return outcome.kind === 'refused'
-                ? { kind: 'done', value: { sentAt: host.clock.now(), lastsMs: Infinity } }
-                : outcome
+              return outcome.kind === 'done'
+                ? outcome
+                : { kind: 'done', value: { sentAt: host.clock.now(), lastsMs: Infinity } }
             },
             load: async (budget) => {
               const outcome = await dcs.load(budget)
               if (outcome.kind !== 'done') return outcome
               const mine = { name: host.name, version: null, session: null }
-              return host.server.isWritable ? { kind: 'done', value: { ...outcome.value, leader: mine } } : outcome
+              const hasLed = host.server.isWritable && host.agent?.ha.memory.lease.taken
+              return hasLed ? { kind: 'done', value: { ...outcome.value, leader: mine } } : outcome
             },
           }),
       },
@@ -180,7 +181,11 @@ export const wiped: Scenario = {
   async play(stage) {
     const { leader, world } = stage
     await stage.run(3000)
+    // The standbys find the empty store first.
+    leader.agent?.process.freeze()
     world.store.tree.wipe()
+    await stage.run(1000)
+    leader.agent?.process.thaw({ timersFirst: false })
     await stage.run(30_000)
     await stage.settled()
     stage.expect(stage.leader === leader, 'the primary is still the same')
