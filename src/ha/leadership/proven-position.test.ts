@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { printJson } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { Scene } from '../testing/scene.ts'
+
+const UNKNOWN = { kind: 'unreachable', unproven: true, stopped: true, startsFrom: null } as const
+const LAST_LEADER = { conn_url: 'postgres://a/', api_url: 'http://a:8008/', version: '5.1.0', lease_ms: 30_000 }
+
+/** Member `a` in a quorum cluster whose leader has lost the lock. */
+function quorum(leader = 'b', voters = 'a,c'): Scene {
+  const s = new Scene().config({ synchronous_mode: 'quorum' })
+  s.keys.set('sync', printJson({ leader, sync_standby: voters, quorum: 1 }))
+  return s
+}
+
+function restarted(s: Scene): Scene {
+  Object.assign(s.server, { replaysAt: 500, streams: false })
+  return s
+}
+
+function crashedPrimary(s: Scene): Scene {
+  Object.assign(s.stopped('in production').server, { role: 'demoted', state: 'stopped', recoverySignal: false })
+  return s
+}
+
+test('a member that still replays races with the measured end of its WAL, and not at all without one', async () => {
+  const measured = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
+  assert.equal((await measured.cycle()).rule, 'promote-by-acquiring')
+  const unknown = restarted(quorum()).peer('c', { lsn: lsn(100), follows: 'a' })
+  unknown.server.wal = null
+  await unknown.cycle()
+  assert.equal(unknown.did('acquire'), false)
+})
+
+test('an unknown position gives no vote, and in asynchronous mode it is waited for at most ttl', async () => {
+  const voting = quorum()
+  voting.peers.set('c', { ...UNKNOWN, name: 'c' })
+  await voting.cycle()
+  assert.equal(voting.did('acquire'), false)
+  const s = new Scene()
+  s.peers.set('c', { ...UNKNOWN, name: 'c' })
+  await s.cycle()
+  assert.equal(s.did('acquire'), false)
+  s.nowMs += 30_000
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+})
+
+test('the winner is promoted only when its voter follows it', async () => {
+  const s = quorum().peer('c', { follows: null })
+  assert.equal((await s.cycle()).rule, 'promotion-postponed-votes')
+  assert.equal(s.did('promote') || s.did('sync '), false)
+  s.peer('c', { follows: 'a' })
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
+})
+
+test('the winner gives the lock back when its voter has got more WAL, or has not followed within ttl', async () => {
+  const overtaken = quorum().peer('c', { follows: null })
+  await overtaken.cycle()
+  overtaken.peer('c', { follows: 'a', lsn: lsn(1001) })
+  assert.equal((await overtaken.cycle()).rule, 'lock-released-votes')
+  const s = quorum().peer('c', { follows: null })
+  const rules = new Set<string>()
+  for (const until = s.nowMs + 32_000; s.nowMs < until && !s.did('release'); ) rules.add((await s.cycle()).rule)
+  assert.deepEqual([...rules], ['promotion-postponed-votes', 'lock-released-votes'])
+})
+
+test('no promise is awaited from an older release, after an order, or when the old primary has ended', async () => {
+  const ended = quorum().peer('c', { follows: null })
+  ended.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
+  for (const s of [quorum().peer('c'), quorum().request({ member: 'a' }), ended])
+    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+})
+
+test('a change from quorum mode to mode on does not waive the votes that the sync key asks for', async () => {
+  const s = quorum().config({ synchronous_mode: true })
+  await s.cycle()
+  assert.equal(s.did('acquire'), false)
+})
+
+test('an old leader that is ahead is streamed from first, for at most retry_timeout', async () => {
+  const s = quorum()
+    .peer('c', { follows: 'a' })
+    .peer('b', { lsn: lsn(1336) })
+  s.remembers('store', {
+    trust: {
+      ...s.ha.memory.store.trust,
+      isConfirmed: true,
+      previous: { at: s.ha.clock.now(), owner: 'b', lsn: 0, status: null, sync: null },
+    },
+  })
+  s.server.difference = 'reload'
+  await s.cycle()
+  assert.equal(s.did('acquire'), false)
+  assert.ok(s.did('reload following b'))
+  s.nowMs += 10_000
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+})
+
+test('a crashed primary does not add WAL by recovery while another member has more on its timeline', async () => {
+  const level = crashedPrimary(new Scene().leader('a')).peer('b')
+  await level.cycle()
+  assert.ok(level.did('single user recovery'))
+  const reverted = crashedPrimary(new Scene().leader('a')).peer('b', { lsn: lsn(1001) })
+  await reverted.cycle()
+  assert.equal(reverted.did('single user recovery'), false)
+  assert.equal((await reverted.cycle()).rule, 'start-readonly-with-lock')
+  assert.equal((await reverted.cycle()).rule, 'lock-released-found')
+})
+
+test('a primary whose WAL ends before the position that it published stays out, also while the others are down', async () => {
+  const s = crashedPrimary(quorum('a', 'b,c'))
+  s.keys.set('status', printJson({ optime: 1200, last_leader: { ...LAST_LEADER, name: 'a' } }))
+  for (let i = 0; i < 4; i++) await s.cycle()
+  assert.equal(s.server.doubt?.kind, 'lost')
+  assert.equal(s.did('single user recovery') || s.did('acquire'), false)
+  assert.match(s.problems.list[0]?.text ?? '', /its WAL ends at 0\/3E8, but it had flushed 0\/4B0/)
+})
+
+test('with unreadable WAL a member stays out in any mode and deletes nothing, until an operator orders it to lead', async () => {
+  const s = crashedPrimary(new Scene())
+  s.server.wal = { damage: 'pg_wal cannot be read after 0/3E8, but goes on at 0/1000028' }
+  for (let i = 0; i < 4; i++) await s.cycle()
+  assert.deepEqual(
+    s.calls.filter((call) => /acquire|single user|remove|rewind|move/.test(call)),
+    [],
+  )
+  assert.match(s.problems.list[0]?.text ?? '', /It may hold commits that no other member has/)
+  assert.equal((await s.request({ member: 'a' }).cycle()).rule, 'promote-by-acquiring')
+})
+
+test('a new copy of a member that the sync key names counts only once it has streamed from a primary', async () => {
+  const s = quorum().leader('b').peer('c', { follows: 'a' })
+  s.keys.set('status', printJson({ optime: 1000 }))
+  Object.assign(s.server, { directory: { kind: 'empty' }, alive: false, streams: false })
+  await s.cycle()
+  assert.equal(s.server.doubt?.kind, 'copy')
+  s.server.directory = { kind: 'present' }
+  await s.leader(null).cycle()
+  assert.equal(s.did('acquire'), false)
+  s.server.streams = true
+  await s.leader('b').cycle()
+  assert.equal(s.server.doubt, null)
+})

@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { afterEach } from 'node:test'
+import { Cluster, type ClusterOptions } from '../harness/cluster.ts'
+import type { Member } from '../harness/member.ts'
+import { processTree, signalAll } from '../harness/processes.ts'
+import { query } from '../harness/sql.ts'
+import { TcpRelay } from '../harness/tcp-relay.ts'
+import { until } from '../harness/wait.ts'
+import { assertNoBug } from '../support/looks.ts'
+import { story } from '../support/story.ts'
+
+const STEP_MS = 60_000
+const ROWS = 50
+
+let cluster: Cluster
+const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell, 240_000)
+
+afterEach(() => cluster?.destroy())
+
+async function create(members: readonly string[], dcs: NonNullable<ClusterOptions['dcs']>): Promise<Member[]> {
+  const timing = { ttl: 30, loopWait: 1, retryTimeout: 10 }
+  cluster = await Cluster.create({ checkout: process.cwd(), scope: 'votes', purpose: 'votes', members, timing, dcs })
+  return cluster.members
+}
+
+async function awaitVoters(names: string): Promise<void> {
+  await until(`the sync key names ${names}`, STEP_MS, async () => {
+    const text = await cluster.store.get(cluster.key('sync'))
+    return text !== null && (JSON.parse(text) as { sync_standby: string | null }).sync_standby === names
+  })
+}
+
+async function start(voters: string): Promise<void> {
+  await cluster.bootstrap(STEP_MS)
+  await awaitVoters(voters)
+  await cluster.member('a').sql('CREATE TABLE orders (id int)')
+}
+
+async function commitRows(primary: Member): Promise<void> {
+  for (let id = 1; id <= ROWS; id += 1) await primary.sql('INSERT INTO orders VALUES ($1)', [id])
+}
+
+async function rowsOn(member: Member): Promise<unknown> {
+  return (await member.sql('SELECT count(*)::int AS rows FROM orders'))[0]?.['rows']
+}
+
+/** As if its lease had run out. */
+function expireLock(): Promise<void> {
+  return cluster.store.delete(cluster.key('leader'))
+}
+
+told('a restarted standby that has not replayed its WAL does not vote for a member without the commits', async () => {
+  const [a, b] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+  assert.ok(a && b)
+  // It stands in for a long replay after the start.
+  Object.assign(b.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
+  await start('b,c')
+  a.signalAgent('SIGSTOP')
+  const [sender] = await a.sql("SELECT pid FROM pg_stat_replication WHERE application_name = 'c'")
+  signalAll([Number(sender?.['pid'])], 'SIGSTOP')
+  await commitRows(a)
+  await a.killHost()
+  await b.killHost()
+  await expireLock()
+  await b.start()
+  assert.equal(await rowsOn(await cluster.writable(STEP_MS)), ROWS)
+  assertNoBug(cluster)
+})
+
+told('a paused primary that resumes acknowledges no commit that its successor lacks', async () => {
+  const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+  assert.ok(a && b && c)
+  const etcd = c.config['etcd3'] as { host: string }
+  const relay = new TcpRelay(
+    { host: '127.0.0.1', port: 0 },
+    { host: '127.0.0.1', port: Number(etcd.host.split(':')[1]) },
+  )
+  await relay.open()
+  c.config['etcd3'] = { host: `127.0.0.1:${relay.port}`, use_proxies: true }
+  try {
+    await start('b,c')
+    const position = async (member: Member) =>
+      (await member.sql('SELECT pg_last_wal_receive_lsn()::text AS at'))[0]?.['at']
+    await until('both standbys are level', STEP_MS, async () => (await position(b)) === (await position(c)))
+    const server = processTree(a.postmasterPid() ?? 0)
+    a.freezeHost()
+    relay.close()
+    const from = b.logSize()
+    await expireLock()
+    await until('b is promoted, or waits for c', STEP_MS, async () => {
+      if (b.logSince(from).includes('Postponing promotion: 0 of 1 voters')) return true
+      return (await b.sql('SELECT pg_is_in_recovery() AS standby'))[0]?.['standby'] === false
+    })
+    signalAll(server, 'SIGCONT')
+    await query(a.server, 'INSERT INTO orders VALUES (1)')
+    await a.killHost()
+    await relay.open()
+    assert.equal(await rowsOn(await cluster.writable(STEP_MS)), 1)
+    assertNoBug(cluster)
+  } finally {
+    relay.close()
+  }
+})
+
+told('a standby catches up from a member with the tag nofailover, gets its vote and leads', async () => {
+  const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+  assert.ok(a && b && c)
+  c.config['tags'] = { nofailover: true }
+  await start('b,c')
+  await b.killHost()
+  await awaitVoters('c')
+  await commitRows(a)
+  await a.killHost()
+  await expireLock()
+  await b.start()
+  assert.equal(await cluster.writable(STEP_MS), b)
+  assert.equal(await rowsOn(b), ROWS)
+  assertNoBug(cluster)
+})
+
+told('a primary that returns with an older disk follows the standby that has the commits', async () => {
+  const [a, b] = await create(['a', 'b'], { synchronous_mode: true })
+  assert.ok(a && b)
+  await start('b')
+  const server = processTree(a.postmasterPid() ?? 0)
+  signalAll(server, 'SIGSTOP')
+  execFileSync('cp', ['-a', a.dataDir, `${a.dataDir}.snapshot`])
+  signalAll(server, 'SIGCONT')
+  await commitRows(a)
+  await a.killHost()
+  execFileSync('mv', [a.dataDir, `${a.dataDir}.lost`])
+  execFileSync('mv', [`${a.dataDir}.snapshot`, a.dataDir])
+  await a.start()
+  assert.equal(await rowsOn(await cluster.writable(STEP_MS)), ROWS)
+  assert.equal(await cluster.healthy(STEP_MS), b)
+  await until('a has the rows again', STEP_MS, async () => (await rowsOn(a)) === ROWS)
+  assertNoBug(cluster)
+})
