@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { after, test } from 'node:test'
-import { pathToFileURL } from 'node:url'
+import { test } from 'node:test'
+import { type Edit, importMutated } from '../mutated.ts'
 import type * as Incidents from './incidents.ts'
-
-/** In a compiled module, a text that stands there once, and what replaces it. */
-type Edit = readonly [file: string, text: string, instead: string]
 
 const HERE = 'src/ha/fast-failover'
 const TICKET_CHECK = 'if (vote?.ticket !== request.ticket)'
@@ -50,25 +44,8 @@ const NO_PROBES: readonly Edit[] = [
   [`${HERE}/replica-side.js`, 'await this.#takesWrites(vote.leader)', 'false'],
 ]
 
-const scratch = mkdtempSync(join(tmpdir(), 'matriarch-mutants-'))
-// The copies import packages.
-symlinkSync(join(process.cwd(), 'node_modules'), join(scratch, 'node_modules'))
-after(() => rmSync(scratch, { recursive: true }))
-
-async function simulatorWith(edits: readonly Edit[]): Promise<typeof Incidents> {
-  const root = mkdtempSync(join(scratch, 'copy-'))
-  const filter = (path: string): boolean => !/\.(test\.js|map|ts)$/.test(path)
-  for (const part of ['src/cluster', 'src/ports', 'src/ha', 'src/dcs/tree', 'src/router/core', 'test/simulation'])
-    cpSync(join(import.meta.dirname, '..', '..', '..', part), join(root, part), { recursive: true, filter })
-  writeFileSync(join(root, 'package.json'), '{"type": "module"}')
-  for (const [file, text, instead] of edits) {
-    const parts = readFileSync(join(root, file), 'utf8').split(text)
-    assert.equal(parts.length, 2, `${file} has to contain once: ${text}`)
-    writeFileSync(join(root, file), parts.join(instead))
-  }
-  return (await import(
-    pathToFileURL(join(root, 'test/simulation/fast-failover/incidents.js')).href
-  )) as typeof Incidents
+function simulatorWith(edits: readonly Edit[]): Promise<typeof Incidents> {
+  return importMutated('fast-failover/incidents.js', edits)
 }
 
 const correct = await simulatorWith(NO_PROBES)

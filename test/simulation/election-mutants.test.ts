@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Edit, importMutated } from './mutated.ts'
+import * as Run from './run.ts'
+
+/** A change of the model moves the first seed that finds a mutant, so the search begins at the last known one and goes on. */
+const SEEDS = 400
+
+/** Each takes one safeguard out. Random faults have to find the consequence, without a scenario. */
+const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: RegExp, Edit])[] = [
+  [
+    'a replay position counts as the end of WAL',
+    1,
+    /no acknowledged row lost/,
+    [
+      'src/cluster/wal-end.js',
+      'if (proof?.run === runOf(seen))',
+      'return maxLsn(seen.receivedLsn, seen.replayedLsn); if (false)',
+    ],
+  ],
+  [
+    'a vote promises nothing',
+    1,
+    /no acknowledged row lost/,
+    ['src/ha/leadership/promises.js', "wonBy === 'order'", 'true'],
+  ],
+  ['the catch-up asks for a slot', 1, /fails over/, ['src/ha/upstream.js', 'withoutSlot: true', '']],
+  [
+    'recovery adds WAL before it is compared',
+    1,
+    /no acknowledged row lost|no mixed histories|fails over/,
+    ['src/ha/recovery/wal-check.js', 'wal === null', 'true'],
+  ],
+]
+
+function request(seed: number): Run.RunRequest {
+  return { seed: String(seed), hours: 0.5, without: new Set(), traceLines: 0, pardoned: new Set(), store: null }
+}
+
+for (const [name, firstSeed, invariant, edit] of MUTANTS) {
+  test(`the simulator finds the mutant in which ${name}`, async (t) => {
+    const mutant = await importMutated<typeof Run>('run.js', [edit])
+    for (let seed = firstSeed; seed < firstSeed + SEEDS; seed++) {
+      const { violation } = await mutant.runSeed(request(seed))
+      if (!violation || !invariant.test(violation.invariant)) continue
+      t.diagnostic(`seed ${seed}: ${violation.text}`)
+      assert.equal((await Run.runSeed(request(seed))).violation, null, 'the same seed passes without the mutation')
+      return
+    }
+    assert.fail(`no seed from ${firstSeed} to ${firstSeed + SEEDS - 1} finds it`)
+  })
+}
