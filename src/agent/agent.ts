@@ -3,7 +3,7 @@ import type { BackupKeeper } from '../backup/keeper.ts'
 import { roleClass } from '../cluster/instance.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { standbyStall } from '../cluster/progress.ts'
-import { publishedTags } from '../cluster/tags.ts'
+import { isNostream, publishedTags } from '../cluster/tags.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
 import type { ClusterView } from '../cluster/view.ts'
@@ -352,6 +352,8 @@ export class Agent {
     this.#routing.noticeCluster()
     void this.#disks.look(this.#parts.clock.now())
     void this.#parts.server.ports.recovery.divergedWal.saved.refresh()
+    const { copies, sql } = this.#parts.server.ports
+    void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))
     this.#backups.notice()
     this.#formation.notice()
     this.#upgrade.notice()

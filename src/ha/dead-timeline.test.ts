@@ -34,7 +34,7 @@ test('the password of the rewind user is wrong: the replica says so and whom it 
     s.problems.list.map(({ code }) => code),
     ['cannot_rewind'],
   )
-  assert.match(s.problems.list[0]?.text ?? '', /cannot log in as rewind_user.*matriarchctl reinit/)
+  assert.match(s.problems.list[0]?.text ?? '', /cannot log in as rewind_user.*It may hold the real data/)
   assert.equal(s.log.filter((line) => line.startsWith('ERROR This member cannot follow')).length, 1)
 })
 

@@ -4,10 +4,13 @@ import { type Timeline, UNKNOWN_TIMELINE } from '../cluster/timeline.ts'
 import { inOneLine } from '../cluster/values.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { streamedTimeline, walPosition } from './local-server.ts'
+import { adviceOn, mayHoldRealData } from './recovery/data-verdict.ts'
 import { noteFollowing } from './recovery/divergence.ts'
 import type { Ha } from './world.ts'
 
 const REASON_MAX = 160
+/** Leaves room for the longer advice within a problem's text. */
+const SHORT_REASON_MAX = 80
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
@@ -45,20 +48,23 @@ export function reportDeadTimeline(ha: Pick<Ha, 'memory' | 'log' | 'postgres' | 
 function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
   const { divergence, position, start } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.state === 'failed'
+  const verdict = divergence.judged?.verdict
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
-  const because = inOneLine(divergence.obstacle, REASON_MAX)
+  const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)
+  const advice = adviceOn(verdict, 'A new copy helps: matriarchctl reinit')
   const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
   if (diskError)
     return `a disk error (${diskError}) keeps it from rejoining: ${because}. Check the disk and the kernel log`
+  if (mayHoldRealData(verdict)) return `it cannot follow the leader: ${because}. ${advice}`
   if (hasDiverged) {
     const where =
       position.timeline === null || position.lsn === null
         ? ''
         : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
-    return `its data${where} are not in the leader's history, and were not repaired: ${because}. A new copy helps: matriarchctl reinit`
+    return `its data${where} are not in the leader's history, and were not repaired: ${because}. ${advice}`
   }
   // A failed start alone proves no divergence, least of all where its reason is known to be another.
   const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
   if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
-  return `PostgreSQL does not start, and cannot be rewound: ${because}. If its timeline has diverged, a new copy helps: matriarchctl reinit`
+  return `PostgreSQL does not start, and cannot be rewound: ${because}. ${advice}`
 }

@@ -10,7 +10,7 @@ import { reloadView, type StoreReader } from './view-loading.ts'
 import { type Cycle, holdsLock, logLockOwner } from './world.ts'
 
 const INCOMPLETE =
-  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. A new copy helps: matriarchctl reinit'
+  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it'
 
 /** An empty or unreadable data directory (spec ha.md 3.7). `null`: there is one. */
 export async function missingData(c: Cycle): Promise<CycleResult | null> {

@@ -3,6 +3,7 @@ import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { leaderMember } from '../cluster/view.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { streamedTimeline } from './local-server.ts'
+import { adviceOn } from './recovery/data-verdict.ts'
 import type { Ha } from './world.ts'
 
 /** PostgreSQL tries every 5 s; after a failover a standby needs some attempts. */
@@ -42,7 +43,11 @@ export function reportNotStreaming(
   }
   const since = report.withoutStreamSince ?? clock.now()
   if (elapsedMs(since, clock.now()) < Math.max(LOOPS * settings.loopWaitMs, LEAST_MS)) return since
-  const text = `it does not stream although ${leader.name} runs. Its PostgreSQL's log says why: a refused login is fixed in the files, for WAL that is gone a new copy helps: matriarchctl reinit`
+  const advice = adviceOn(
+    memory.divergence.judged?.verdict,
+    'For WAL that is gone a new copy helps: matriarchctl reinit',
+  )
+  const text = `it does not stream although ${leader.name} runs. Its PostgreSQL's log says why: a refused login is fixed in the files. ${advice}`
   if (problems.report('cannot_reach_leader', text)) log.error(`This member gets no WAL: ${text}`)
   return since
 }

@@ -30,7 +30,12 @@ test('13.3 a replica throws its data away and copies them anew, from whom the or
       text: 'reinitialize started',
     })
     for (let i = 0; i < 50; i++) await Promise.resolve()
-    assert.deepEqual(s.calls.slice(-3), ['stop immediate', 'clone', 'start following b as replica'])
+    assert.deepEqual(s.calls.slice(-4), [
+      'stop immediate',
+      'set data aside as replaced',
+      'clone',
+      'start following b as replica',
+    ])
     assert.ok(s.said(source))
   }
 })

@@ -75,8 +75,22 @@ export interface Copies {
   areMadeWithoutSource(settings: ClusterSettings): boolean
   /** Why `make` cannot work now, asked before data are given up for it; `null`: nothing known stands in the way. */
   obstacle(request: CopyRequest, signal: AbortSignal): Promise<string | null>
+  /** Decides what becomes of the present data if they are replaced. It changes nothing, and may take as long as a base backup. */
+  fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate>
+  /** Renames the data of the stopped server, with WAL and tablespaces, so that the data directory is empty. */
+  setOldDataAside(kind: 'replaced' | 'kept'): Promise<void>
   /** Runs the replica methods in order; `null` source: those that need none. Leaves a stopped server. */
   make(request: CopyRequest, signal: AbortSignal): Promise<boolean>
+}
+
+/** `replaced`: set aside until the copy streams. `kept`: set aside for good. `overwritten`: left to the copy. */
+export type OldDataFate =
+  | { readonly kind: 'replaced' | 'kept' | 'overwritten' }
+  | { readonly kind: 'refused'; readonly reason: string }
+
+export interface ReplacementRequest extends CopyRequest {
+  /** The data may have commits that the source lacks and that cannot be saved apart. */
+  readonly mayHoldRealData: boolean
 }
 
 export interface CopyRequest {

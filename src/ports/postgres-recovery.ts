@@ -82,6 +82,8 @@ export type RewindSource =
   | { readonly kind: 'in-recovery' }
   | {
       readonly kind: 'primary'
+      /** Absent: it did not say. */
+      readonly systemIdentifier?: string
       readonly timeline: Timeline
       /** Its WAL is flushed so far. */
       readonly lsn: Lsn

@@ -180,7 +180,9 @@ told(
         const { problems } = ((await old.rest('GET', '/patroni'))?.json ?? {}) as {
           problems?: { text: string }[]
         }
-        return problems?.some(({ text }) => /cannot log in as rewinder: .*matriarchctl reinit/.test(text)) ?? false
+        return (
+          problems?.some(({ text }) => /cannot log in as rewinder: .*It may hold the real data/.test(text)) ?? false
+        )
       })
       assert.equal((await old.rest('GET', '/replica'))?.status, 503)
       const { members = [] } = ((await next.rest('GET', '/cluster'))?.json ?? {}) as { members?: ConfigDocument[] }

@@ -42,12 +42,22 @@ export default defineCommand({
     const snapshot = await readSnapshot(session, args.cluster, group)
     const request = { action: 'reinitialize', names: args.members, role: 'replica', force } as const
     const selected = await selectMembers(session, snapshot, request)
+    for (const warning of damagedSources(selected)) session.log.warning(warning)
     if (!force) await confirmMembers(session, 'reinitialize', selected)
     const started: Target[] = []
     for (const target of selected) if (await reinitialize(session, target, { force, fromLeader })) started.push(target)
     if (wait) await follow(session, started, { ...COPYING, limitMs: waitLimit * 1000 })
   },
 })
+
+/** Any other member may become the source. */
+function damagedSources(selected: readonly Target[]): readonly string[] {
+  return selected.flatMap(({ name, group }) =>
+    group.view.members
+      .filter((one) => one.name !== name && one.data.problems.some(({ code }) => code === 'checksum_failures'))
+      .map((one) => `${one.name} has checksum failures: ${name} may have the only intact copy of those pages`),
+  )
+}
 
 async function reinitialize(
   session: Session,

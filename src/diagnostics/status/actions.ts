@@ -102,7 +102,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
     actions.push({
       name: 'reinitialize',
       label: `Reinitialize ${name}`,
-      consequence: `Deletes all data on ${name} and copies them again from another member. Until then it cannot take over.`,
+      consequence: `Replaces all data on ${name} with a copy of another member. Until then it cannot take over.`,
       command: commandLine`matriarchctl reinit ${scope} ${name}`,
       confirmation: name,
       request: { method: 'POST', path: toMember(name, 'reinitialize'), body: {} },

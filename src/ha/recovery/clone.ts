@@ -1,11 +1,12 @@
 import { isCloneSource } from '../../cluster/member.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/view.ts'
-import type { CopyRequest } from '../../ports/postgres-data.ts'
+import type { CopyRequest, OldDataFate } from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { chooseUpstream, remoteMember, upstreamName } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
+import { mayHoldRealData } from './data-verdict.ts'
 import { beginNewCopy } from './divergence.ts'
 import { isReliedOn } from './wal-check-plan.ts'
 import { type DoubtScope, setDoubt } from './wal-doubt.ts'
@@ -79,6 +80,17 @@ export async function obstacleToCopy(
 ): Promise<string | null> {
   const obstacle = await ha.copies.obstacle(cloneRequest(ha, source, options), signal)
   return obstacle === null ? null : `no copy can be made from ${upstreamName(source)} now: ${obstacle}`
+}
+
+export function fateOfOldData(
+  ha: Pick<Ha, 'memory' | 'copies'>,
+  source: Upstream,
+  options: CloneOptions,
+  signal: AbortSignal,
+): Promise<OldDataFate> {
+  const { divergence, wal } = ha.memory
+  const doubt = { mayHoldRealData: mayHoldRealData(divergence.judged?.verdict) || wal.doubt?.kind === 'unreadable' }
+  return ha.copies.fateOfOldData({ ...cloneRequest(ha, source, options), ...doubt }, signal)
 }
 
 export function cloneText(source: Upstream | null, leaderName: string | null): string {

@@ -10,6 +10,7 @@ export const NO_DIVERGENCE: Divergence = {
   source: null,
   numberUsedTwice: false,
   loss: null,
+  judged: null,
   checkpoint: 'none',
   ...NOTHING_TO_REPAIR,
 }
@@ -30,7 +31,7 @@ export function forgetDivergence(memory: Known): void {
 
 /** New data take the place of those that were compared. */
 export function beginNewCopy(memory: Known): void {
-  change(memory, { state: 'idle', ...NOTHING_TO_REPAIR })
+  change(memory, { state: 'idle', judged: null, ...NOTHING_TO_REPAIR })
 }
 
 /** Marks that the histories must be compared before this server follows a leader, if anything could be done about a difference. */
@@ -41,8 +42,13 @@ export async function requestDivergenceCheck(c: MayRepair, signal: AbortSignal):
 
 /** What was found out about another leader says nothing about this one. */
 export function compareAgainWith(memory: Known, source: string): void {
-  const { state, source: known } = memory.divergence
+  const { state, source: known, judged } = memory.divergence
+  if (judged && judged.leader !== source) change(memory, { judged: null })
   if (state === 'needed' && known?.name !== source) change(memory, { state: 'check' })
+}
+
+export function compareAgain(memory: Known): void {
+  change(memory, { state: 'check' })
 }
 
 export function noteComparison(
@@ -54,12 +60,16 @@ export function noteComparison(
   else change(memory, { ...found, state: 'not-needed', ...NOTHING_TO_REPAIR })
 }
 
+export function noteJudged(memory: Known, judged: Divergence['judged']): void {
+  change(memory, { judged })
+}
+
 export function noteObstacle(memory: Known, obstacle: string): void {
   change(memory, { obstacle })
 }
 
 export function noteRepaired(memory: Known): void {
-  change(memory, { state: 'done', ...NOTHING_TO_REPAIR })
+  change(memory, { state: 'done', judged: null, ...NOTHING_TO_REPAIR })
 }
 
 /** Each attempt takes the server away from its readers: one that failed is not repeated at once. */
@@ -68,6 +78,11 @@ export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obsta
   const loops = Math.min(2 ** failures, PAUSE_MAX_LOOPS)
   const retryAt = later(now, loops * memory.settings.loopWaitMs)
   change(memory, { state: 'failed', obstacle, failures: failures + 1, retryAt })
+}
+
+/** A new copy was refused, perhaps after the source has read all its files: the repair stays due, after the longest pause. */
+export function noteRefusedCopy(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
+  change(memory, { obstacle, retryAt: later(now, PAUSE_MAX_LOOPS * memory.settings.loopWaitMs) })
 }
 
 export function noteDataKept(memory: Known): void {

@@ -1,6 +1,7 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { Divergence } from '../state/divergence.ts'
+import { staysOut } from './data-verdict.ts'
 
 /** A member whose WAL is not all in the history of its leader, and what could be done about it. */
 export interface RepairFacts {
@@ -38,8 +39,11 @@ export function isRepairDue(facts: RepairFacts): boolean {
 /** How the data are taken back into the history of the leader (spec ha.md 5.2): the mildest means that works. */
 export function planRepair({ divergence, isStandbyCluster }: RepairFacts, means: RepairMeans): Repair {
   const { rewindObstacle, needsCrashRecovery, removesDivergedData } = means
+  const verdict = divergence.judged?.verdict
+  if (verdict === 'other-system') return { kind: 'none', because: 'the leader is another database system' }
   if (rewindObstacle === null && !divergence.numberUsedTwice)
     return { kind: needsCrashRecovery ? 'crash recovery' : 'pg_rewind' }
+  if (staysOut(verdict)) return { kind: 'none', because: 'pg_waldump cannot read all of its WAL' }
   // Old leader A and new leader B both call their history timeline 5: pg_rewind compares numbers, and would see nothing to do on A.
   // An operator who lets pg_rewind throw away what B never had wants the same of a copy.
   if ((removesDivergedData || rewindObstacle === null) && !isStandbyCluster) return { kind: 'new copy' }

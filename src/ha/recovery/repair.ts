@@ -2,14 +2,14 @@ import { longAction } from '../../cluster/long-action.ts'
 import { printLsn } from '../../cluster/lsn.ts'
 import { isVersionBelow, type Member } from '../../cluster/member.ts'
 import { leaderMember } from '../../cluster/view.ts'
-import { withBudget } from '../../ports/clock.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { divergenceSource, upstreamName } from '../upstream.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
-import { type CopyScope, cloneAndFollow, obstacleToCopy } from './clone.ts'
-import { compareHistories, historyExcerpt, lossOf, lossText } from './compare-histories.ts'
+import { type CopyScope, cloneAndFollow, fateOfOldData, obstacleToCopy } from './clone.ts'
+import { historyExcerpt, lossOf, lossText } from './compare-histories.ts'
+import { staysOut } from './data-verdict.ts'
 import {
   compareAgainWith,
   forgetDivergence,
@@ -17,18 +17,17 @@ import {
   noteDataKept,
   noteFailedRepair,
   noteObstacle,
+  noteRefusedCopy,
   noteRepaired,
   reopenFailedRepair,
 } from './divergence.ts'
+import { askSource, examineData, keepVerdictCurrent } from './examine.ts'
 import { isRepairDue, planRepair, type RepairFacts, type RepairMeans } from './repair-plan.ts'
 import { saveDivergedWal } from './save-wal.ts'
 import { noteCrashRecovery } from './start.ts'
 
 /** What taking back data that have left the leader's history takes. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
-
-/** How long the leader may take to answer the questions of the divergence check. */
-const SOURCE_ANSWER_MS = 5000
 
 /**
  * Compares histories if that is due, and begins the repair that the comparison asks for (spec ha.md 5.2).
@@ -41,6 +40,7 @@ export async function repairDivergence(c: RepairScope): Promise<CycleResult | nu
   compareAgainWith(c.memory, name)
   if (c.memory.divergence.awaitsRemoval && !c.settings.paused)
     reopenFailedRepair(c.memory, removalSetting(c) !== null, c.clock.now())
+  await keepVerdictCurrent(c, source)
   if (c.memory.divergence.state === 'check') await compareWith(c, source)
   const facts = repairFacts(c)
   if (!isRepairDue(facts)) return null
@@ -92,18 +92,16 @@ async function repairMeans({
 
 /** Asks the leader for its history, and remembers how the local one stands beside it. */
 async function compareWith(
-  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'journal' | 'log' | 'recovery'>,
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'journal' | 'log' | 'postgres' | 'recovery'>,
   source: Upstream,
 ): Promise<void> {
-  const { memory, recovery, dataDirectory, log, journal } = c
+  const { memory, recovery, log, journal } = c
   const name = upstreamName(source)
   const local = await recovery.localPosition(c.signal)
   if (!local) return
   log.info(`Local timeline=${local.timeline} lsn=${printLsn(local.lsn)}`)
   if (source.kind === 'member' && source.member.data.role !== 'primary') return
-  const leader = await withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, (budget) =>
-    recovery.rewindSource(source, budget.signal),
-  )
+  const leader = await askSource(c, source)
   if (leader.kind === 'unreachable') {
     // A server that is being stopped is asked again. One that refuses the login has to be told to a person.
     const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
@@ -116,11 +114,13 @@ async function compareWith(
     return
   }
   log.info(`primary_timeline=${leader.timeline}`)
-  const end = local.inRecovery ? local.lsn : await recovery.shutdownCheckpointEnd(local, c.signal)
-  const history = (await dataDirectory.timelineHistory(local.timeline))?.switches ?? null
-  const found = compareHistories(local, leader, { history, checkpointEnd: end })
+  const { found, end, lastChange, verdict } = await examineData(c, name, local, leader)
+  if (verdict === 'other-system') {
+    log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
+    const other = { name, timeline: leader.timeline }
+    return noteComparison(memory, true, { source: other, numberUsedTwice: false, loss: null })
+  }
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
-  const lastChange = found.needed && !local.inRecovery ? await recovery.lastChange(local, c.signal) : null
   const loss = lossOf(local, found, { end, lastChange })
   const numberUsedTwice = found.because === 'number-used-twice'
   noteComparison(memory, found.needed, {
@@ -160,7 +160,7 @@ function isReadySource(member: Member): boolean {
 
 /** @returns `false`: not now, the next cycle tries again */
 async function rewind(
-  ha: Pick<Ha, 'memory' | 'clock' | 'dataDirectory' | 'journal' | 'lifecycle' | 'log' | 'postgres' | 'recovery'>,
+  ha: CopyScope & Pick<Ha, 'postgres' | 'recovery'>,
   source: Upstream,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -207,21 +207,31 @@ function removalSetting({ recovery }: Pick<Ha, 'recovery'>): string | null {
 }
 
 async function removeAfterFailedRewind(
-  c: Pick<Ha, 'memory' | 'dataDirectory' | 'journal' | 'log' | 'recovery'>,
+  c: CopyScope & Pick<Ha, 'recovery'>,
   source: Upstream,
   signal: AbortSignal,
 ): Promise<void> {
   const { dataDirectory, log } = c
   const option = removalSetting(c)
   if (!option) return noteDataKept(c.memory)
+  if (staysOut(c.memory.divergence.judged?.verdict))
+    return log.error(`${option} is set, but these may be the real data`)
+  const fate = await fateOfOldData(c, source, {}, signal)
+  if (fate.kind === 'refused') return keepData(c, fate.reason)
   await saveDivergedWal(c, source, option, signal)
   log.warning(`${option} is set. removing...`)
   noteLoss(c, option)
-  await dataDirectory.remove()
+  await (fate.kind === 'overwritten' ? dataDirectory.remove() : c.copies.setOldDataAside(fate.kind))
   forgetDivergence(c.memory)
 }
 
-/** Throws the data directory away and copies it anew; but not as long as there is nobody to copy from. */
+function keepData(ha: Pick<Ha, 'memory' | 'journal' | 'log'>, because: string): void {
+  ha.log.error(`Keeping the data directory: ${because}`)
+  did(ha, 'keep the data', { because })
+  noteObstacle(ha.memory, because)
+}
+
+/** Replaces the data with a new copy; but not as long as there is nobody to copy from. */
 export async function reinitializeFrom(
   ha: CopyScope & Pick<Ha, 'recovery'>,
   source: Upstream,
@@ -230,9 +240,14 @@ export async function reinitializeFrom(
 ): Promise<boolean> {
   const obstacle = await obstacleToCopy(ha, source, { basebackupOnly }, signal)
   if (obstacle !== null) {
-    ha.log.error(`Keeping the data directory: ${obstacle}`)
-    did(ha, 'keep the data', { because: obstacle })
-    noteObstacle(ha.memory, obstacle)
+    keepData(ha, obstacle)
+    return false
+  }
+  const fate = await fateOfOldData(ha, source, { basebackupOnly }, signal)
+  if (signal.aborted) return false
+  if (fate.kind === 'refused') {
+    keepData(ha, fate.reason)
+    noteRefusedCopy(ha.memory, fate.reason, ha.clock.now())
     return false
   }
   const limitMs = ha.memory.settings.retryTimeoutMs
@@ -241,6 +256,7 @@ export async function reinitializeFrom(
   const leader = ha.memory.store.view && leaderMember(ha.memory.store.view)
   await saveDivergedWal(ha, leader ? { kind: 'member', member: leader } : source, 'new copy', signal)
   if (signal.aborted) return false
+  if (fate.kind !== 'overwritten') await ha.copies.setOldDataAside(fate.kind)
   return cloneAndFollow(ha, source, signal, { basebackupOnly })
 }
 

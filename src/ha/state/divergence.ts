@@ -2,6 +2,7 @@ import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { Loss } from '../recovery/compare-histories.ts'
+import type { DataVerdict } from '../recovery/data-verdict.ts'
 
 /**
  * What this member knows of its own history beside that of its leader (spec ha.md 5.3). Written only by recovery/divergence.ts.
@@ -18,6 +19,8 @@ export interface Divergence {
   readonly numberUsedTwice: boolean
   /** What the comparison found that the leader never had. */
   readonly loss: Loss | null
+  /** Whether the local data may be given up, by the last comparison with that leader. */
+  readonly judged: { readonly leader: string; readonly verdict: DataVerdict; readonly at: Instant } | null
   /** Why the histories could not be compared or repaired at the last attempt; `null`: nothing is known to stand in the way. */
   readonly obstacle: string | null
   /** Failed attempts to repair, one after the other. */

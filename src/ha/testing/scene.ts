@@ -563,6 +563,8 @@ export class Scene {
         areMadeWithoutSource: () => false,
         make: async () => act('clone', true),
         obstacle: async () => server.copyObstacle,
+        fateOfOldData: async ({ mayHoldRealData }) => ({ kind: mayHoldRealData ? 'kept' : 'replaced' }),
+        setOldDataAside: async (kind) => act(`set data aside as ${kind}`, undefined),
       },
       recovery: {
         rewindObstacle: async () => (server.canRewind ? null : 'use_pg_rewind is off'),

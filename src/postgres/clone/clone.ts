@@ -6,7 +6,7 @@ import { directorySize } from '../../pg-tools/directory-size.ts'
 import { whileMeasuring } from '../../pg-tools/measuring.ts'
 import type { RunResult } from '../../pg-tools/process.ts'
 import type { CloneProgress } from '../../ports/control.ts'
-import type { Copies, CopyRequest } from '../../ports/postgres-data.ts'
+import type { Copies, CopyRequest, OldDataFate, ReplacementRequest } from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
@@ -21,6 +21,7 @@ import { toolArguments } from '../tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
+import { finishSettingAside, oldDirectories } from './old-data.ts'
 import {
   emptyPlaces,
   freePlaces,
@@ -31,6 +32,7 @@ import {
 } from './outside-places.ts'
 import { BackupProgress } from './progress.ts'
 import { removeDataDirectory } from './remove-data-directory.ts'
+import { Replacement } from './replacement.ts'
 import { formerWalOption, settleWalLink } from './wal-link.ts'
 import { wrongCopy } from './wrong-copy.ts'
 
@@ -58,6 +60,7 @@ interface Copy {
 
 /** Makes this member a copy of another one, with pg_basebackup or the operator's methods. */
 export class ReplicaCopies implements Copies {
+  readonly replacement: Replacement
   readonly #parts: CopyParts
   readonly #progress: BackupProgress
   /** Why the methods of this copy did not work, one after the other. */
@@ -65,6 +68,7 @@ export class ReplicaCopies implements Copies {
 
   constructor(parts: CopyParts) {
     this.#parts = parts
+    this.replacement = new Replacement(parts)
     this.#progress = new BackupProgress(parts.clock, parts.log)
   }
 
@@ -100,6 +104,14 @@ export class ReplicaCopies implements Copies {
     return serverAnswers && methods.some((name) => name !== 'basebackup') ? null : failureText(answer)
   }
 
+  fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
+    return this.replacement.fate(request, signal)
+  }
+
+  setOldDataAside(kind: 'replaced' | 'kept'): Promise<void> {
+    return this.replacement.setAside(kind)
+  }
+
   async make(request: CopyRequest, signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, files, log, note, passwordFile, problems, server } = this.#parts
     const config = this.#parts.config()
@@ -107,7 +119,7 @@ export class ReplicaCopies implements Copies {
     dataDirectory.forgetSystemIdentifier()
     const earlier = await note().read()
     if (earlier?.kind === 'copy') await emptyPlaces(earlier.places ?? [], log)
-    if (!(await this.#note([]))) {
+    if (!(await this.#isOldDataOutOfTheWay()) || !(await this.#note([]))) {
       problems.report('cannot_copy', `no copy is made: ${this.#refusals.join()}`)
       return false
     }
@@ -123,7 +135,9 @@ export class ReplicaCopies implements Copies {
       )
       if (!done && !signal.aborted) {
         const because = this.#refusals.at(-1) ?? 'no replica method can be used without a source'
-        problems.report('cannot_copy', `no copy of the cluster's data could be made: ${because}`)
+        const old = (await oldDirectories(config.postgresql.dataDir)).at(-1)
+        const kept = old ? ` (its old data are in ${old.path})` : ''
+        problems.report('cannot_copy', `no copy of the cluster's data could be made${kept}: ${because}`)
       }
       if (done) await settleWalLink(config.postgresql.dataDir, log)
       if (done) await files.adoptCopy(signal)
@@ -131,6 +145,17 @@ export class ReplicaCopies implements Copies {
       return done
     } finally {
       server.enters('stopped')
+    }
+  }
+
+  async #isOldDataOutOfTheWay(): Promise<boolean> {
+    const { dataDirectory } = this.#parts
+    try {
+      if ((await dataDirectory.look()).kind === 'empty') await finishSettingAside(dataDirectory.path)
+      return true
+    } catch (error) {
+      this.#refusals.push(`the old data cannot be set aside: ${errorText(error)}`)
+      return false
     }
   }
 

@@ -5,7 +5,7 @@ import { errorCode, errorText, syncDirectory } from '../files.ts'
 import { noteWalLink } from './wal-link.ts'
 
 /** Places outside the data directory that belong to it: WAL and tablespaces behind symbolic links. */
-interface LinkedPlace {
+export interface LinkedPlace {
   readonly link: string
   readonly target: string
   readonly isTablespace: boolean
@@ -80,7 +80,7 @@ export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix =
   }
 }
 
-async function linkedPlaces(dataDir: string): Promise<LinkedPlace[]> {
+export async function linkedPlaces(dataDir: string): Promise<LinkedPlace[]> {
   const tablespaces = join(dataDir, 'pg_tblspc')
   const oids = await readdir(tablespaces).catch(() => [])
   const links = [

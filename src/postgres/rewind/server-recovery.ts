@@ -149,6 +149,11 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const found = await this.rewindSource(upstream, signal)
     if (found.kind === 'in-recovery') return { kind: 'postponed', reason: 'is_in_recovery=true' }
     if (found.kind === 'unreachable') return { kind: 'postponed', reason: found.reason }
+    if (found.systemIdentifier !== (await this.#parts.dataDirectory.systemIdentifier(signal)))
+      return {
+        kind: 'postponed',
+        reason: `its system identifier, ${found.systemIdentifier}, is not that of these data`,
+      }
     await archiveReadySegments(this.#parts, signal)
     // A former primary's files name no restore_command.
     await files.configureAsStandby(upstream, signal)

@@ -37,12 +37,13 @@ export class UpstreamQuestions {
     const found = await this.#ask(
       stream,
       async (query): Promise<RewindSource> => {
-        const { timeline, lsn } = identified(await query('IDENTIFY_SYSTEM'))
+        const system = await query('IDENTIFY_SYSTEM')
+        const { timeline, lsn } = identified(system)
         const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
         // several questions, several connections: a switchover in between would make a diverged history of a good one
         if (identified(await query('IDENTIFY_SYSTEM')).timeline !== timeline)
           throw new NoAnswer('its timeline has just changed')
-        return { kind: 'primary', timeline, lsn, history }
+        return { kind: 'primary', systemIdentifier: String(system[0]?.['systemid']), timeline, lsn, history }
       },
       signal,
     )

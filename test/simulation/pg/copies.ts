@@ -30,6 +30,9 @@ export function simCopies(local: Local, postgres: SimLocalServer, dataDirectory:
       await pause(local, 3, signal)
       return source && canReach(local, source) ? null : 'no connection'
     },
+    // A simulated disk has room for one copy.
+    fateOfOldData: async () => ({ kind: 'overwritten' }),
+    setOldDataAside: () => dataDirectory.moveAside(),
     async make(request, signal) {
       const source = serverOf(local, request.source)
       postgres.enters('creating replica')

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { lsn } from '../../cluster/lsn.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import type { RewindSource } from '../../ports/postgres-recovery.ts'
+import { Scene, SYSTEM_ID } from '../testing/scene.ts'
+
+/** The leader's server; with `fork`, it left timeline 1 there. The local data end at 1000 on timeline 1. */
+function leader(at: number, fork: number | null, systemIdentifier = SYSTEM_ID): RewindSource {
+  const history = fork === null ? [] : [{ timeline: timeline(1), switchpoint: lsn(fork), reason: '' }]
+  return { kind: 'primary', systemIdentifier, timeline: timeline(history.length + 1), lsn: lsn(at), history }
+}
+
+function formerPrimary(source: RewindSource, recovery: object): Scene {
+  const s = new Scene().leader('b').stopped('shut down')
+  Object.assign(s.server, { inRecovery: false, recoverySignal: false, streams: false, rewindSource: source })
+  Object.assign(s.ha.recovery, recovery)
+  return s
+}
+
+async function problemsAfter(s: Scene, cycles: number): Promise<string> {
+  for (let i = 0; i < cycles; i++) {
+    await s.cycle()
+    s.nowMs += 10_000
+  }
+  return s.problems.list.map(({ text }) => text).join('\n')
+}
+
+const lostData = (s: Scene) => s.calls.filter((call) => /^(rewind|clone|remove data|set data aside)/.test(call))
+const REMOVES = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
+const FAILS = { rewind: async () => ({ kind: 'failed', reason: 'no', sourceHealthy: true }) }
+
+test('data of another system identifier are neither rewound nor replaced, whatever the settings', async () => {
+  for (const source of [leader(5000, 900, '7000000000000000002'), leader(500, null, '7000000000000000002')]) {
+    const s = formerPrimary(source, REMOVES)
+    const said = await problemsAfter(s, 12)
+    assert.deepEqual(lostData(s), [])
+    assert.match(said, /It may hold the real data: the leader's system identifier differs.*data-safety\.md/)
+    assert.doesNotMatch(said, /reinit/)
+  }
+})
+
+test('data whose WAL is unreadable are not replaced', async () => {
+  for (const canRewind of [true, false]) {
+    const s = formerPrimary(leader(5000, 900), { ...REMOVES, ...FAILS, shutdownCheckpointEnd: async () => 0 })
+    Object.assign(s.server, { canRewind, starts: false })
+    const said = await problemsAfter(s, 3)
+    assert.deepEqual(lostData(s), [])
+    assert.match(said, /It may hold the real data: its WAL is unreadable/)
+    assert.doesNotMatch(said, /reinit/)
+  }
+})
+
+test('a replica that does not stream is told to reinitialize only if the leader has all its WAL', async () => {
+  for (const [source, advice] of [
+    [leader(5000, null), /a new copy helps: matriarchctl reinit$/],
+    [leader(500, null), /real data: it has more WAL than the leader/],
+    [leader(5000, 2000), /real data: nothing proves that the leader has its commits/],
+    [leader(5000, null, '7000000000000000002'), /real data: the leader's system identifier differs/],
+    [{ kind: 'unreachable', reason: 'no' }, /real data: nothing proves/],
+  ] as const) {
+    const s = new Scene().leader('b')
+    Object.assign(s.server, { streams: false, canRewind: false, rewindSource: source })
+    const said = await problemsAfter(s, 5)
+    assert.match(said, advice)
+    assert.equal(said.includes('reinit'), !said.includes('real data'))
+  }
+})
+
+test('an automatic new copy sets the old data aside, and for good if they have more WAL than the leader', async () => {
+  for (const [source, recovery, first] of [
+    [leader(5000, 900), { ...FAILS, removeOnRewindFailure: true }, 'replaced'],
+    [leader(5000, 900), { ...REMOVES, rewindObstacle: async () => 'off' }, 'replaced'],
+    [leader(500, null), {}, 'kept'],
+  ] as const) {
+    const s = formerPrimary(source, recovery)
+    await problemsAfter(s, 1)
+    assert.equal(lostData(s)[0], `set data aside as ${first}`)
+    assert.ok(!s.did('remove data'))
+  }
+})
+
+test('a copy that is refused leaves the data, and is not asked for again in each cycle', async () => {
+  const s = formerPrimary(leader(500, null), {})
+  let asked = 0
+  const fateOfOldData = async () => ({ kind: 'refused', reason: `no room ${++asked}` })
+  Object.assign(s.ha.copies, { fateOfOldData })
+  assert.match(await problemsAfter(s, 6), /no room 1/)
+  assert.deepEqual([lostData(s), asked], [[], 1])
+})

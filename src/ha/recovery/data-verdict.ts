@@ -1,0 +1,54 @@
+import type { LocalPosition } from '../../ports/postgres-recovery.ts'
+import type { HistoryComparison, LeaderHistory } from './compare-histories.ts'
+
+/**
+ * What a comparison with the leader's server says about giving up the local data.
+ * - `replaceable`: the leader has all the local WAL, or has left it at a known point, so that the rest can be saved.
+ * - `other-system`: the system identifiers differ.
+ * - `unreadable-wal`: nobody can tell what the local WAL holds.
+ * - `more-wal`: the local WAL goes beyond the leader's, on its timeline or a later one.
+ * - `unproven`: positions on different timelines, or of a standby that does not run, are no proof.
+ */
+export type DataVerdict = 'replaceable' | 'other-system' | 'unreadable-wal' | 'more-wal' | 'unproven'
+
+export interface DataFacts {
+  readonly local: LocalPosition
+  readonly leader: LeaderHistory
+  readonly found: HistoryComparison
+  readonly isOtherSystem: boolean
+  readonly isWalReadable: boolean
+  readonly isRunning: boolean
+}
+
+export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, isRunning }: DataFacts): DataVerdict {
+  if (isOtherSystem) return 'other-system'
+  if (!isWalReadable) return 'unreadable-wal'
+  if (local.timeline > leader.timeline || (local.timeline === leader.timeline && local.lsn > leader.lsn))
+    return 'more-wal'
+  if (found.because === 'past-switch' || found.because === 'shutdown-checkpoint-lost') return 'replaceable'
+  // Behind the switch it may still have commits that a leader with an older disk has overwritten.
+  return found.because === 'same-timeline' && isRunning ? 'replaceable' : 'unproven'
+}
+
+/** A new copy never deletes such data. */
+export function mayHoldRealData(verdict: DataVerdict | undefined): boolean {
+  return verdict === 'other-system' || verdict === 'unreadable-wal' || verdict === 'more-wal'
+}
+
+/** Only a person may have such data replaced. */
+export function staysOut(verdict: DataVerdict | undefined): boolean {
+  return verdict === 'other-system' || verdict === 'unreadable-wal'
+}
+
+const DOUBTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> = {
+  'other-system': "the leader's system identifier differs",
+  'unreadable-wal': 'its WAL is unreadable',
+  'more-wal': 'it has more WAL than the leader',
+  unproven: 'nothing proves that the leader has its commits',
+}
+
+/** What to do about a member that cannot follow. @param advice what helps if its data are replaceable */
+export function adviceOn(verdict: DataVerdict | undefined, advice: string): string {
+  if (verdict === 'replaceable') return advice
+  return `It may hold the real data: ${DOUBTS[verdict ?? 'unproven']}. Copy its data directory, then see docs/data-safety.md`
+}

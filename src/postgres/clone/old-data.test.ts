@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { recordedLog } from '../../../test/support/server.ts'
+import { deleteReplacedData, finishSettingAside, setDataAside, whyNotKept } from './old-data.ts'
+
+const never = new AbortController().signal
+const SUFFIX = '.replaced-19700101T000000000Z'
+
+/** A data directory with its WAL and a tablespace beside it. */
+async function fill(root: string, text: string): Promise<void> {
+  for (const directory of ['data/pg_tblspc', 'wal', 'space']) await mkdir(join(root, directory), { recursive: true })
+  for (const file of ['data/PG_VERSION', 'wal/segment', 'space/table']) await writeFile(join(root, file), text)
+  await symlink('../wal', join(root, 'data/pg_wal'))
+  await symlink(join(root, 'space'), join(root, 'data/pg_tblspc/16384'))
+}
+
+async function layout(t: TestContext) {
+  const root = await mkdtemp(join(tmpdir(), 'mt-old-'))
+  t.after(() => rm(root, { recursive: true }))
+  await fill(root, 'old')
+  return { root, data: join(root, 'data') }
+}
+
+const contents = (data: string) =>
+  Promise.all(
+    ['PG_VERSION', 'pg_wal/segment', 'pg_tblspc/16384/table'].map((file) => readFile(join(data, file), 'utf8')),
+  )
+const entries = async (root: string) => (await readdir(root)).filter((name) => !name.startsWith('.')).sort()
+
+test('old data stay whole beside the new copy, and only they are deleted', async (t) => {
+  const { root, data } = await layout(t)
+  const aside = await setDataAside(data, 'replaced', 0, recordedLog())
+  await fill(root, 'new')
+  assert.deepEqual(await contents(aside), ['old', 'old', 'old'])
+  await deleteReplacedData(data, recordedLog())
+  assert.deepEqual(await entries(root), ['data', 'space', 'wal'])
+  assert.deepEqual(await contents(data), ['new', 'new', 'new'])
+})
+
+test('the next agent finishes the renaming after a kill at any step', async (t) => {
+  for (const renamed of [['data'], ['data', 'wal'], ['data', 'wal', 'space']]) {
+    const { root, data } = await layout(t)
+    for (const name of renamed) await rename(join(root, name), join(root, `${name}${SUFFIX}`))
+    await finishSettingAside(data)
+    await finishSettingAside(data)
+    assert.deepEqual(await entries(root), [`data${SUFFIX}`, `space${SUFFIX}`, `wal${SUFFIX}`])
+    assert.deepEqual(await contents(`${data}${SUFFIX}`), ['old', 'old', 'old'])
+  }
+})
+
+test('kept data are never deleted, nor is what a data directory that was copied back still uses', async (t) => {
+  const kept = await layout(t)
+  const aside = await setDataAside(kept.data, 'kept', 0, recordedLog())
+  await deleteReplacedData(kept.data, recordedLog())
+  assert.deepEqual(await contents(aside), ['old', 'old', 'old'])
+
+  const { data } = await layout(t)
+  await cp(await setDataAside(data, 'replaced', 0, recordedLog()), data, { recursive: true })
+  await deleteReplacedData(data, recordedLog())
+  assert.deepEqual(await contents(data), ['old', 'old', 'old'])
+})
+
+test('a mount point cannot be kept, nor can data on a disk without room for the copy', async (t) => {
+  const { data } = await layout(t)
+  assert.equal(await whyNotKept(data, 0, never), null)
+  assert.match((await whyNotKept(data, 2 ** 60, never)) ?? '', /free, and a second copy needs/)
+  assert.equal(await whyNotKept('/proc', 0, never), '/proc is a mount point')
+})

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { chmod, open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import type { TestMember } from '../../../test/support/member.ts'
+import { Herd } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+
+const never = new AbortController().signal
+const herd = new Herd()
+let source: TestMember
+let other: TestMember
+
+before(async () => {
+  await leaveRoot()
+  source = await herd.primary('node-1')
+  other = await herd.primary('node-2')
+})
+after(() => herd.removeAll())
+
+const fate = (of: TestMember) => of.copies.fateOfOldData({ source: source.upstream, mayHoldRealData: false }, never)
+
+/** Like a mount point, its data directory cannot be renamed meanwhile. */
+async function fateWhileFixed(of: TestMember): Promise<string> {
+  await chmod(of.root, 0o500)
+  return JSON.stringify(await fate(of).finally(() => chmod(of.root, 0o700)))
+}
+
+test('data of another system are not rewound, and no new copy deletes them', async () => {
+  assert.match(JSON.stringify(await other.recovery.rewind(source.upstream, never)), /postponed.*system identifier/)
+  assert.deepEqual(await fate(other), { kind: 'kept' })
+  assert.match(await fateWhileFixed(other), /refused.*may be the real data/)
+})
+
+test('data that cannot be kept are given up only after a trial backup has read the whole source', async () => {
+  await source.ask('CREATE TABLE public.damaged AS SELECT generate_series(1, 1000) AS id')
+  const replica = await herd.replicaOf(source, 'node-3', { postgresql: { pgpass: join(source.root, 'pgpass-3') } })
+  assert.deepEqual(await fate(replica), { kind: 'replaced' })
+  assert.match(await fateWhileFixed(replica), /overwritten/)
+  const path = String(await source.ask("SELECT pg_relation_filepath('public.damaged')"))
+  const file = await open(join(source.dataDir, path), 'r+')
+  await file.write('damage', 4000)
+  await file.close()
+  assert.match(await fateWhileFixed(replica), /refused.*trial base backup.*checksum/)
+})

@@ -1,0 +1,139 @@
+import { type Instant, later } from '../../cluster/time.ts'
+import { isSystemIdentifier } from '../../cluster/view.ts'
+import type { OldDataFate, ReplacementRequest } from '../../ports/postgres-data.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { askUpstream } from '../ask-upstream.ts'
+import { printConninfo } from '../conninfo.ts'
+import type { Context } from '../context.ts'
+import { upstreamKeywords } from '../credentials.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
+import { errorText } from '../files.ts'
+import { askOnce } from '../sql.ts'
+import { complaintOf } from '../tool-complaint.ts'
+import { toolArguments } from '../tool-options.ts'
+import { binaryVersion, majorOf } from '../version.ts'
+import type { WatchedServer } from '../watched-server.ts'
+import { keepsData, methodNames, methodSection } from './methods.ts'
+import { deleteReplacedData, setDataAside, whyNotKept } from './old-data.ts'
+
+type Parts = Context & { readonly server: WatchedServer; readonly dataDirectory: LocalDataDirectory }
+
+const ANSWER_LIMIT_MS = 3000
+/** The member goes on with its data, so nothing else would clear the problem. */
+const REFUSAL_SHOWN_MS = 600_000
+const CHECKSUM_FAILURES = 'SELECT sum(checksum_failures)::text AS n FROM pg_stat_database'
+const SIZE = `SELECT sum(pg_database_size(oid))::text AS n FROM pg_database WHERE has_database_privilege(oid, 'CONNECT')`
+const TRIAL_OPTION = /^--(?:checkpoint|max-rate|no-verify-checksums)\b/
+
+/** What becomes of a member's data when a new copy takes their place (docs/data-safety.md). */
+export class Replacement {
+  readonly #parts: Parts
+  /** Old data may wait for a stream that is seen after this moment; `null`: none do. */
+  #waitsSince: Instant | null
+  #refusalEnds: Instant | null = null
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#waitsSince = parts.clock.now()
+  }
+
+  async fate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
+    const { clock, log, problems } = this.#parts
+    const failures = await this.#number(request, CHECKSUM_FAILURES, signal)
+    if (failures > 0)
+      log.warning(`The source has had ${failures} checksum failures: this member may have the only intact pages`)
+    const fate = await this.#decide(request, signal)
+    if (fate.kind === 'refused' && !signal.aborted) {
+      problems.report('cannot_copy', `no new copy was made, and its data are unchanged: ${fate.reason}`)
+      this.#refusalEnds = later(clock.now(), REFUSAL_SHOWN_MS)
+    }
+    return fate
+  }
+
+  async #decide(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
+    const { config, dataDirectory, log, note } = this.#parts
+    if ((await dataDirectory.look()).kind !== 'present' || (await note().read())?.kind === 'copy')
+      return { kind: 'overwritten' }
+    const own = await dataDirectory.systemIdentifier(signal)
+    const theirs = await this.#sourceIdentifier(request, signal)
+    const isForeign = own !== null && theirs !== null && own !== theirs
+    const isPrecious = isForeign || request.mayHoldRealData
+    const [method = 'basebackup'] = methodNames(config(), request)
+    // Such a method is chosen because it needs the old files.
+    if (!isPrecious && keepsData(methodSection(config(), method))) return { kind: 'overwritten' }
+    const obstacle = await whyNotKept(dataDirectory.path, await this.#number(request, SIZE, signal), signal)
+    if (obstacle === null) return { kind: isPrecious || own === null ? 'kept' : 'replaced' }
+    if (isPrecious)
+      return { kind: 'refused', reason: `they may be the real data, and ${obstacle}. Move them away by hand` }
+    log.warning(`The old data cannot be kept during the copy: ${obstacle}`)
+    const failure = method === 'basebackup' ? await this.#trialBackup(request, signal) : null
+    return failure === null ? { kind: 'overwritten' } : { kind: 'refused', reason: failure }
+  }
+
+  /** @returns 0 where the source does not say */
+  async #number({ source }: ReplacementRequest, sql: string, signal: AbortSignal): Promise<number> {
+    return Number((await askUpstream(this.#parts, source, { sql }, signal))?.[0]?.['n'] ?? 0)
+  }
+
+  async #sourceIdentifier({ source }: ReplacementRequest, signal: AbortSignal): Promise<string | null> {
+    const config = this.#parts.config()
+    const keywords = upstreamKeywords(source, config.postgresql.replication, config)
+    if (!keywords) return null
+    const session = { connect_timeout: '3', ...keywords, replication: 'true' }
+    const answer = await askOnce(this.#parts, session, { sql: 'IDENTIFY_SYSTEM', limitMs: ANSWER_LIMIT_MS }, signal)
+    const found = answer.kind === 'rows' ? String(answer.rows[0]?.['systemid']) : null
+    return isSystemIdentifier(found) ? found : null
+  }
+
+  /** Has the source read all its files and verify their checksums, and send nothing. PostgreSQL 15 and later can do that. */
+  async #trialBackup({ source }: ReplacementRequest, signal: AbortSignal): Promise<string | null> {
+    const { commands, log, passwordFile } = this.#parts
+    const config = this.#parts.config()
+    const major = majorOf(await binaryVersion(commands, signal))
+    const keywords = upstreamKeywords(source, config.postgresql.replication, config)
+    if (major < 150000 || !keywords) return null
+    const { password: _hidden, sslpassword: _lent, ...open } = keywords
+    const { krbsrvname, basebackup } = config.postgresql
+    const conninfo = printConninfo(krbsrvname ? { ...open, krbsrvname } : open, major)
+    const own = toolArguments('basebackup', basebackup, major).args.filter((arg) => TRIAL_OPTION.test(arg))
+    const args = ['--target=blackhole', '-X', 'none', '--no-manifest', `--dbname=${conninfo}`, ...own]
+    log.info('Checking with a trial base backup that the source can be read to its end')
+    let lastWord = ''
+    const onErrorLine = (line: string): boolean => {
+      lastWord = complaintOf(lastWord, line)
+      return false
+    }
+    const { code, failure } = await passwordFile.lend(keywords, (env) =>
+      commands.tool('pg_basebackup', args, { env, inheritOutput: true, onErrorLine, signal }),
+    )
+    return code === 0 ? null : `a trial base backup of the source failed: ${lastWord || (failure ?? `code=${code}`)}`
+  }
+
+  async setAside(kind: 'replaced' | 'kept'): Promise<void> {
+    const { clock, dataDirectory, log, note, server } = this.#parts
+    if (server.isAlive()) throw new Error('the old data cannot be set aside: PostgreSQL is still running')
+    await dataDirectory.beforeSlotsAreLost()
+    this.#waitsSince = clock.now()
+    const moved = await setDataAside(dataDirectory.path, kind, clock.wallMs(), log)
+    dataDirectory.forgetSystemIdentifier()
+    server.becomes('uninitialized')
+    await note().remove()
+    if (kind === 'replaced') log.info(`The old data are in ${moved} until the new copy streams`)
+    else log.warning(`The old data may be the only copy of some commits: they stay in ${moved} until you delete them`)
+  }
+
+  /** After each cycle. @param streams whether this member is meant to; one that is not has a whole copy when it answers */
+  async notice(seen: Observation | null, streams: boolean): Promise<void> {
+    const { clock, dataDirectory, log, problems, server } = this.#parts
+    if (this.#refusalEnds !== null && clock.now() >= this.#refusalEnds) {
+      this.#refusalEnds = null
+      if (server.isAlive()) problems.report('cannot_copy', null)
+    }
+    if (this.#waitsSince === null || !seen?.inRecovery || seen.at <= this.#waitsSince) return
+    if (streams && (seen.walReceiver?.status !== 'streaming' || seen.walReceiver.latestEndLsn === null)) return
+    this.#waitsSince = null
+    await deleteReplacedData(dataDirectory.path, log).catch((error: unknown) =>
+      log.error(`The old data could not be removed: ${errorText(error)}`),
+    )
+  }
+}
