@@ -26,7 +26,8 @@ export async function excludeForeignSenders(c: SyncScope): Promise<boolean> {
   const listed = new NameSet(live?.members.map(memberNames(c)))
   const { voters } = knownSync(c)
   const counted = listed.with(voters)
-  const uses = judgeNames(c, seen, counted.with(c.view.members.map(({ name }) => name)))
+  const others = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
+  const uses = judgeNames(c, seen, counted.with(others))
   noteNameUses(c.memory, uses)
   // On an idle primary only new WAL lets a member's key prove anything, and shows which of two senders is stale.
   if ([...uses.values()].some(({ verdict }) => verdict !== null && verdict !== 'proven')) await c.sql.nudgeWal(c.signal)
