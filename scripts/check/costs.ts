@@ -30,7 +30,12 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     ['**/life', '**/router', '**/pgbackrest-remote.pg', 'installation:**', 'patroni:**', 'release:**', 'upgrade:**'],
     { seconds: 150 },
   ],
-  [['**/rewind.pg', '**/configuration.pg', '**/stop.pg', '**/following.pg', '**/pooler.pg'], { seconds: 60 }],
+  [['acceptance:**/backups'], { seconds: 240 }],
+  [['**/moving', 'acceptance:**/raft', '**/demo', '**/cdc'], { seconds: 120 }],
+  [
+    ['packages:**', '**/rewind.pg', '**/configuration.pg', '**/stop.pg', '**/following.pg', '**/pooler.pg'],
+    { seconds: 60 },
+  ],
   [['sim:sim-*', 'sim:**/museum', 'sim:**/plants', 'sim:**/fast-failover'], { seconds: 45 }],
   [['static:test/**', 'unit:**', 'tools:**'], { seconds: 2, cpus: 0.65 }],
   [['static:*', 'sim:**', 'packages:**'], { seconds: 10, cpus: 1 }],
