@@ -132,6 +132,7 @@ told(
     replica.signalAgent('SIGHUP')
     await sleep(1500)
     assert.equal((await replica.rest('POST', '/reinitialize', {}))?.status, 200)
+    await until('the old data are aside', LIMIT_MS, () => !existsSync(join(replica.dataDir, 'global', 'pg_control')))
     await until('half of it is there', LIMIT_MS, () => existsSync(join(replica.dataDir, 'PG_VERSION')))
     await sleep(1000)
     assert.ok(!existsSync(join(replica.dataDir, 'global', 'pg_control')), 'the last file is not there yet')
