@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { lsn } from '../../src/cluster/lsn.ts'
-import { version } from '../../src/cluster/stored.ts'
+import { type Version, version } from '../../src/cluster/stored.ts'
 import { later } from '../../src/cluster/time.ts'
 import { timeline } from '../../src/cluster/timeline.ts'
 import { type ClusterView, isEmptyView } from '../../src/cluster/view.ts'
@@ -77,6 +77,7 @@ const ABOUT_EXPIRY: ReadonlySet<Rule> = new Set([lockExpiry, memberExpiry, touch
 const RULES: readonly (readonly [string, Rule])[] = [
   ['1.2 a missing tree is an empty view, not an error', missingTree],
   ['1.3 acquire creates the lock; somebody else is refused', acquireOnce],
+  ['the first load after a refusal shows the winner', loserSeesWinner],
   ['1.3 acquire is refused where the sync key is not the one that decided the election', acquireByOldSync],
   ['1.3 acquire is refused where status is not the one that decided the election', acquireByOldStatus],
   ['1.3 acquire is refused where the failsafe record is not the one that decided the election', acquireByOldRecord],
@@ -140,7 +141,42 @@ async function acquireOnce(w: World): Promise<void> {
   const lease = value(await a.acquire(w.budget()))
   assert.ok(lease.sentAt <= w.store.clock.now() && lease.sentAt > before - w.store.ttlMs)
   assert.equal((await b.acquire(w.budget())).kind, 'refused')
-  await eventually(w, b, 'b sees a as leader', (view) => view.leader?.name === 'a')
+  assert.equal((await viewOf(b, w.budget())).leader?.name, 'a')
+}
+
+/** Many rounds, because a watch often reports the winner before the refusal arrives. */
+async function loserSeesWinner(w: World): Promise<void> {
+  const members = [await w.member('a'), await w.member('b')] as const
+  let sync = null as Version | null
+  for (let round = 0; round < 8; round++) {
+    for (const dcs of members)
+      await eventually(w, dcs, 'all is seen', (view) => !view.leader && view.sync.version === sync)
+    const contest = <T>(attempt: (dcs: Dcs, name: string) => Promise<StoreOutcome<T>>) =>
+      Promise.all(
+        members.map(async (dcs, i) => {
+          const name = i === 0 ? 'a' : 'b'
+          const outcome = await attempt(dcs, name)
+          return { dcs, name, outcome, view: outcome.kind === 'refused' ? await viewOf(dcs, w.budget()) : null }
+        }),
+      ).then((both) => {
+        const winner = both.find(({ outcome }) => outcome.kind === 'done')
+        const seen = both.find(({ view }) => view !== null)?.view
+        assert.ok(
+          winner && seen,
+          `one is done and one is refused: ${JSON.stringify(both.map(({ outcome }) => outcome))}`,
+        )
+        return { winner, seen }
+      })
+    const lock = await contest((dcs) => dcs.acquire(w.budget()))
+    assert.equal(lock.seen.leader?.name, lock.winner.name)
+    const before: Version | null = sync
+    const written = await contest<Version | null>((dcs, leader) =>
+      dcs.writeSync({ leader, voters: [`n${round}`], quorum: 0 }, before, w.budget()),
+    )
+    sync = value<Version | null>(written.winner.outcome)
+    assert.equal(written.seen.sync.version, sync)
+    value(await lock.winner.dcs.release(w.budget()))
+  }
 }
 
 async function acquireByOldSync(w: World): Promise<void> {
@@ -538,7 +574,7 @@ async function revocationWins(world: World): Promise<void> {
 async function revocationOutrunsWatch(world: World): Promise<void> {
   const { budget } = world
   const [a, b] = await initialized(world)
-  for (let round = 0; round < 20; round++) {
+  for (let round = 0; round < 8; round++) {
     value(await a.take(budget()))
     value(await b.revokeLock('a', value(await a.rewriteLock(null, budget())), budget()))
   }

@@ -119,6 +119,10 @@ export class ConsulTree implements Tree {
     }
   }
 
+  contradict(why: string): void {
+    this.#parts.member?.mirror.contradict(why)
+  }
+
   listen(listener: (event: StoreEvent) => void): void {
     this.#parts.notify.listener = listener
   }
@@ -229,8 +233,6 @@ export class ConsulTree implements Tree {
     if (doubtful && (to ? present?.text === to.text && present.session === id : present === null)) {
       return this.#applied(write, id, lease, present?.version ?? null)
     }
-    const mirror = this.#parts.member?.mirror
-    if (mirror?.cache.get(key)?.version !== present?.version) mirror?.contradict(`${key} is not as believed`)
     return { kind: 'not-applied', present, lease }
   }
 

@@ -160,6 +160,10 @@ export class Etcd2Tree implements Tree {
     }
   }
 
+  contradict(why: string): void {
+    this.#parts.mirror?.contradict(why)
+  }
+
   listen(listener: (event: StoreEvent) => void): void {
     this.#parts.notify.listener = listener
   }
@@ -249,14 +253,13 @@ export class Etcd2Tree implements Tree {
     { lives, doubtful }: { readonly lives: boolean; readonly doubtful: boolean },
     budget: Budget,
   ): Promise<WriteOutcome> {
-    const { gateway, prefix, mirror } = this.#parts
+    const { gateway, prefix } = this.#parts
     const request = { method: 'GET', path: pathOf(prefix + key), query: { quorum: 'true' } } as const
     const answer = await gateway.call(request, budget, 'persist')
     if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
     const verdict = readVerdict(answer)
     if (verdict.kind !== 'node' && verdict.kind !== 'missing') return { kind: 'unknown', reason: unexpected(verdict) }
     const present = verdict.kind === 'node' ? (readNode(prefix, verdict.node)?.to ?? null) : null
-    if (mirror?.cache.get(key)?.version !== present?.version) mirror?.contradict(`${key} is not as believed`)
     const isAsWanted = present?.text === to?.text
     if (isAsWanted && to && lives) {
       // How long it still lives is not known: it has to begin anew before anybody counts on it.
@@ -265,6 +268,7 @@ export class Etcd2Tree implements Tree {
       return { kind: 'not-applied', present, lease: kept.lease }
     }
     if (!doubtful) return { kind: 'not-applied', present, lease: null }
+    this.contradict(`${key} was written without an answer`)
     if (isAsWanted) return { kind: 'applied', version: present?.version ?? null, lease: null }
     return { kind: 'unknown', reason: 'an earlier attempt got no answer and may still be carried out' }
   }

@@ -113,6 +113,10 @@ export class Etcd3Tree implements Tree {
     return this.#parts.writes.deleteAll(budget)
   }
 
+  contradict(why: string): void {
+    this.#parts.member?.mirror.contradict(why)
+  }
+
   listen(listener: (event: StoreEvent) => void): void {
     this.#parts.notify.listener = listener
   }

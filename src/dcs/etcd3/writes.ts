@@ -3,14 +3,13 @@ import { KEYS } from '../../cluster/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import type { Mirror } from '../tree/mirror.ts'
-import { holds } from '../tree/one-step.ts'
 import type { Write, WriteOutcome } from '../tree/tree.ts'
 import { isLeaseNotFound } from './errors.ts'
 import type { CallOutcome, Gateway } from './gateway.ts'
 import { put, rangeOfPrefix, readVerdict, transaction } from './kv.ts'
 import { type HeldLease, isBackedBy, type OwnLease } from './lease.ts'
 import { asChange } from './reading.ts'
-import { encode, type Header, type KeyValue } from './wire.ts'
+import { encode, type Header } from './wire.ts'
 
 /** What only a member has. */
 interface Member {
@@ -92,7 +91,6 @@ export class Writes {
       if (outcome.doubtful && (to ? present?.value === to.text && present.lease === id : present === null)) {
         return this.#applied(write, id, lease, present?.modRevision ?? verdict.revision)
       }
-      this.#doubtCopy(write, present)
       return { kind: 'not-applied', present: present && asChange(this.#prefix, present).to, lease }
     } finally {
       done?.()
@@ -111,16 +109,6 @@ export class Writes {
     const stored = to && { text: to.text, version: version(revision), session }
     this.#member?.mirror.written({ key, revision, to: stored })
     return { kind: 'applied', version: stored?.version ?? null, lease }
-  }
-
-  /** The store has something else than we believe: the copy in memory may be wrong about more than this key. */
-  #doubtCopy({ key, when }: Write, present: KeyValue | null): void {
-    const mirror = this.#member?.mirror
-    if (!mirror) return
-    const { keys } = mirror.cache
-    const isOther = (keys.get(key)?.version ?? null) !== (present?.modRevision ?? null)
-    if (isOther || when.some((conditions) => conditions.every((condition) => holds(condition, keys))))
-      mirror.contradict(`${key} is not as believed`)
   }
 }
 

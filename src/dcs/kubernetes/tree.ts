@@ -18,6 +18,7 @@ import { podChange } from './source.ts'
 /** The tree of keys on objects of Kubernetes (spec dcs.md 3.7). */
 export class KubernetesTree implements Tree {
   readonly atomic = TOGETHER
+  readonly separatesNamesakes = true
   readonly #parts: Parts
   readonly #writer: ObjectWriter
   /** Of what was last to be written beside the lock, for the log. */
@@ -179,6 +180,10 @@ export class KubernetesTree implements Tree {
     } finally {
       for (const end of ends) end?.()
     }
+  }
+
+  contradict(why: string): void {
+    this.#parts.member?.mirror.contradict(why)
   }
 
   listen(listener: (event: StoreEvent) => void): void {

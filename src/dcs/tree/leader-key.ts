@@ -4,6 +4,7 @@ import type { Budget } from '../../ports/clock.ts'
 import { DONE, type ElectionBasis, keysAsRead, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import { asRead, holds, split } from './one-step.ts'
+import { checkedWrite } from './refusal.ts'
 import type { Beside, Condition, Tree, Write, WriteOutcome } from './tree.ts'
 
 const LEADER = KEYS.leader
@@ -94,7 +95,7 @@ export class LeaderKey {
       return { kind: 'unknown', reason: 'the leader key is being taken or released' }
     const to = { text: this.#name, onSession: true }
     const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: this.#name }]]
-    const writing = this.#tree.write({ key: LEADER, to, when, effort: 'once', strictVersion: true }, budget)
+    const writing = checkedWrite(this.#tree, { key: LEADER, to, when, effort: 'once', strictVersion: true }, budget)
     this.#rewrites.add(writing)
     const outcome = await writing.finally(() => this.#rewrites.delete(writing))
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
@@ -109,7 +110,11 @@ export class LeaderKey {
   /** See `RevocableLock`. */
   async revoke(leader: string, version: Version, budget: Budget): Promise<StoreOutcome> {
     const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: leader }, asRead(LEADER, version)]]
-    const outcome = await this.#tree.write({ key: LEADER, to: null, when, effort: 'once', strictVersion: true }, budget)
+    const outcome = await checkedWrite(
+      this.#tree,
+      { key: LEADER, to: null, when, effort: 'once', strictVersion: true },
+      budget,
+    )
     if (outcome.kind === 'applied') return DONE
     if (outcome.kind !== 'not-applied') return { kind: 'unknown', reason: outcome.reason }
     const owner = outcome.present?.text
@@ -134,7 +139,11 @@ export class LeaderKey {
     if (copy && known?.text !== this.#name) return refused
     const conditions: Condition[] = [{ kind: 'text', key: LEADER, text: this.#name }]
     if (known) conditions.push({ kind: 'version', key: LEADER, version: known.version })
-    const outcome = await this.#tree.write({ key: LEADER, to: null, when: [conditions], effort: 'once' }, budget)
+    const outcome = await checkedWrite(
+      this.#tree,
+      { key: LEADER, to: null, when: [conditions], effort: 'once' },
+      budget,
+    )
     if (outcome.kind === 'applied') return DONE
     if (outcome.kind === 'not-applied') return refused
     return { kind: outcome.kind === 'forbidden' ? 'refused' : 'unknown', reason: outcome.reason }
@@ -161,9 +170,10 @@ export class LeaderKey {
       this.#unproven = null
       return DONE
     }
+    this.#tree.contradict?.('what decided the election has changed')
     const text = this.#name
     const when: Write['when'] = [[{ kind: 'text', key: LEADER, text }]]
-    const outcome = await this.#tree.write({ key: LEADER, to: null, when, effort: 'persist' }, budget)
+    const outcome = await checkedWrite(this.#tree, { key: LEADER, to: null, when, effort: 'persist' }, budget)
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
     this.#unproven = null
     return { kind: 'refused', reason: 'what decided the election has changed in the DCS since' }
@@ -176,7 +186,7 @@ export class LeaderKey {
 
   #write(when: Write['when'], budget: Budget): Promise<WriteOutcome> {
     const to = { text: this.#name, onSession: true }
-    return this.#tree.write({ key: LEADER, to, when, effort: 'persist' }, budget)
+    return checkedWrite(this.#tree, { key: LEADER, to, when, effort: 'persist' }, budget)
   }
 
   #leaseOfOwn(outcome: WriteOutcome): Lease | null {

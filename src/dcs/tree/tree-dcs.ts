@@ -2,6 +2,7 @@ import { type FailoverRequest, printFailoverRequest } from '../../cluster/failov
 import { type HistoryRecord, printHistory } from '../../cluster/history.ts'
 import { type Json, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
 import type { Lsn } from '../../cluster/lsn.ts'
+import { type Member, memberDataFrom, parseMember } from '../../cluster/member.ts'
 import { printStatus, type Status } from '../../cluster/status.ts'
 import type { StoredValue, Version } from '../../cluster/stored.ts'
 import { printSyncState } from '../../cluster/sync-state.ts'
@@ -20,7 +21,9 @@ import {
 } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import { LeaderKey } from './leader-key.ts'
+import { NameClaim } from './name-claim.ts'
 import { asRead, split } from './one-step.ts'
+import { checkedWrite } from './refusal.ts'
 import { sameContent } from './same-content.ts'
 import type { StartOutcome, Store, StoreIdentity } from './store.ts'
 import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOutcome } from './tree.ts'
@@ -34,6 +37,7 @@ export class TreeDcs implements Store {
   readonly #log: Log
   /** Of a member; a client has none. */
   readonly #lock: LeaderKey | null
+  readonly #claim: NameClaim | null
   readonly #listeners = new Set<(event: StoreEvent) => void>()
   readonly #reader = new ViewReader()
   #last: { readonly keys: Keys; readonly view: ClusterView } | null = null
@@ -43,6 +47,7 @@ export class TreeDcs implements Store {
     this.#name = name
     this.#log = log
     this.#lock = mode === 'member' ? new LeaderKey(tree, name, log) : null
+    this.#claim = mode === 'member' && !tree.separatesNamesakes ? new NameClaim(name, () => tree.session) : null
     tree.listen((event) => {
       for (const listener of this.#listeners) listener(event)
     })
@@ -54,8 +59,12 @@ export class TreeDcs implements Store {
 
   async load(budget: Budget): Promise<StoreOutcome<ClusterView>> {
     const read = await this.#tree.read(budget)
-    if (read.kind !== 'done') return read
-    const view = this.#viewOf(read.value)
+    if (read.kind !== 'done') {
+      this.#claim?.missedDcs()
+      return read
+    }
+    const stored = this.#viewOf(read.value)
+    const view = this.#claim?.judge(stored) ?? stored
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
     if (this.#lock.isUnproven) {
       const proof = await this.#lock.prove(budget)
@@ -93,7 +102,7 @@ export class TreeDcs implements Store {
   }
 
   async acquire(budget: Budget, basis?: ElectionBasis): Promise<StoreOutcome<Lease>> {
-    return this.#lock?.acquire(budget, basis) ?? NO_LOCK
+    return this.#displaced() ?? this.#lock?.acquire(budget, basis) ?? NO_LOCK
   }
 
   get losesSessions(): boolean {
@@ -109,15 +118,15 @@ export class TreeDcs implements Store {
     const document = status && this.renewalTakesStatus ? printStatus(status) : null
     const isNews = document !== null && !this.#known(KEYS.status, document)
     const beside = isNews ? { key: KEYS.status, text: printJson(document) } : undefined
-    return this.#lock?.renew(view, budget, mayCreate, beside) ?? NO_LOCK
+    return this.#displaced() ?? this.#lock?.renew(view, budget, mayCreate, beside) ?? NO_LOCK
   }
 
   async take(budget: Budget): Promise<StoreOutcome<Lease>> {
-    return this.#lock?.take(budget) ?? NO_LOCK
+    return this.#displaced() ?? this.#lock?.take(budget) ?? NO_LOCK
   }
 
   async release(budget: Budget): Promise<StoreOutcome> {
-    return this.#lock?.release(budget) ?? NO_LOCK
+    return this.#displaced() ?? this.#lock?.release(budget) ?? NO_LOCK
   }
 
   ownLockVersion(): Version | null {
@@ -126,26 +135,50 @@ export class TreeDcs implements Store {
   }
 
   async rewriteLock(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>> {
-    return this.#lock?.rewrite(replaces, budget) ?? NO_LOCK
+    return this.#displaced() ?? this.#lock?.rewrite(replaces, budget) ?? NO_LOCK
   }
 
   async revokeLock(leader: string, version: Version, budget: Budget): Promise<StoreOutcome> {
-    return this.#lock?.revoke(leader, version, budget) ?? NO_LOCK
+    return this.#displaced() ?? this.#lock?.revoke(leader, version, budget) ?? NO_LOCK
   }
 
   async touchMember(data: JsonObject, budget: Budget): Promise<StoreOutcome> {
     if (!this.#lock) return { kind: 'refused', reason: 'a client of the DCS is no member' }
+    const before = this.#ownMemberKey()
+    if (before) this.#claim?.notice(before)
+    const refusal = this.#displaced()
+    if (refusal) return refusal
+    const outcome = await this.#writeMember(data, budget)
+    const version = outcome.kind === 'done' ? outcome.value : null
+    const after = this.#ownMemberKey()
+    const session = after?.version === version ? after.session : null
+    this.#claim?.published(memberDataFrom(data), before, version === null ? null : { version, session })
+    return outcome.kind === 'done' ? DONE : outcome
+  }
+
+  #ownMemberKey(): Member | null {
+    const stored = this.#tree.copy?.get(`${KEYS.members}${this.#name}`)
+    return stored ? parseMember(this.#name, stored.text, stored.version, stored.session) : null
+  }
+
+  /** An agent that has lost its name to another touches neither the lock nor the member key. */
+  #displaced(): StoreOutcome<never> | null {
+    const reason = this.#claim?.objection ?? null
+    return reason === null ? null : { kind: 'refused', reason }
+  }
+
+  async #writeMember(data: JsonObject, budget: Budget): Promise<StoreOutcome<Version | null>> {
     const key = `${KEYS.members}${this.#name}`
     const known = this.#known(key, data)
     if (known) {
       const { text, session } = known
       const kept = await this.#tree.keep({ key, text, session, always: false }, budget)
-      if (kept.kind === 'kept') return DONE
+      if (kept.kind === 'kept') return { kind: 'done', value: known.version }
       if (kept.kind === 'forbidden') return { kind: 'refused', reason: kept.reason }
       if (kept.kind === 'unknown') return kept
     }
     const to = { text: printJson(data), onSession: true }
-    return asDone(await this.#tree.write({ key, to, when: ALWAYS, effort: 'once' }, budget))
+    return asVersion(await checkedWrite(this.#tree, { key, to, when: ALWAYS, effort: 'once' }, budget))
   }
 
   writeStatus(status: Status, budget: Budget): Promise<StoreOutcome> {
@@ -187,7 +220,7 @@ export class TreeDcs implements Store {
 
   async deleteSync(seen: Version | null, budget: Budget): Promise<StoreOutcome> {
     const when = unlessChanged(KEYS.sync, seen)
-    return asDone(await this.#tree.write({ key: KEYS.sync, to: null, when, effort: 'persist' }, budget))
+    return asDone(await checkedWrite(this.#tree, { key: KEYS.sync, to: null, when, effort: 'persist' }, budget))
   }
 
   async writeInitialize(
@@ -206,11 +239,13 @@ export class TreeDcs implements Store {
       if (present?.text !== options.replaces) return { kind: 'refused', reason: 'the key initialize has changed' }
       when = [[asRead(KEYS.initialize, present.version)]]
     }
-    return asDone(await this.#tree.write({ key: KEYS.initialize, to, when, effort: 'persist' }, budget))
+    return asDone(await checkedWrite(this.#tree, { key: KEYS.initialize, to, when, effort: 'persist' }, budget))
   }
 
   async deleteInitialize(budget: Budget): Promise<StoreOutcome> {
-    return asDone(await this.#tree.write({ key: KEYS.initialize, to: null, when: ALWAYS, effort: 'persist' }, budget))
+    return asDone(
+      await checkedWrite(this.#tree, { key: KEYS.initialize, to: null, when: ALWAYS, effort: 'persist' }, budget),
+    )
   }
 
   async deleteCluster(budget: Budget): Promise<StoreOutcome> {
@@ -246,7 +281,7 @@ export class TreeDcs implements Store {
   }
 
   #put(key: string, document: Json, when: Write['when'], effort: Effort, budget: Budget): Promise<WriteOutcome> {
-    return this.#tree.write({ key, to: { text: printJson(document), onSession: false }, when, effort }, budget)
+    return checkedWrite(this.#tree, { key, to: { text: printJson(document), onSession: false }, when, effort }, budget)
   }
 
   /**

@@ -16,6 +16,8 @@ export interface Tree {
   readonly atomic: Atomic
   /** The DCS may end a session before its time, without the leader noticing. */
   readonly losesSessions?: boolean
+  /** The DCS itself keeps two agents of one name apart. */
+  readonly separatesNamesakes?: boolean
   /**
    * The keys as far as they are known without asking, our own writes included; `null`: nothing certain is known. The same
    * object as long as nothing changes. Without a copy more is asked of the store, and nothing else is different.
@@ -43,6 +45,8 @@ export interface Tree {
    * @param beside another key of the same group of `atomic`, to be written in the same step
    */
   keep(held: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome>
+  /** The DCS has shown that the copy is outdated: the next `read` must not use it. Only a tree whose `read` may lag needs this. */
+  contradict?(why: string): void
   /** Deletes everything below the prefix. */
   deleteAll(budget: Budget): Promise<WriteOutcome>
 

@@ -139,6 +139,10 @@ export class ZooKeeperTree implements Tree {
     }
   }
 
+  contradict(why: string): void {
+    this.#parts.mirror?.contradict(why)
+  }
+
   listen(listener: (event: StoreEvent) => void): void {
     this.#parts.notify.listener = listener
   }

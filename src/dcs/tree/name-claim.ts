@@ -1,0 +1,89 @@
+/**
+ * The leader key holds only a name, so two agents of one name would share the lock. The member key decides which of them has the
+ * name: an agent is displaced when a rival writes that key after it, and stays so until the rival's keys have expired.
+ *
+ * Invariant: of two running agents of one name at most one keeps writing, since a displaced agent writes nothing.
+ * - A rival with other addresses displaces at once. It has waited at its start until our key was gone (src/agent/name-check.ts).
+ * - A rival with our addresses differs only by its DCS session, and at its start it took us for its own predecessor. So an agent
+ *   overwrites each such session once, and yields when it comes back. The newcomer has used up that turn at its start: it yields,
+ *   and the agent with the current data stays.
+ * A key that is older than our last write is no rival's. It comes from a restored DCS.
+ */
+import type { Member } from '../../cluster/member.ts'
+import { type Addresses, authority, isElsewhere } from '../../cluster/namesake.ts'
+import type { Version } from '../../cluster/stored.ts'
+import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
+import { isNewer } from './revision.ts'
+
+export class NameClaim {
+  readonly #name: string
+  readonly #session: () => string | null
+  readonly #ownSessions = new Set<string | null>()
+  /** By their text. A reload may change them. */
+  readonly #ownAddresses = new Map<string, Addresses>()
+  readonly #overwritten = new Set<string | null>()
+  #written: Version | null = null
+  /** The DCS has been out of reach since our last write: a rival may have taken the name rightly. */
+  #wasAway = false
+  #objection: string | null = null
+
+  /** @param session ours, as of now */
+  constructor(name: string, session: () => string | null) {
+    this.#name = name
+    this.#session = session
+  }
+
+  /** Why this agent must not act under its name; `null`: it may. */
+  get objection(): string | null {
+    return this.#objection
+  }
+
+  /** @returns the view to decide on. That of a displaced agent has a leader that nobody can follow, so it neither leads nor replicates. */
+  judge(view: ClusterView): ClusterView {
+    const key = memberNamed(view, this.#name)
+    if (key) this.notice(key)
+    // The rival's lease may still run while the lock has our name.
+    else if (lockOwner(view) !== this.#name) this.#objection = null
+    if (this.#objection === null) return view
+    const name = `${this.#name} (another agent of this name)`
+    return { ...view, leader: { version: null, session: null, ...view.leader, name } }
+  }
+
+  /** Our member key, as the DCS has it. */
+  notice(key: Member): void {
+    this.#ownSessions.add(this.#session())
+    if (this.#objection !== null || !this.#isRival(key)) return
+    const at = authority(key.data.apiUrl) ?? 'an unknown address'
+    this.#objection = `another agent named '${this.#name}' runs at ${at}: stop one of the two, or give it another name`
+  }
+
+  /**
+   * After each attempt to write or prolong our member key.
+   * @param before the key that it replaces
+   * @param written `null`: the attempt has failed
+   */
+  published(
+    { connUrl, apiUrl }: Addresses,
+    before: Member | null,
+    written: Pick<Member, 'version' | 'session'> | null,
+  ): void {
+    this.#ownSessions.add(this.#session())
+    this.#ownAddresses.set(`${connUrl} ${apiUrl}`, { connUrl, apiUrl })
+    if (written === null) return
+    if (before) this.#overwritten.add(before.session)
+    this.#written = written.version
+    this.#ownSessions.add(written.session)
+    this.#wasAway = false
+  }
+
+  missedDcs(): void {
+    this.#wasAway = true
+  }
+
+  #isRival({ data, version: found, session }: Member): boolean {
+    if (this.#written === null || isNewer(this.#written, found)) return false
+    if (session !== null && this.#ownSessions.has(session)) return false
+    if ([...this.#ownAddresses.values()].every((own) => isElsewhere(data, own))) return true
+    return session !== null && (this.#wasAway || this.#overwritten.has(session))
+  }
+}

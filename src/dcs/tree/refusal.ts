@@ -1,0 +1,21 @@
+import type { StoredValue } from '../../cluster/stored.ts'
+import type { Budget } from '../../ports/clock.ts'
+import { holds } from './one-step.ts'
+import type { Keys, Tree, Write, WriteOutcome } from './tree.ts'
+
+/**
+ * Writes, and after a refusal makes sure that the next read shows what caused it. The loser of a leader race reads again at once,
+ * and a watch that lags would show it no leader.
+ */
+export async function checkedWrite(tree: Tree, write: Write, budget: Budget): Promise<WriteOutcome> {
+  const outcome = await tree.write(write, budget)
+  if (outcome.kind === 'not-applied' && !explainsRefusal(tree.copy, write, outcome.present))
+    tree.contradict?.(`${write.key} is not as believed`)
+  return outcome
+}
+
+/** Without a copy a watch may be opening, on a list that is older than the refusal. */
+function explainsRefusal(copy: Keys | null, { key, when }: Write, present: StoredValue | null): boolean {
+  if (copy === null || copy.get(key)?.version !== present?.version) return false
+  return !when.some((conditions) => conditions.every((condition) => holds(condition, copy)))
+}
