@@ -20,7 +20,7 @@ import type { Bootstrapping } from './state/bootstrapping.ts'
 import { storeOutage } from './store-outage.ts'
 import { writeSync } from './sync/key.ts'
 import { setNames } from './sync/names.ts'
-import { freshCycle, reloadView } from './view-loading.ts'
+import { freshCycle, reloadView, type StoreReader } from './view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock, inStore, saw } from './world.ts'
 
 export const NO_BOOTSTRAP: Bootstrapping = {
@@ -49,7 +49,7 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const nofailover = isNofailover(identity().tags)
   if (view.initialize !== null) change(c.memory, { missingSince: null })
   if (!isLocked(view) && view.initialize === null && !nofailover && bootstrap.isConfigured())
-    return mustWaitForData(c) ? result('wait-for-leader') : raceForInitialize(c)
+    return mustWaitForData(c) ? result('wait-for-leader') : ((await raceForInitialize(c)) ?? storeOutage(c))
   const source = isLocked(view) ? chooseCloneSource(c) : copyOfRemote(c)
   if (source) {
     return beginOrBusy(c, longAction('clone', source.text), result('clone', source.text), (signal) =>
@@ -96,20 +96,25 @@ function obstacleIn({ name, view, bootstrap }: DataLook): BootstrapObstacle | nu
 }
 
 /** `matriarchctl bootstrap`: the operator vouches for the absent members, and for nothing else. */
-export function bootstrapOnRequest(ha: Ha, signal: AbortSignal): Promise<RequestAnswer> {
+export function bootstrapOnRequest(
+  ha: StoreReader & Founder & Pick<Ha, 'mutex' | 'wake' | 'identity' | 'dataDirectory'>,
+  signal: AbortSignal,
+): Promise<RequestAnswer> {
   return ha.mutex.run(async () => {
     const c = await freshCycle(ha, signal)
     if (!c) return { ok: false, text: 'The DCS does not answer' }
     const refusal = await refusalOfRequest(c)
     if (refusal !== null) return { ok: false, text: `No new cluster is created: ${refusal}` }
     c.log.warning('Creating a new cluster on request, without waiting for absent members')
-    const { text } = await raceForInitialize(c)
+    const text = (await raceForInitialize(c))?.text ?? 'The DCS does not answer'
     c.wake()
     return { ok: c.memory.bootstrap.active, text }
   })
 }
 
-async function refusalOfRequest(c: Cycle): Promise<string | null> {
+async function refusalOfRequest(
+  c: DataLook & Pick<Cycle, 'settings' | 'identity' | 'actions' | 'dataDirectory'>,
+): Promise<string | null> {
   if (isLocked(c.view) || c.view.initialize !== null) return 'the cluster exists, or is being created'
   if (c.settings.paused) return 'the cluster is paused'
   if (!c.bootstrap.isConfigured() || isNofailover(c.identity().tags))
@@ -124,7 +129,9 @@ async function refusalOfRequest(c: Cycle): Promise<string | null> {
  * Until it has the lock a new cluster holds nothing of value, so it gives way to any sign of an earlier one, in the middle
  * of a step too. `null`: there is none.
  */
-export async function yieldToEarlierCluster(c: Cycle): Promise<CycleResult | null> {
+export async function yieldToEarlierCluster(
+  c: DataLook & Undoing & Pick<Cycle, 'problems' | 'actions'>,
+): Promise<CycleResult | null> {
   const { view, memory } = c
   const isInitialized = isSystemIdentifier(view.initialize)
   if (isInitialized || isLocked(view)) c.problems.report('bootstrap_waits', null)
@@ -140,11 +147,27 @@ export async function yieldToEarlierCluster(c: Cycle): Promise<CycleResult | nul
   return cancelBootstrap(c)
 }
 
-/** Exactly one member may initialize: the one that creates the key. */
-async function raceForInitialize(c: Cycle): Promise<CycleResult> {
+type Founder = Pick<
+  Ha,
+  | 'memory'
+  | 'dcs'
+  | 'bootstrap'
+  | 'clock'
+  | 'problems'
+  | 'journal'
+  | 'actions'
+  | 'gate'
+  | 'copies'
+  | 'lifecycle'
+  | 'log'
+  | 'postgres'
+>
+
+/** Exactly one member may initialize: the one that creates the key. `null`: the DCS does not answer. */
+async function raceForInitialize(c: Founder & Pick<Cycle, 'settings' | 'signal'>): Promise<CycleResult | null> {
   const { memory, settings, dcs, bootstrap } = c
   const won = await inStore(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
-  if (won.kind === 'unknown') return storeOutage(c)
+  if (won.kind === 'unknown') return null
   if (won.kind === 'refused') return result('initialize-lost')
   change(memory, { active: true, result: null, systemIdentifier: null })
   c.problems.report('bootstrap_waits', null)
@@ -227,10 +250,13 @@ export function replaceInitialize(
   return inStore(c, (budget) => c.dcs.writeInitialize(identifier, options, budget))
 }
 
+type Undoing = Pick<
+  Cycle,
+  'settings' | 'log' | 'dcs' | 'lifecycle' | 'dataDirectory' | 'view' | 'memory' | 'clock' | 'signal'
+>
+
 /** Leaves nothing behind that would block another try: neither the key nor a half-made data directory. */
-async function cancelBootstrap(
-  c: Pick<Cycle, 'settings' | 'log' | 'dcs' | 'lifecycle' | 'dataDirectory' | 'view' | 'memory' | 'clock' | 'signal'>,
-): Promise<CycleResult> {
+async function cancelBootstrap(c: Undoing): Promise<CycleResult> {
   const { settings, log, dcs, lifecycle, dataDirectory } = c
   if (c.view.initialize === '') {
     log.info('removing initialize key after failed attempt to bootstrap the cluster')
