@@ -28,7 +28,7 @@ paths:
     get:
       tags: [health]
       operationId: get_root
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -42,7 +42,7 @@ paths:
     head:
       tags: [health]
       operationId: head_root
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -55,7 +55,7 @@ paths:
     options:
       tags: [health]
       operationId: options_root
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -70,7 +70,7 @@ paths:
     get:
       tags: [health]
       operationId: get_primary
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -84,7 +84,7 @@ paths:
     head:
       tags: [health]
       operationId: head_primary
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -97,7 +97,7 @@ paths:
     options:
       tags: [health]
       operationId: options_primary
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -112,7 +112,7 @@ paths:
     get:
       tags: [health]
       operationId: get_master
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -126,7 +126,7 @@ paths:
     head:
       tags: [health]
       operationId: head_master
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -139,7 +139,7 @@ paths:
     options:
       tags: [health]
       operationId: options_master
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -154,7 +154,7 @@ paths:
     get:
       tags: [health]
       operationId: get_read_write
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -168,7 +168,7 @@ paths:
     head:
       tags: [health]
       operationId: head_read_write
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -181,7 +181,7 @@ paths:
     options:
       tags: [health]
       operationId: options_read_write
-      summary: 'Health check: primary with the leader lock'
+      summary: 'Health check: primary with the leader lock, unless it waits for its standbys before it admits clients'
       x-200-when: 'primary_ok: lock held and no standby cluster configured; with the DCS view unavailable while paused: role
         is primary'
       parameters:
@@ -3651,6 +3651,14 @@ components:
             closed: {type: boolean, description: Clients belong to the other cluster of an upgrade}
             stuck_on: {type: string, enum: [disk, standby]}
             replay_delayed: {type: boolean, description: Replay waits for recovery_min_apply_delay}
+            commit_settings:
+              type: object
+              description: In a synchronous mode, the settings that decide whether an acknowledged commit is safe
+              required: [fsync, synchronous_standby_names, local_commit_sources]
+              properties:
+                fsync: {type: boolean}
+                synchronous_standby_names: {type: string}
+                local_commit_sources: {type: array, items: {type: string}, description: What makes synchronous_commit off or local by default}
             diverged_wal: {type: array, items: {type: object}, description: 'Commits that a rewind or a new copy discarded, as in `report.json`'}
             slots: {type: array, items: {type: object}}
             disks: {type: array, items: {type: object}}

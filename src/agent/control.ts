@@ -142,6 +142,7 @@ function memberStatus({
     state: postgres.state,
     holdsLock: isLeader(ha),
     isClosed: isClosed(),
+    awaitsStandbys: (ha.gate?.closedAt ?? null) !== null,
     view,
     dcsLastSeen: store.lastSeen,
     settings,

@@ -25,7 +25,7 @@ interface InsightParts {
 
 /** What those see who look at the cluster through this agent. */
 export function createInsight(
-  { memory, clock, recovery }: Ha,
+  { memory, clock, recovery, sql }: Ha,
   { disks, lost, history, work, probe, activity, ask, postmaster }: InsightParts,
 ): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
@@ -48,6 +48,7 @@ export function createInsight(
     work,
     activity: () => activity.look(),
     ask,
+    commitSettings: async (signal) => (await sql.commitSettings?.(signal)) ?? null,
     async serverRole(name, { signal }) {
       const member = memberNamed(view() ?? EMPTY_VIEW, name)
       return member?.data.connUrl ? recovery.roleOf({ kind: 'member', member }, signal) : 'unknown'

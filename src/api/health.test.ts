@@ -86,6 +86,12 @@ const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look,
     seen(primarySeen()),
     '. + . . . . . . . . + + +',
   ],
+  [
+    'new primary that admits no clients yet',
+    statusOf({ awaitsStandbys: true }),
+    seen(primarySeen()),
+    '. + . . . . . . . . + + +',
+  ],
   ['running primary without lock', statusOf({ holdsLock: false }), seen(primarySeen()), '. . . . . . . . . . + . +'],
   // read-only-sync and read-only-quorum take the primary as well where the view is missing: section 21.11.
   ['no view, paused, primary', statusOf(PAUSED), seen(primarySeen()), '+ + . . + . + . + . + . +'],

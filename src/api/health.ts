@@ -77,7 +77,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
     // Who leads has the lock some time before its server takes writes.
     const leader = !query.has('writable') || isWritable(picture)
     return {
-      primary: leader && status.isClosed !== true,
+      primary: leader && status.isClosed !== true && status.awaitsStandbys !== true,
       standbyLeader: false,
       leader,
       replica: replica && status.role !== 'promoted',
@@ -95,7 +95,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
 const COMMIT_PATIENCE_MS = 12_000
 
 function isWritable({ observation, status }: Picture): boolean {
-  if (observation?.inRecovery !== false) return false
+  if (observation?.inRecovery !== false || status.awaitsStandbys) return false
   const stall = writeStall(status.progress ?? PROGRESSING)
   if (stall === null) return true
   return stall.cause !== 'not_responding' && stall.cause !== 'unreachable' && stall.forMs < COMMIT_PATIENCE_MS

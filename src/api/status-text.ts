@@ -12,6 +12,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   state: true,
   holdsLock: false,
   isClosed: false,
+  awaitsStandbys: false,
   onDeadTimeline: false,
   view: true,
   dcsLastSeen: true,

@@ -120,6 +120,15 @@ export interface MemberStatus {
       readonly blocked_by: string | null
     }
   }
+  /** What a standby tells the candidates of an election. Absent on a primary and while the server does not answer */
+  readonly vote?: {
+    /** Where the valid WAL on its disk ends, as a byte position; null while that is not proven */
+    readonly wal_end: number | null
+    /** The holder of the leader lock, once this standby no longer confirms the WAL of the primary before */
+    readonly follows: string | null
+    /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
+    readonly incomplete?: boolean
+  }
   /** The server is about to be started, and its data go at least this far; null while the agent has not looked yet. Absent while the server answers, and where it stays stopped */
   readonly wal_on_disk?: {
     /** Byte position in the WAL */
@@ -301,6 +310,13 @@ export interface MemberReport {
     readonly stuck_on?: 'disk' | 'standby'
     /** Replay waits for recovery_min_apply_delay */
     readonly replay_delayed?: boolean
+    /** In a synchronous mode, the settings that decide whether an acknowledged commit is safe */
+    readonly commit_settings?: {
+      readonly fsync: boolean
+      readonly synchronous_standby_names: string
+      /** What makes synchronous_commit off or local by default */
+      readonly local_commit_sources: readonly string[]
+    }
     /** Commits that a rewind or a new copy discarded, as in `report.json` */
     readonly diverged_wal?: ReadonlyArray<Readonly<Record<string, unknown>>>
     readonly slots: ReadonlyArray<Readonly<Record<string, unknown>>>

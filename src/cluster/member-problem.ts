@@ -33,6 +33,12 @@ export const PROBLEMS = {
     meaning: 'The agent cannot log in to its own PostgreSQL. Clients may still be able to.',
     remedy: 'Check `postgresql.authentication.superuser` and `pg_hba.conf` on that member.',
   },
+  clients_not_admitted: {
+    meaning:
+      'A primary that was just started or promoted [refuses clients](replication-modes.md#admission-of-clients) until its synchronous standbys have its WAL.',
+    remedy:
+      'Start or repair a standby. To go on with one copy, set `synchronous_mode_strict` to `false`. If the text names a file, correct that file.',
+  },
   cannot_reach_leader: {
     meaning: 'The replica receives no WAL although the leader runs.',
     remedy:

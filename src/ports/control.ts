@@ -47,6 +47,8 @@ export interface MemberStatus {
   readonly holdsLock: boolean
   /** This cluster is the side of an upgrade that takes no clients now. */
   readonly isClosed?: boolean
+  /** This new primary admits no clients before its standbys have its WAL. */
+  readonly awaitsStandbys?: boolean
   /** The last read of the store; `null` after a failed read, or when it is older than the ttl. */
   readonly view: ClusterView | null
   /** Seconds since 1970 of the last successful read; 0 before the first. */

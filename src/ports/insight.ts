@@ -5,6 +5,7 @@ import type { RunningWork } from '../cluster/work-progress.ts'
 import type { Activity } from './activity.ts'
 import type { Budget } from './clock.ts'
 import type { ServerRole } from './postgres-recovery.ts'
+import type { CommitSettings } from './postgres-sql.ts'
 
 /** One request to another member's REST server. */
 export interface MemberRequest {
@@ -90,6 +91,8 @@ export interface Insight {
   work(): readonly RunningWork[]
   /** Collected for this question alone, at most once a second. */
   activity(): Promise<Activity>
+  /** `null`: PostgreSQL does not answer. */
+  commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
   /** With the certificates and the password with which members call each other. */
   ask(apiUrl: string, request: MemberRequest, budget: Budget): Promise<MemberReply>
   /** What the PostgreSQL of a member answers, whose agent does not. */

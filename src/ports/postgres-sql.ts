@@ -21,8 +21,18 @@ export interface ServerSql {
   resumeReplay(signal: AbortSignal): Promise<void>
   /** For a promotion: ends a pause of replay and terminates the sessions that replay waits for. @returns their process ids */
   unblockReplay(signal: AbortSignal): Promise<readonly number[]>
+  /** `null`: the server does not answer. Absent where nobody asks for a status, as in the simulator. */
+  commitSettings?(signal: AbortSignal): Promise<CommitSettings | null>
   /** Writes a little WAL without waiting for standbys, so that all of them report progress (spec postgres.md 8.2). */
   nudgeWal(signal: AbortSignal): Promise<void>
+}
+
+/** The settings of a server that decide whether an acknowledged commit is safe. */
+export interface CommitSettings {
+  readonly fsync: boolean
+  readonly standbyNames: string
+  /** What makes `synchronous_commit` off or local by default, such as `ALTER ROLE app`. */
+  readonly localCommitSources: readonly string[]
 }
 
 /** A transaction of a client that has not ended. */

@@ -4,7 +4,14 @@ import { parseInteger } from '../cluster/values.ts'
 import { isGivenUp } from '../http/failure.ts'
 import type { SessionList } from '../ports/activity.ts'
 import { budgetOf, withBudget } from '../ports/clock.ts'
-import type { Observation, ObservationOutcome, OpenTransaction, ServerSql } from '../ports/postgres-sql.ts'
+import type {
+  CommitSettings,
+  Observation,
+  ObservationOutcome,
+  OpenTransaction,
+  ServerSql,
+} from '../ports/postgres-sql.ts'
+import { COMMIT_SETTINGS, readCommitSettings } from './commit-settings.ts'
 import { CONTROL_FILE_MINIMA } from './configuration/control-file-minima.ts'
 import { isLoginRefused } from './connection.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
@@ -277,6 +284,16 @@ export class SqlSessions implements ServerSql {
     if (outcome.kind === 'rows') return 'done'
     this.#complain('Exception during CHECKPOINT', outcome, signal)
     return 'failed'
+  }
+
+  /** On the connection of the REST server, so that the loop never waits for it. */
+  async commitSettings(signal: AbortSignal): Promise<CommitSettings | null> {
+    const outcome = await this.#restapi.query(
+      COMMIT_SETTINGS,
+      [],
+      budgetOf(this.#context.clock, STATEMENT_LIMIT_MS, signal),
+    )
+    return outcome.kind === 'rows' ? readCommitSettings(outcome.rows[0]) : null
   }
 
   async openTransactions(signal: AbortSignal): Promise<readonly OpenTransaction[]> {

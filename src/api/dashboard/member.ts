@@ -1,5 +1,7 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import { syncMode } from '../../cluster/settings.ts'
 import { progressDocument } from '../../cluster/work-progress.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Call } from '../call.ts'
 import { type Look, statusDocument, takePicture, walHeldFor } from '../picture.ts'
@@ -26,6 +28,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
   const observation = look.kind === 'observed' ? look.observation : null
   const wallMs = clock.wallMs()
   const { insight } = control
+  const commits = observation && syncMode(now.settings) !== 'off' ? await commitSettingsOf(call) : null
   return {
     ...statusDocument(takePicture(now, look)),
     dashboard: {
@@ -41,6 +44,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(now.isClosed ? { closed: true } : {}),
       ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
       ...(observation?.replayDelayed ? { replay_delayed: true } : {}),
+      ...(commits ? { commit_settings: commits } : {}),
       work: insight.work().map((work) => ({ operation: work.operation, ...progressDocument(work) })),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
@@ -51,6 +55,17 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       })),
     },
   }
+}
+
+async function commitSettingsOf({ control, clock, signal }: Call): Promise<JsonObject | null> {
+  const found = await withBudget(clock, PATIENCE_MS, signal, (budget) => control.insight.commitSettings(budget.signal))
+  return (
+    found && {
+      fsync: found.fsync,
+      synchronous_standby_names: found.standbyNames,
+      local_commit_sources: found.localCommitSources,
+    }
+  )
 }
 
 function noted({ dashboard }: Call, look: Look): Stuck | null {

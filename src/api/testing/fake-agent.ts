@@ -212,6 +212,7 @@ export function fakeAgent(
       ask: async () => ({ kind: 'silent', reason: 'connect ECONNREFUSED' }),
       serverRole: async () => 'unknown',
       successors: () => [],
+      commitSettings: async () => null,
       ...agentInsight,
     },
     observe: (maxAgeMs) => {

@@ -4,6 +4,7 @@ import { type MemberProblem, parseProblems } from '../../cluster/member-problem.
 import { type ProgressVerdict, parseProgress } from '../../cluster/progress.ts'
 import { textForm } from '../../cluster/values.ts'
 import { parseWorkProgress, type RunningWork } from '../../cluster/work-progress.ts'
+import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import { Fields } from './fields.ts'
 
 /**
@@ -31,6 +32,8 @@ export interface MemberReport {
   readonly hasSyncStandby: boolean
   /** `sync_state` of pg_stat_replication, by application name. */
   readonly standbys: readonly { readonly name: string; readonly syncState: string }[]
+  /** `null`: it does not say, as Patroni, an older release, or an asynchronous cluster. */
+  readonly commitSettings: CommitSettings | null
   readonly work: readonly RunningWork[]
   /** Its postmaster was stopped by a signal. */
   readonly isSuspended: boolean
@@ -105,6 +108,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       const [name, syncState] = [sender.text('application_name'), sender.text('sync_state')]
       return name === null || syncState === null || sender.text('state') === 'backup' ? null : { name, syncState }
     }),
+    commitSettings: commitSettingsOf(own.in('commit_settings')),
     work: own.list('work', (work) => {
       const [operation, progress] = [work.text('operation'), parseWorkProgress(work.whole)]
       return operation === null || progress === null ? null : { operation, ...progress }
@@ -151,6 +155,13 @@ function stuckOf(own: Fields, { stalls }: ProgressVerdict): MemberReport['stuck'
   if (stall) return { forMs: stall.forMs, on: 'standby' }
   const forMs = own.number('stuck_ms')
   return forMs === null ? null : { forMs, on: own.text('stuck_on') === 'standby' ? 'standby' : 'disk' }
+}
+
+function commitSettingsOf(fields: Fields): CommitSettings | null {
+  const fsync = fields.truth('fsync')
+  if (fsync === null) return null
+  const standbyNames = fields.text('synchronous_standby_names') ?? ''
+  return { fsync, standbyNames, localCommitSources: fields.texts('local_commit_sources') }
 }
 
 function highest(a: number | null, b: number | null): number | null {

@@ -141,14 +141,16 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
-  ofLeader('commits wait for a synchronous standby', ({ name, report }) =>
-    report.stuck?.on === 'standby'
+  ofLeader('commits wait for a synchronous standby', ({ name, report }) => {
+    const refusal = report.problems.find(({ code }) => code === 'clients_not_admitted')
+    if (refusal) return say('not-writable', `${name} leads. ${refusal.text}.`)
+    return report.stuck?.on === 'standby'
       ? say(
           'commits-wait',
           `${name} leads. For ${spanText(report.stuck.forMs)} no synchronous standby has confirmed a commit.`,
         )
-      : null,
-  ),
+      : null
+  }),
   ofLeader('the closed side of an upgrade takes no clients', ({ name, report }) =>
     report.isClosed
       ? say('follows', `${name} leads, and takes no clients during an upgrade: see matriarchctl upgrade status.`)

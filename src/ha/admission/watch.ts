@@ -29,6 +29,7 @@ export function watchAdmission(ha: Scope, signal: AbortSignal): () => void {
         ha.log.error('Unexpected exception', error)
         await ha.clock.sleep(LOOK_MAX_MS, signal)
       }
+      ha.problems.report('clients_not_admitted', null)
     }
     isWatching = false
   }
@@ -37,12 +38,13 @@ export function watchAdmission(ha: Scope, signal: AbortSignal): () => void {
 }
 
 async function awaitStandbys(ha: Scope, closedAt: Instant, signal: AbortSignal): Promise<void> {
-  const { gate, memory, clock, postgres, sql, actions, log } = ha
+  const { gate, memory, clock, postgres, sql, actions, problems, log } = ha
   let endOfWal: Lsn | null = null
   let lastNews = '0 false false'
   while (gate.closedAt === closedAt && !signal.aborted) {
     const isBeingPromoted = actions.running?.kind === 'promote' && postgres.role !== 'primary'
     if (isBeingPromoted || postgres.state !== 'running') {
+      problems.report('clients_not_admitted', null)
       await clock.sleep(postgres.isAlive() || actions.running ? LOOK_MS : LOOK_MAX_MS, signal)
       continue
     }
@@ -60,7 +62,7 @@ async function awaitStandbys(ha: Scope, closedAt: Instant, signal: AbortSignal):
       return
     }
     const text = `PostgreSQL refuses clients: ${obstacle}`
-    if (ms >= REPORT_MS && lastNews.endsWith('false')) log.warning(text)
+    if (ms >= REPORT_MS && problems.report('clients_not_admitted', text)) log.warning(text)
     // Only a cycle can name a standby that has begun to stream, give up on the standbys, or publish the problem.
     const streaming = seen?.walSenders.filter(({ state, flushLsn }) => state === 'streaming' && flushLsn !== null)
     const news = `${streaming?.length ?? 0} ${ms >= settings.retryTimeoutMs} ${ms >= REPORT_MS}`
