@@ -51,6 +51,7 @@ async function hanging(scene: (s: Scene) => void) {
       work: () => [],
       activity: () => Promise.reject(new Error('not asked')),
       ask: async () => ({ kind: 'silent', reason: '' }),
+      commitSettings: async () => null,
       serverRole: async () => 'unknown',
       successors: () => [],
     },

@@ -27,7 +27,7 @@ const admitted = (member: Member) =>
   until(
     'clients get in',
     LIMIT_MS,
-    async () => /^sees/.test(await asClient(member)) && (await code(member, '/')) === 200,
+    async () => (await asClient(member)).startsWith('sees') && (await code(member, '/')) === 200,
   )
 
 /** A frozen WAL receiver confirms nothing and does not connect again, while its agent goes on. */

@@ -107,6 +107,25 @@ test('no takeover is promised without the store, and no winner among equals', ()
   assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
 })
 
+test('no commit is lost only where the settings in force say so', () => {
+  const safe = { fsync: true, synchronous_standby_names: 'n2', local_commit_sources: [] }
+  const state = (ofLeader: JsonObject, ofStandby: JsonObject | null = {}) => {
+    const n1 = leader({}, { commit_settings: { ...safe, ...ofLeader } })
+    const n2 = replica({}, ofStandby ? { commit_settings: { ...safe, ...ofStandby } } : {})
+    return stateOf(factsOf({ members: { n1, n2 }, fit: ['n2'], config: { synchronous_mode: true } }))
+  }
+  const local = state({ local_commit_sources: ['ALTER ROLE app'] })
+  assert.match(local.ifLeaderIsLost ?? '', /may be lost, because synchronous_commit is off or local by ALTER ROLE app/)
+  assert.ok(local.problems.some(({ text }) => text.includes('ALTER ROLE app')))
+  assert.match(state({}).ifLeaderIsLost ?? '', /; no commit is lost/)
+  assert.match(
+    state({ synchronous_standby_names: '' }).ifLeaderIsLost ?? '',
+    /may be lost, because commits wait for no/,
+  )
+  assert.match(state({}, { fsync: false }).ifLeaderIsLost ?? '', /may be lost, because fsync is off on n2/)
+  assert.match(state({}, null).ifLeaderIsLost ?? '', /unknown, because n2 does not report/)
+})
+
 test('a leader that has demoted itself is a replica, whatever the store showed last', () => {
   const { members } = stateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
   assert.equal(members[0]?.role, 'replica')

@@ -1,9 +1,10 @@
 import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
-import { type SyncMode, syncMode } from '../../cluster/settings.ts'
+import { syncMode } from '../../cluster/settings.ts'
 import { quoteLiteral } from '../../cluster/sql.ts'
 import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { commandLine } from './command-line.ts'
+import { localCommitText, synchronousLossText } from './commit-safety.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import {
   type ClusterFacts,
@@ -121,6 +122,12 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
       text: 'no member could take over now',
       todo: `If the leader is lost, there is no primary. ${why.join('; ')}.`,
     }
+  },
+  (facts) => {
+    const leader = leaderOf(facts)
+    const text = leader && localCommitText(leader)
+    const todo = 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.'
+    return text === null ? null : { severity: 'note', text, todo }
   },
   ({ settings, scope }) =>
     settings.paused
@@ -311,11 +318,11 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
     `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})} ${slotWords(facts, name) === null}`
   // Among equals the faster one wins.
   const equals = successors(facts).filter((name) => rank(name) === rank(next))
-  return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, ${failoverDelayText(facts)}; ${lossText(syncMode(settings), leader, theirs)}.`
+  const loss = syncMode(settings) === 'off' ? lossText(leader, theirs) : synchronousLossText(facts, leader, equals)
+  return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, ${failoverDelayText(facts)}; ${loss}.`
 }
 
-function lossText(mode: SyncMode, { report }: HeardMember, theirs: number | null): string {
-  if (mode !== 'off') return 'no commit is lost'
+function lossText({ report }: HeardMember, theirs: number | null): string {
   const behind = theirs === null || report.lsn === null ? null : Math.max(0, report.lsn - theirs)
   if (behind === null) return 'commits of the last moments may be lost'
   return behind === 0 ? 'it has all that is written now' : `up to ${bytesText(behind)} of commits are lost`

@@ -1,0 +1,25 @@
+import { parseStandbyNames } from '../../cluster/standby-names.ts'
+import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
+
+/** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
+export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, successors: readonly string[]): string {
+  const involved = [leader, ...heardMembers(facts).filter(({ name }) => successors.includes(name))]
+  const unsynced = involved.filter(({ report }) => report.commitSettings?.fsync === false).map(({ name }) => name)
+  const names = leader.report.commitSettings?.standbyNames
+  const reasons = [
+    localCommitText(leader),
+    names !== undefined && !parseStandbyNames(names)?.count ? 'commits wait for no standby now' : null,
+    unsynced.length > 0 ? `fsync is off on ${unsynced.join(', ')}` : null,
+  ].filter((reason) => reason !== null)
+  if (reasons.length > 0) return `commits may be lost, because ${reasons.join(', and ')}`
+  const silent = involved.find(({ report }) => report.commitSettings === null)
+  return silent
+    ? `whether commits are lost is unknown, because ${silent.name} does not report its settings`
+    : 'no commit is lost'
+}
+
+/** `null`: no default of `synchronous_commit` is known that skips the standbys. */
+export function localCommitText({ report }: Pick<HeardMember, 'report'>): string | null {
+  const sources = report.commitSettings?.localCommitSources ?? []
+  return sources.length === 0 ? null : `synchronous_commit is off or local by ${sources.join(', ')}`
+}
