@@ -574,7 +574,7 @@ async function revocationWins(world: World): Promise<void> {
 async function revocationOutrunsWatch(world: World): Promise<void> {
   const { budget } = world
   const [a, b] = await initialized(world)
-  for (let round = 0; round < 8; round++) {
+  for (let round = 0; round < 20; round++) {
     value(await a.take(budget()))
     value(await b.revokeLock('a', value(await a.rewriteLock(null, budget())), budget()))
   }
