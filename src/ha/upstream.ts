@@ -1,7 +1,7 @@
 import type { Member } from '../cluster/member.ts'
 import { isSyncLeader } from '../cluster/sync-state.ts'
 import { isNostream, replicatefrom } from '../cluster/tags.ts'
-import { isLocked, leaderMember, memberNamed } from '../cluster/view.ts'
+import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import type { Upstream } from '../ports/upstream.ts'
 import { livingPrimary } from './leadership/free-lock.ts'
 import { type Cycle, holdsLock } from './world.ts'
@@ -17,13 +17,17 @@ export function chooseUpstream(
   if (isNostream(tags)) return null
   if (c.settings.standbyCluster && (holdsLock(c) || (!isLocked(c.view) && !c.settings.paused))) return remoteMember(c)
   const cascade = replicatefrom(tags)
-  // The winner of a quorum election waits until its voters have left the old primary.
-  const isOldPrimary = isLocked(c.view) && cascade !== null && isSyncLeader(c.view.sync, cascade)
-  const named = cascade === c.name || isOldPrimary ? null : memberNamed(c.view, cascade)
+  const source = cascade === c.name ? null : memberNamed(c.view, cascade)
+  const named = source && isOldPrimary(c.view, source) ? null : source
   const ahead = isLocked(c.view) ? null : memberNamed(c.view, c.memory.freeLock.catchUpFrom)
   const member = ahead ?? named ?? leaderMember(c.view) ?? lastLeader(c)
   if (!member || member.name === c.name) return null
   return withStandbyCommands(c, { kind: 'member', member, ...(ahead ? { withoutSlot: true } : {}) })
+}
+
+/** It may only have been paused, and a voter has promised not to confirm its commits any more. */
+function isOldPrimary(view: ClusterView, { name, data }: Member): boolean {
+  return isLocked(view) && lockOwner(view) !== name && (data.role === 'primary' || isSyncLeader(view.sync, name))
 }
 
 function lastLeader(c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): Member | null {

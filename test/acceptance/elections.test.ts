@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { afterEach } from 'node:test'
 import { Cluster, type ClusterOptions } from '../harness/cluster.ts'
 import type { Member } from '../harness/member.ts'
+import { freePorts } from '../harness/ports.ts'
 import { processTree, signalAll } from '../harness/processes.ts'
 import { query } from '../harness/sql.ts'
 import { TcpRelay } from '../harness/tcp-relay.ts'
@@ -45,6 +46,25 @@ async function rowsOn(member: Member): Promise<unknown> {
   return (await member.sql('SELECT count(*)::int AS rows FROM orders'))[0]?.['rows']
 }
 
+function serverProcesses(member: Member): readonly number[] {
+  const pid = member.postmasterPid()
+  assert.ok(pid !== null)
+  return processTree(pid)
+}
+
+/** Freezes the primary's host at a moment when `b` and `c` have received the same WAL. */
+async function freezeWhenLevel(primary: Member): Promise<void> {
+  const host = [primary.agentPid, primary.postmasterPid()].flatMap((pid) => (pid === null ? [] : processTree(pid)))
+  const position = async (name: string) =>
+    (await cluster.member(name).sql('SELECT pg_last_wal_receive_lsn()::text AS at'))[0]?.['at']
+  await until('both standbys are level', STEP_MS, async () => {
+    signalAll(host, 'SIGCONT')
+    await primary.sql('SELECT 1')
+    primary.freezeHost()
+    return (await position('b')) === (await position('c'))
+  })
+}
+
 /** As if its lease had run out. */
 function expireLock(): Promise<void> {
   return cluster.store.delete(cluster.key('leader'))
@@ -72,19 +92,14 @@ told('a paused primary that resumes acknowledges no commit that its successor la
   const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
   assert.ok(a && b && c)
   const etcd = c.config['etcd3'] as { host: string }
-  const relay = new TcpRelay(
-    { host: '127.0.0.1', port: 0 },
-    { host: '127.0.0.1', port: Number(etcd.host.split(':')[1]) },
-  )
+  const [port = 0] = await freePorts(1)
+  const relay = new TcpRelay({ host: '127.0.0.1', port }, { host: '127.0.0.1', port: Number(etcd.host.split(':')[1]) })
   await relay.open()
   c.config['etcd3'] = { host: `127.0.0.1:${relay.port}`, use_proxies: true }
   try {
     await start('b,c')
-    const position = async (member: Member) =>
-      (await member.sql('SELECT pg_last_wal_receive_lsn()::text AS at'))[0]?.['at']
-    await until('both standbys are level', STEP_MS, async () => (await position(b)) === (await position(c)))
-    const server = processTree(a.postmasterPid() ?? 0)
-    a.freezeHost()
+    const server = serverProcesses(a)
+    await freezeWhenLevel(a)
     relay.close()
     const from = b.logSize()
     await expireLock()
@@ -103,11 +118,25 @@ told('a paused primary that resumes acknowledges no commit that its successor la
   }
 })
 
+told('a voter whose replay is delayed leaves a silent primary at once', async () => {
+  const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+  assert.ok(a && b && c)
+  b.config['tags'] = { failover_priority: 2 }
+  Object.assign(c.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
+  Object.assign((c.config['postgresql'] as { parameters: object }).parameters, { wal_receiver_timeout: 0 })
+  await start('b,c')
+  await commitRows(a)
+  await freezeWhenLevel(a)
+  await expireLock()
+  await until('b is promoted', STEP_MS, async () => (await b.report())?.role === 'primary')
+  assert.match(c.logSince(), /Ending the WAL receiver that is still connected/)
+})
+
 told('a standby catches up from a member with the tag nofailover, gets its vote and leads', async () => {
   const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
   assert.ok(a && b && c)
   c.config['tags'] = { nofailover: true }
-  await start('b,c')
+  await start('b')
   await b.killHost()
   await awaitVoters('c')
   await commitRows(a)
@@ -123,7 +152,7 @@ told('a primary that returns with an older disk follows the standby that has the
   const [a, b] = await create(['a', 'b'], { synchronous_mode: true })
   assert.ok(a && b)
   await start('b')
-  const server = processTree(a.postmasterPid() ?? 0)
+  const server = serverProcesses(a)
   signalAll(server, 'SIGSTOP')
   execFileSync('cp', ['-a', a.dataDir, `${a.dataDir}.snapshot`])
   signalAll(server, 'SIGCONT')

@@ -31,7 +31,9 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   }
   const facts = await gatherRaceFacts(c, own)
   const verdict = elect(facts)
-  const votes = hasOldPrimaryEnded(own.view.sync, facts.answers) ? 'final votes' : 'votes'
+  // A revoked leader has not answered itself, and its lease proves nothing if its machine was paused.
+  const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
+  const votes = hasOldPrimaryEnded(own.view.sync, heard) ? 'final votes' : 'votes'
   noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : votes)
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)

@@ -13,6 +13,7 @@ import { errorText } from '../files.ts'
 import { removeForeignTimeline } from '../foreign-timeline.ts'
 import { signalProcess } from '../process-table.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
+import { endOldReceiver } from './old-receiver.ts'
 import { promoteServer } from './promote.ts'
 import { wasToldToPromote } from './promotion-note.ts'
 import {
@@ -155,6 +156,7 @@ export class Lifecycle implements ServerLifecycle {
     this.#startup.pending = null
     await files.writeServerConfiguration(signal)
     if (server.reload() && !changesRole) callbacks.fire('on_reload', server.role)
+    if (request.upstream) void endOldReceiver(this.#parts)
     if (changesRole) server.becomes(role)
     tell()
     return 'running'

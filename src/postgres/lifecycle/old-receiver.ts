@@ -1,0 +1,33 @@
+import { parseConninfo } from '../conninfo.ts'
+import { processStat, signalProcess } from '../process-table.ts'
+import type { LifecycleParts } from './start.ts'
+
+const RECEIVER = `SELECT pid, conninfo, pg_catalog.current_setting('primary_conninfo') AS configured
+  FROM pg_catalog.pg_stat_wal_receiver`
+
+/** PostgreSQL usually ends the receiver by itself within the first of these waits. */
+const WAITS_MS = [200, 400, 1400]
+
+/**
+ * After a change of `primary_conninfo`, only the startup process ends the WAL receiver, and not while replay is delayed or waits
+ * for a query. Until then this standby would confirm commits of the old primary, and the new one waits for that to end.
+ */
+export async function endOldReceiver({ sql, server, clock, log }: LifecycleParts): Promise<void> {
+  for (const ms of WAITS_MS) {
+    await clock.sleep(ms, server.life)
+    if (server.life.aborted || server.state !== 'running') return
+    const [row] = (await sql.rows(RECEIVER, [], server.life)) ?? []
+    if (!row) return
+    const [connected, configured] = [addressOf(row['conninfo']), addressOf(row['configured'])]
+    if (connected === null || configured === null || connected === configured) continue
+    const pid = Number(row['pid'])
+    if (processStat(pid)?.parent !== server.current()?.pid) return
+    log.info(`Ending the WAL receiver that is still connected to ${connected}`)
+    return void signalProcess(pid, 'SIGTERM')
+  }
+}
+
+function addressOf(conninfo: unknown): string | null {
+  const { host, port = '5432' } = (typeof conninfo === 'string' ? parseConninfo(conninfo) : null) ?? {}
+  return host ? `${host}:${port}` : null
+}
