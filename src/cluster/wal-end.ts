@@ -54,8 +54,9 @@ export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | nu
 /**
  * Why a data directory may lack WAL that its member has confirmed or acknowledged. `copy`: it replaced another one. `lost`: its WAL
  * ends before a position that the member once reported. `unreadable`: valid records follow a damaged or missing part.
+ * `unreadable primary`: the same after the crash of a primary, whose tables may hold changes from beyond the damage.
  */
-export const WAL_DOUBTS = ['copy', 'lost', 'unreadable'] as const
+export const WAL_DOUBTS = ['copy', 'lost', 'unreadable', 'unreadable primary'] as const
 
 export interface WalDoubt {
   readonly kind: (typeof WAL_DOUBTS)[number]

@@ -36,6 +36,8 @@ export interface Recovery {
   rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome>
   /** Crash recovery in single-user mode: afterwards pg_rewind accepts the data. */
   recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'>
+  /** Archives the segments that the stopped server had not. */
+  archiveBacklog(signal: AbortSignal): Promise<void>
   /** Whether this server archives its WAL, by its configuration. */
   isArchiving(signal: AbortSignal): Promise<boolean>
   /**
@@ -57,6 +59,10 @@ export interface MeasuredWal {
   readonly timeline: Timeline
   /** Why there is WAL beyond this end that recovery cannot reach; `null`: there is none. */
   readonly damage: string | null
+  /** Of the last segment that was written to. A torn record lies before it. */
+  readonly segmentsEnd: Lsn
+  /** False where every snapshot in this WAL has too many subtransactions: a standby then accepts no connection. */
+  readonly opensAsStandby: boolean
 }
 
 export interface DivergedWalRequest {

@@ -50,7 +50,8 @@ before(async () => {
 after(() => herd.removeAll())
 
 test('a crashed standby is measured at exactly the position that it had received', async () => {
-  assert.deepEqual(await standby.recovery.measureWal(null, never), { lsn: end, timeline: 1, damage: null })
+  const { lsn, timeline, damage } = (await standby.recovery.measureWal(null, never)) ?? {}
+  assert.deepEqual({ lsn, timeline, damage }, { lsn: end, timeline: 1, damage: null })
 })
 
 test('a restarted standby shows less than it has, and its WAL is measured while it replays', async () => {
@@ -99,4 +100,18 @@ test('single-user recovery adds WAL, which is why it is measured before', async 
   assert.equal(await other.recovery.recoverAlone(never), 'done')
   const recovered = await other.recovery.measureWal(null, never)
   assert.ok(crashed && recovered && recovered.lsn > crashed.lsn && recovered.damage === null)
+})
+
+test('a crash amid many subtransactions is told: as a standby that server would accept no connection', async () => {
+  const other = await herd.primary('node-4', SETTINGS)
+  assert.equal((await other.recovery.measureWal(null, never))?.opensAsStandby, true)
+  for (const sql of ['CREATE TABLE public.batch (id int)', 'BEGIN']) await other.ask(sql)
+  for (let i = 0; i < 70; i += 1)
+    for (const sql of ['SAVEPOINT s', 'INSERT INTO public.batch VALUES (1)']) await other.ask(sql)
+  await other.ask('CHECKPOINT')
+  await other.lifecycle.stop(CRASH, never)
+  assert.equal((await other.recovery.measureWal(null, never))?.opensAsStandby, false)
+  await other.lifecycle.follow({ ...ALONE, timeoutMs: 2000 }, never)
+  assert.ok(other.postgres.isAlive())
+  assert.equal((await other.sql.look(never)).kind, 'unreachable')
 })

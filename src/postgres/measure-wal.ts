@@ -11,8 +11,8 @@ const PAGE_HEADER_BYTES = 24
 const SEGMENT_HEADER_BYTES = 40
 const ALIGNMENT_BYTES = 8
 
-/** pg_waldump 12 has no `--quiet`. It verifies every record, whichever it prints, and tablespaces rarely change. */
-const PRINT_LITTLE = ['-r', 'Tablespace']
+/** pg_waldump 12 has no `--quiet`. It verifies every record, whichever it prints. */
+const PRINT_SNAPSHOTS = ['-r', 'Standby']
 
 /** pg_waldump names the last valid record when the next one is invalid. */
 const STOPPED_AFTER = /error in WAL record at ([0-9A-F]+\/[0-9A-F]+)/
@@ -39,6 +39,9 @@ export async function measureWal(
   const reader = new WalReader(commands, wal, Number(control.items['WAL block size']) || DEFAULT_PAGE_BYTES, signal)
   const isStandby = control.clusterState.endsWith('in recovery') || control.clusterState === 'in archive recovery'
   const from = replayed ?? maxLsn(control.redoLsn, isStandby ? control.minRecoveryLsn : null)
+  // With encrypted WAL, or a pg_waldump of another version, finding no record proves nothing.
+  const [atCheckpoint] = runsFrom(wal, control.checkpointLsn ?? from)
+  if (!atCheckpoint || !(await reader.firstRecord(atCheckpoint, atCheckpoint.from))) return null
   const runs = runsFrom(wal, from)
   const end = await reader.endOf(runs, from)
   if (end === null) return null
@@ -46,7 +49,14 @@ export async function measureWal(
   if (signal.aborted) return null
   const damage =
     beyond === null ? null : `pg_wal cannot be read after ${printLsn(end)}, but goes on at ${printLsn(beyond)}`
-  return { lsn: walEnd(end), timeline: wal.timeline, damage }
+  const segmentsEnd = runs.at(-1)?.to ?? end
+  return {
+    lsn: walEnd(end),
+    timeline: wal.timeline,
+    damage,
+    segmentsEnd,
+    opensAsStandby: reader.hasCompleteSnapshot ?? true,
+  }
 }
 
 interface WalRecordSize {
@@ -59,6 +69,8 @@ class WalReader {
   readonly #wal: LocalWal
   readonly #pageBytes: number
   readonly #signal: AbortSignal
+  /** Whether a snapshot of the running transactions was complete; `null`: none was read. */
+  hasCompleteSnapshot: boolean | null = null
 
   constructor(commands: Commands, wal: LocalWal, pageBytes: number, signal: AbortSignal) {
     this.#commands = commands
@@ -70,42 +82,56 @@ class WalReader {
   /** @returns `null`: pg_waldump failed for another reason than the WAL */
   async endOf(runs: readonly SegmentRun[], from: Lsn): Promise<Lsn | null> {
     let end = from
-    for (const run of runs) {
+    for (const [i, run] of runs.entries()) {
       if (run.from > end) break
-      const { code, stderr } = await this.#dump(run, run.from, PRINT_LITTLE)
-      if (code === 0) {
+      const { code, stderr } = await this.#dump(run, run.from, PRINT_SNAPSHOTS, (line) => this.#readSnapshot(line))
+      // The rest of a timeline may hold only the tail of a record.
+      if (code === 0 || (FOUND_NONE.test(stderr) && runs[i + 1]?.from === run.to)) {
         end = run.to
         continue
       }
       if (FOUND_NONE.test(stderr)) break
       const last = parseLsn(STOPPED_AFTER.exec(stderr)?.[1])
-      const record = last === null ? null : await this.#firstRecord(run, last)
+      const record = last === null ? null : await this.firstRecord(run, last)
       return record && maxLsn(end, recordEnd(record, this.#pageBytes, this.#wal.segmentBytes))
     }
     return end
+  }
+
+  #readSnapshot(line: string): void {
+    if (line.includes('RUNNING_XACTS')) this.hasCompleteSnapshot ||= !/subxid ov/.test(line)
   }
 
   /** Where a valid record begins in a segment after `end`; `null`: nowhere. */
   async recordBeyond(runs: readonly SegmentRun[], end: Lsn): Promise<Lsn | null> {
     for (const run of runs)
       for (const { begin } of run.segments.filter((segment) => segment.begin >= end)) {
-        const record = await this.#firstRecord(run, maxLsn(begin, run.from))
+        const record = await this.firstRecord(run, maxLsn(begin, run.from))
         if (record) return record.begin
       }
     return null
   }
 
-  async #firstRecord(run: SegmentRun, from: Lsn): Promise<WalRecordSize | null> {
+  async firstRecord(run: SegmentRun, from: Lsn): Promise<WalRecordSize | null> {
     const { stdout } = await this.#dump(run, from, ['-n', '1'])
     const match = /len \(rec\/tot\):\s*\d+\/\s*(\d+),.*?\blsn: ([0-9A-F/]+),/.exec(stdout)
     const begin = parseLsn(match?.[2])
     return match && begin !== null ? { begin, bytes: Number(match[1]) } : null
   }
 
-  #dump({ segments, to }: SegmentRun, from: Lsn, options: readonly string[]): ReturnType<Commands['tool']> {
+  #dump(
+    { segments, to }: SegmentRun,
+    from: Lsn,
+    options: readonly string[],
+    onOutputLine?: (line: string) => void,
+  ): ReturnType<Commands['tool']> {
     const names = [segments.findLast(({ begin }) => begin <= from)?.name ?? '', segments.at(-1)?.name ?? '']
     const args = ['-p', this.#wal.path, '-s', printLsn(from), '-e', printLsn(to), ...options, ...names]
-    return this.#commands.tool('pg_waldump', args, { env: C_LOCALE, signal: this.#signal })
+    return this.#commands.tool('pg_waldump', args, {
+      env: C_LOCALE,
+      signal: this.#signal,
+      ...(onOutputLine && { onOutputLine }),
+    })
   }
 }
 

@@ -72,6 +72,21 @@ test('no promise is awaited from an older release, after an order, or when the o
     assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
+test('a voter that cascades from the old primary does not return to it', async () => {
+  const s = new Scene().leader('b').member('c', { role: 'primary' })
+  s.tags = { replicatefrom: 'c' }
+  s.server.difference = 'reload'
+  await s.cycle()
+  assert.ok(s.did('reload following b'))
+})
+
+test('a backup that was restored by hand is a new copy too', async () => {
+  const s = quorum().stopped('in production')
+  s.ha.dataDirectory.hasBackupLabel = async () => true
+  await s.cycle()
+  assert.equal(s.server.doubt?.kind, 'copy')
+})
+
 test('a change from quorum mode to mode on does not waive the votes that the sync key asks for', async () => {
   const s = quorum().config({ synchronous_mode: true })
   await s.cycle()
@@ -106,6 +121,30 @@ test('a crashed primary does not add WAL by recovery while another member has mo
   assert.equal(reverted.did('single user recovery'), false)
   assert.equal((await reverted.cycle()).rule, 'start-readonly-with-lock')
   assert.equal((await reverted.cycle()).rule, 'lock-released-found')
+})
+
+test('a crashed primary recovers as a standby while the position of a synchronous standby is unknown', async () => {
+  const s = crashedPrimary(quorum('a', 'b,c')).peer('b')
+  await s.cycle()
+  assert.deepEqual([s.did('single user recovery'), s.did('archive backlog')], [false, true])
+  const known = crashedPrimary(quorum('a', 'b,c')).peer('b').peer('c')
+  await known.cycle()
+  assert.ok(known.did('single user recovery'))
+})
+
+test('a published position at a segment boundary shows lost WAL too', async () => {
+  const s = crashedPrimary(quorum('a', 'b,c'))
+  s.keys.set('status', printJson({ optime: 0x3000000, last_leader: { ...LAST_LEADER, name: 'a' } }))
+  await s.cycle()
+  assert.equal(s.server.doubt?.kind, 'lost')
+})
+
+test('streaming does not end the doubt of a crashed primary whose WAL was unreadable', async () => {
+  const s = crashedPrimary(new Scene().leader('b'))
+  s.server.wal = { damage: 'pg_wal cannot be read' }
+  for (let i = 0; i < 4; i++) await s.cycle()
+  assert.ok(s.server.alive)
+  assert.equal(s.server.doubt?.kind, 'unreadable primary')
 })
 
 test('a primary whose WAL ends before the position that it published stays out, also while the others are down', async () => {

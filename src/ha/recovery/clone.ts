@@ -9,7 +9,7 @@ import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
 import { mayHoldRealData } from './data-verdict.ts'
 import { beginNewCopy } from './divergence.ts'
 import { isReliedOn } from './wal-check-plan.ts'
-import { type DoubtScope, setDoubt } from './wal-doubt.ts'
+import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 
 export interface CloneSource {
   readonly source: Upstream
@@ -126,7 +126,7 @@ export async function cloneAndFollow(
   const fresh = await freshCycle(ha, signal)
   // The `sync` key names a member, not its disk: what the old data directory has confirmed may be missing here.
   const isInherited = fresh ? isReliedOn(fresh, ha.name) : syncMode(memory.settings) !== 'off'
-  await setDoubt(ha, isInherited ? { kind: 'copy', evidence: 'its data directory is a new copy' } : null)
+  await setDoubt(ha, isInherited ? NEW_COPY : null)
   const upstream = fresh ? chooseUpstream(fresh) : source
   const role = fresh?.settings.standbyCluster && holdsLock(fresh) ? 'standby_leader' : 'replica'
   await lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)

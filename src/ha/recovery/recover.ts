@@ -80,7 +80,7 @@ async function recover(c: Cycle): Promise<CycleResult> {
     case 'start in place':
       return startInPlace(c, facts.primaryStartTimeoutMs)
     case 'crash recovery':
-      return startSingleUserRecovery(c, (signal) => checkWalBeforeStart(c, true, signal))
+      return startSingleUserRecovery(c, (signal) => checkWalBeforeStart(c, 'crash recovery', signal))
     case 'start as standby':
       await reloadView(c)
       return startAsStandby(c, facts.holdsLock ? facts.primaryStartTimeoutMs : null)
@@ -128,7 +128,7 @@ function startInPlace(
 ): CycleResult {
   noteStartOrdered(c.memory)
   return beginOrBusy(c, longAction('start-primary'), result('start-in-place'), async (signal) => {
-    if (!(await checkWalBeforeStart(c, !c.memory.lease.taken, signal))) return
+    if (!(await checkWalBeforeStart(c, 'in place', signal))) return
     const permission = await permissionToLaunch(c)
     if (permission) await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, signal)
   })
@@ -159,7 +159,7 @@ async function startAsStandby(
   noteStartOrdered(memory)
   return beginOrBusy(c, longAction('start-replica'), start.begun, async (signal) => {
     const { upstream, role } = start
-    await checkWalBeforeStart(c, false, signal)
+    await checkWalBeforeStart(c, 'standby', signal)
     const outcome = await c.lifecycle.follow({ upstream, role, timeoutMs: timeoutMs || null, reload: false }, signal)
     noteStandbyStart(memory, outcome === 'failed', later(c.clock.now(), memory.settings.loopWaitMs))
     return outcome !== 'failed'

@@ -1,6 +1,7 @@
 import { clusterTimeline } from '../../cluster/history.ts'
 import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { isSyncMember } from '../../cluster/sync-state.ts'
+import { isLocked, lockOwner } from '../../cluster/view.ts'
 import type { WalDoubt } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
@@ -8,10 +9,14 @@ import { walOf } from '../leadership/dcs-trust.ts'
 import type { ClusterFacts } from '../leadership/facts.ts'
 import { isSyncActive } from '../sync/active.ts'
 
+/** `in place`: this agent saw it run as a primary. `crash recovery`: in single-user mode, perhaps after a reboot. */
+export type PlannedStart = 'in place' | 'crash recovery' | 'standby'
+
 /** A stopped server whose WAL was measured before anything has started it. */
 export interface WalCheckFacts extends ClusterFacts {
   readonly name: string
   readonly wal: MeasuredWal
+  readonly start: PlannedStart
   readonly answers: readonly PeerStatus[]
 }
 
@@ -35,15 +40,17 @@ export function isReliedOn(facts: ClusterFacts, name: string): boolean {
 
 export function checkWal(facts: WalCheckFacts): WalCheck {
   const { wal, name } = facts
-  if (wal.damage !== null) return { objection: wal.damage, doubt: { kind: 'unreadable', evidence: wal.damage } }
+  const kind = facts.start === 'standby' ? 'unreadable' : 'unreadable primary'
+  if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
   const published = publishedByItself(facts)
   if (published !== null && published > wal.lsn) {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
-    const isLost = published % PAGE_BYTES !== 0 && isReliedOn(facts, name)
+    const mayBeTorn = published % PAGE_BYTES === 0 && published < wal.segmentsEnd
+    const isLost = !mayBeTorn && isReliedOn(facts, name)
     return { objection: evidence, doubt: isLost ? { kind: 'lost', evidence } : null }
   }
-  const more = moreElsewhere(facts)
+  const more = moreElsewhere(facts) ?? unknownVoter(facts)
   return { objection: more === null ? null : `${ownEnd}, but ${more}`, doubt: null }
 }
 
@@ -61,4 +68,14 @@ function moreElsewhere({ view, wal, answers }: WalCheckFacts): string | null {
     if (theirs?.timeline === wal.timeline && theirs.lsn > wal.lsn) return `${peer.name} has ${printLsn(theirs.lsn)}`
   }
   return null
+}
+
+/** After a power failure the standbys are often not up yet. Recovery as a standby leaves the comparison to the election. */
+function unknownVoter(facts: WalCheckFacts): string | null {
+  const { view, name, wal, start, answers } = facts
+  const mayLead = !isLocked(view) || lockOwner(view) === name
+  if (start !== 'crash recovery' || !mayLead || !wal.opensAsStandby || !isReliedOn(facts, name)) return null
+  const isKnown = (voter: string): boolean => answers.some((peer) => peer.kind === 'reachable' && peer.name === voter)
+  const unknown = view.sync.voters.find((voter) => voter !== name && !isKnown(voter))
+  return unknown === undefined ? null : `the position of ${unknown} is unknown`
 }

@@ -3,34 +3,45 @@ import { askMembers } from '../leadership/ask-members.ts'
 import { otherMembers } from '../leadership/known-members.ts'
 import type { Cycle } from '../world.ts'
 import { noteWalOnDisk } from './start.ts'
-import { checkWal } from './wal-check-plan.ts'
-import { type DoubtScope, setDoubt } from './wal-doubt.ts'
+import { checkWal, isReliedOn, type PlannedStart } from './wal-check-plan.ts'
+import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 
-export type WalCheckScope = DoubtScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'journal' | 'peers'>
+export type WalCheckScope = DoubtScope &
+  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'journal' | 'peers' | 'dataDirectory'>
 
 /** Reading WAL is several times faster than replaying it. Only a delayed replica has more than this allows. */
 const MEASURE_LIMIT_MS = 60_000
 
 /**
  * Measures the WAL of the stopped server and compares it with what is known of it elsewhere. It runs as part of a long action.
- * @param asksMembers for a start that writes WAL, unless this agent has had the lock without a break
  * @returns whether the server may recover as a primary
  */
 export async function checkWalBeforeStart(
   c: WalCheckScope,
-  asksMembers: boolean,
+  start: PlannedStart,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { view, settings, name, memory, recovery, clock, log } = c
+  // A backup that was restored by hand, or a copy whose agent was killed before it noted that. pg_rewind leaves a label too.
+  const isCopy = memory.divergence.state !== 'done' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
+  if (isCopy) {
+    await setDoubt(c, NEW_COPY)
+    return false
+  }
   const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) => recovery.measureWal(null, budget.signal))
   if (wal === null) return true
   noteWalOnDisk(memory, wal)
   const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
+  // A lock that this agent has held without a break means that the host has not rebooted.
+  const asksMembers = start === 'crash recovery' || (start === 'in place' && !memory.lease.taken)
   const addresses = asksMembers ? others.flatMap(({ address }) => address ?? []) : []
   const answers = await askMembers({ ...c, signal }, addresses)
-  const { objection, doubt } = checkWal({ view, settings, name, wal, answers })
-  const isMended = memory.wal.doubt?.kind === 'unreadable'
-  if (doubt !== null || isMended) await setDoubt(c, doubt)
-  if (objection !== null && asksMembers) log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
-  return objection === null
+  const { objection, doubt } = checkWal({ view, settings, name, wal, start, answers })
+  const before = memory.wal.doubt?.kind
+  if (before !== 'unreadable primary' && (doubt !== null || before === 'unreadable')) await setDoubt(c, doubt)
+  if (objection === null || start === 'standby') return true
+  log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
+  // A standby may recycle segments that the archive lacks.
+  await recovery.archiveBacklog(signal)
+  return false
 }

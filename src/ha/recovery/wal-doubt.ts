@@ -13,7 +13,11 @@ const POLL_MS = 1000
 const STAYS_OUT = 'It neither votes nor leads until it has streamed from a primary'
 const ADVICE = 'It may hold commits that no other member has: keep its data, and start the other members'
 
+export const NEW_COPY: WalDoubt = { kind: 'copy', evidence: 'its data directory is a new copy' }
+
 export function doubtText({ kind, evidence }: WalDoubt): string {
+  if (kind === 'unreadable primary')
+    return `${evidence}. It neither votes nor leads. ${ADVICE}. It needs a new copy once one of them leads`
   return kind === 'unreadable' ? `${evidence}. ${STAYS_OUT}. ${ADVICE}` : `${evidence}. ${STAYS_OUT}`
 }
 
@@ -42,7 +46,8 @@ export async function settleDoubt(
   const isLed = leaderRole === 'primary' || leaderRole === 'standby_leader'
   const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
   // The primary names a standby in the `sync` key again only after it has caught up.
-  const isMoot = doubt.kind !== 'unreadable' && !isReliedOn(c, name)
-  if (seen?.inRecovery === false || isMoot || (isLed && hasCaughtUp)) await setDoubt(c, null)
+  const isMoot = (doubt.kind === 'copy' || doubt.kind === 'lost') && !isReliedOn(c, name)
+  const isRefilled = doubt.kind !== 'unreadable primary' && isLed && hasCaughtUp
+  if (seen?.inRecovery === false || isMoot || isRefilled) await setDoubt(c, null)
   else if (seen !== null && doubt.kind === 'copy') c.alarm.set(later(c.clock.now(), POLL_MS))
 }

@@ -576,7 +576,13 @@ export class Scene {
           inRecovery: server.inRecovery,
         }),
         measureWal: async () =>
-          server.wal && { ...server.wal, lsn: walEnd(server.lsn), timeline: timeline(server.timeline) },
+          server.wal && {
+            ...server.wal,
+            segmentsEnd: lsn(0x1000000),
+            opensAsStandby: true,
+            lsn: walEnd(server.lsn),
+            timeline: timeline(server.timeline),
+          },
         readDoubt: async () => server.doubt,
         writeDoubt: async (doubt) => {
           server.doubt = doubt
@@ -588,6 +594,7 @@ export class Scene {
         roleOf: async () => server.remoteRole,
         rewind: async () => act('rewind', { kind: 'done' }),
         recoverAlone: async () => act('single user recovery', 'done'),
+        archiveBacklog: async () => act('archive backlog', undefined),
         isArchiving: async () => false,
         archiveLatestCheckpoint: async () => act('archive checkpoint', true),
       },

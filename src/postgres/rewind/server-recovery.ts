@@ -231,6 +231,10 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     }
   }
 
+  async archiveBacklog(signal: AbortSignal): Promise<void> {
+    await archiveReadySegments(this.#parts, signal)
+  }
+
   async isArchiving(signal: AbortSignal): Promise<boolean> {
     return (await archiveCommand(this.#parts, signal)) !== null
   }

@@ -36,7 +36,15 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
     measureWal: (_replayed, signal) =>
       readFile(local, { signal }, () => {
         const at = server.files?.damaged ? null : server.files?.position
-        return at ? { lsn: walEnd(at.lsn), timeline: at.branch.timeline, damage: null } : null
+        return at
+          ? {
+              lsn: walEnd(at.lsn),
+              timeline: at.branch.timeline,
+              damage: null,
+              segmentsEnd: at.lsn,
+              opensAsStandby: true,
+            }
+          : null
       }),
     readDoubt: async () => server.files?.doubt ?? null,
     async writeDoubt(doubt) {
@@ -68,6 +76,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
       return rewindTo(local, source, signal)
     },
     recoverAlone: async (signal) => ((await recoverAlone(local, signal)) ? 'done' : 'failed'),
+    archiveBacklog: async () => {},
     isArchiving: async () => false,
     archiveLatestCheckpoint: async () => false,
   }
