@@ -23,7 +23,11 @@ const fate = (of: TestMember) => of.copies.fateOfOldData({ source: source.upstre
 /** Like a mount point, its data directory cannot be renamed meanwhile. */
 async function fateWhileFixed(of: TestMember): Promise<string> {
   await chmod(of.root, 0o500)
-  return JSON.stringify(await fate(of).finally(() => chmod(of.root, 0o700)))
+  try {
+    return JSON.stringify(await fate(of))
+  } finally {
+    await chmod(of.root, 0o700)
+  }
 }
 
 test('data of another system are not rewound, and no new copy deletes them', async () => {
