@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { query } from '../../../test/harness/sql.ts'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
+import { query } from '../../../test/support/real.ts'
 import type { Instant } from '../../cluster/time.ts'
 
 const never = new AbortController().signal
