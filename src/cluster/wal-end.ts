@@ -62,3 +62,7 @@ export interface WalDoubt {
   readonly kind: (typeof WAL_DOUBTS)[number]
   readonly evidence: string
 }
+
+export function isWalUnreadable(doubt: WalDoubt | null): boolean {
+  return doubt?.kind === 'unreadable' || doubt?.kind === 'unreadable primary'
+}

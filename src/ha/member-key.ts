@@ -27,10 +27,11 @@ function change(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): vo
   memory.report = { ...memory.report, ...changes }
 }
 
-/** Tags as others should see them now: a standby that steps down refuses synchronous duty for a while. */
+/** Tags as others should see them now: a standby that steps down refuses synchronous duty for a while, and so does one that will never vote. */
 export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
   const { tags } = ha.identity()
-  return ha.memory.sync.steppingDown > 0 ? { ...tags, nosync: true, sync_priority: 0 } : tags
+  const refuses = ha.memory.sync.steppingDown > 0 || ha.memory.wal.doubt?.kind === 'unreadable primary'
+  return refuses ? { ...tags, nosync: true, sync_priority: 0 } : tags
 }
 
 /** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */

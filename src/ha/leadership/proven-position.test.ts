@@ -145,6 +145,7 @@ test('streaming does not end the doubt of a crashed primary whose WAL was unread
   for (let i = 0; i < 4; i++) await s.cycle()
   assert.ok(s.server.alive)
   assert.equal(s.server.doubt?.kind, 'unreadable primary')
+  assert.match(s.keys.get('members/a') ?? '', /"nosync": ?true/)
 })
 
 test('a primary whose WAL ends before the position that it published stays out, also while the others are down', async () => {

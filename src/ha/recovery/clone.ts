@@ -1,6 +1,7 @@
 import { isCloneSource } from '../../cluster/member.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/view.ts'
+import { isWalUnreadable } from '../../cluster/wal-end.ts'
 import type { CopyRequest, OldDataFate } from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { chooseUpstream, remoteMember, upstreamName } from '../upstream.ts'
@@ -89,7 +90,7 @@ export function fateOfOldData(
   signal: AbortSignal,
 ): Promise<OldDataFate> {
   const { divergence, wal } = ha.memory
-  const doubt = { mayHoldRealData: mayHoldRealData(divergence.judged?.verdict) || wal.doubt?.kind === 'unreadable' }
+  const doubt = { mayHoldRealData: mayHoldRealData(divergence.judged?.verdict) || isWalUnreadable(wal.doubt) }
   return ha.copies.fateOfOldData({ ...cloneRequest(ha, source, options), ...doubt }, signal)
 }
 

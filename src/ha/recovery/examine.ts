@@ -1,5 +1,6 @@
 import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import { elapsedMs } from '../../cluster/time.ts'
+import { isWalUnreadable } from '../../cluster/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { LastChange, LocalPosition, RewindSource } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -48,7 +49,7 @@ export async function examineData(
     leader,
     found,
     isOtherSystem: leader.systemIdentifier !== undefined && own !== null && leader.systemIdentifier !== own,
-    isWalReadable: hasCheckpoint && c.memory.wal.doubt?.kind !== 'unreadable',
+    isWalReadable: hasCheckpoint && !isWalUnreadable(c.memory.wal.doubt),
     isRunning: c.postgres.isAlive(),
   })
   noteJudged(c.memory, { leader: name, verdict, at: c.clock.now() })
