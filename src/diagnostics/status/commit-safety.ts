@@ -1,4 +1,7 @@
+import { isVersionBelow } from '../../cluster/member.ts'
+import { syncMode } from '../../cluster/settings.ts'
 import { parseStandbyNames } from '../../cluster/standby-names.ts'
+import { isVoter } from '../../cluster/sync-state.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
 
 /** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
@@ -12,10 +15,22 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
     unsynced.length > 0 ? `fsync is off on ${unsynced.join(', ')}` : null,
   ].filter((reason) => reason !== null)
   if (reasons.length > 0) return `commits may be lost, because ${reasons.join(', and ')}`
+  const older = olderVoters(facts)
+  if (older.length > 0)
+    return `commits may be lost if a standby has just restarted or the primary is only paused, because Patroni or a release before 5.1 votes on ${older.join(', ')}`
   const silent = involved.find(({ report }) => report.commitSettings === null)
   return silent
     ? `whether commits are lost is unknown, because ${silent.name} does not report its settings`
     : 'no commit is lost'
+}
+
+/** They report a replay position, and go on confirming the old primary's WAL after their vote. */
+function olderVoters({ view, settings }: ClusterFacts): readonly string[] {
+  if (syncMode(settings) !== 'quorum' || view.sync.quorum === 0) return []
+  const older = view.members.filter(
+    ({ name, data }) => isVoter(view.sync, name) && isVersionBelow(data.agentVersion, [5, 1]),
+  )
+  return older.map(({ name }) => name)
 }
 
 /** `null`: no default of `synchronous_commit` is known that skips the standbys. */

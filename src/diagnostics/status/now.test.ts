@@ -126,6 +126,16 @@ test('no commit is lost only where the settings in force say so', () => {
   assert.match(state({}, null).ifLeaderIsLost ?? '', /unknown, because n2 does not report/)
 })
 
+test('in quorum mode a voter of Patroni or an older release is named', () => {
+  const keys = {
+    sync: { leader: 'n1', sync_standby: 'n2,n3', quorum: 1 },
+    'members/n2': { version: '5.1.0' },
+    'members/n3': { version: '5.0.0' },
+  }
+  const { ifLeaderIsLost } = stateOf(factsOf({ keys, config: { synchronous_mode: 'quorum' } }))
+  assert.match(ifLeaderIsLost ?? '', /commits may be lost .* a release before 5\.1 votes on n3\./)
+})
+
 test('a leader that has demoted itself is a replica, whatever the store showed last', () => {
   const { members } = stateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
   assert.equal(members[0]?.role, 'replica')
