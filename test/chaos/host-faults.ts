@@ -28,6 +28,8 @@ const LIMIT_MS = 60_000
 const STAGGER_MS = 15_000
 /** A host may boot so much later still, when the leader lock has expired. */
 const LATE_MS = 45_000
+/** A server that is not up by then has nothing to replay, or waits for other members. */
+const START_MS = 20_000
 const SLOW_REPLAY_MS = 40_000
 
 /**
@@ -154,20 +156,35 @@ async function bootInTurn({ rng, say }: Stage, hosts: readonly DarkHost[]): Prom
     await member.start()
     const isSlow = rng.chance(0.6)
     say(`${member.name} boots${isSlow ? ' and replays slowly' : ''}`)
-    if (isSlow) replays.push(slowReplay(member))
+    if (isSlow) replays.push(slowReplay(member, rng.between(SLOW_REPLAY_MS / 4, SLOW_REPLAY_MS)))
   }
   await Promise.all(replays)
 }
 
-/** The startup process runs for a twentieth of the time, as with a cold cache and gigabytes of WAL, until it has replayed what is there. */
-async function slowReplay(member: Member): Promise<void> {
-  const end = performance.now() + SLOW_REPLAY_MS
+/**
+ * A standby accepts connections before it has replayed all of its WAL. Its startup process is held there, as if it had
+ * a cold cache and gigabytes to go. Until then it runs in short steps, so that the moment is not missed.
+ */
+async function slowReplay(member: Member, holdMs: number): Promise<void> {
+  const end = performance.now() + START_MS
   while (performance.now() < end && childrenOf(member, /walreceiver|walwriter/).length === 0) {
     const startup = childrenOf(member, /startup recovering/)
     signalAll(startup, 'SIGSTOP')
-    if (startup.length > 0) await sleep(400)
+    if (startup.length > 0) await sleep(50)
+    const isHeld = startup.length > 0 && acceptsConnections(member)
+    if (isHeld) await sleep(holdMs)
     signalAll(startup, 'SIGCONT')
-    await sleep(20)
+    if (isHeld) return
+    await sleep(5)
+  }
+}
+
+function acceptsConnections({ dataDir }: Member): boolean {
+  try {
+    return /^ready/m.test(readFileSync(join(dataDir, 'postmaster.pid'), 'utf8'))
+  } catch {
+    // The server has ended.
+    return false
   }
 }
 

@@ -22,6 +22,7 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --only KIND,KIND    only these faults: ${FAULT_NAMES.join(', ')}
       --verdict           asks the page of every member twice a second whether clients can write, and compares
       --faults N          with --verdict: so many faults, each on a healthy cluster, in place of --minutes
+      --keep              keeps the logs also when nothing was wrong
       --quiet             only the result
   npm run chaos -- --quick-start 3 --minutes 15
       --quick-start N     the cluster that matriarch init writes, with 3 or 5 members (quorum, embedded Raft, fast failover,
@@ -58,6 +59,7 @@ async function main(): Promise<number> {
       freezes: { type: 'string', default: '0' },
       stress: { type: 'string', default: '0' },
       verdict: { type: 'boolean', default: false },
+      keep: { type: 'boolean', default: false },
       quiet: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
@@ -90,7 +92,7 @@ async function main(): Promise<number> {
   if (blows.length > 0) return tellCampaign(await runCampaign({ ...common, blows }), blows.length)
   if (stress > 0) return tellStress(await runStress({ ...common, lengthMs: stress * 60_000 }))
   return attack(
-    { ...common, kinds, quickStart, singleFaults, verdict: values.verdict || singleFaults > 0 },
+    { ...common, kinds, quickStart, keep: values.keep, singleFaults, verdict: values.verdict || singleFaults > 0 },
     { seed: values.seed, minutes: singleFaults > 0 ? singleFaults / FAULTS_A_MINUTE : minutes, only: values.only },
   )
 }

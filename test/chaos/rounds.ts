@@ -1,7 +1,7 @@
 // The quick start's cluster is hit in rounds: a fault, a second one while it recovers, and then it has to heal.
 import { signalHost } from '../harness/host-processes.ts'
-import type { Member } from '../harness/member.ts'
-import { sleep } from '../harness/wait.ts'
+import type { ConfigDocument, Member } from '../harness/member.ts'
+import { sleep, until } from '../harness/wait.ts'
 import type { Rng } from '../simulation/engine/random.ts'
 import type { Violation } from './checker.ts'
 import type { Clients } from './clients.ts'
@@ -22,7 +22,7 @@ export interface Rounds {
 }
 
 const HEAL_LIMIT_MS = 180_000
-/** How long the operator watches before each of his steps. */
+/** How long the operator watches before he acts. */
 const PATIENCE_MS = 45_000
 const LOOK_EVERY_MS = 500
 
@@ -58,11 +58,10 @@ async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
   const end = nemesis.record('operator', world.names, from)
   try {
     if (new Set(destroyed).size > world.names.length / 2) {
-      say('the operator founds a new Raft group')
-      await nemesis.holding(world.names, () => foundNewGroup(world))
-      if (await heals(rounds, PATIENCE_MS)) return null
-    }
-    if ((await world.cluster.leader()) === null) say(`the operator fails over: ${await failOverToBest(world)}`)
+      const survivor = bestSurvivor(rounds, destroyed)
+      say(`the operator founds a new Raft group on ${survivor.name}`)
+      await nemesis.holding(world.names, () => foundNewGroup(world, survivor))
+    } else if ((await world.cluster.leader()) === null) say(`the operator fails over: ${await failOverToBest(world)}`)
     return (await heals(rounds, HEAL_LIMIT_MS)) ? null : 'not healthy after the documented steps of an operator'
   } finally {
     end()
@@ -82,15 +81,34 @@ async function heals({ world, clients, signal }: Rounds, limitMs: number): Promi
   return signal.aborted
 }
 
-/** The steps of docs/raft.md for a lost majority of disks. */
-async function foundNewGroup(world: World): Promise<void> {
+/** The last primary if its disk is left, else the member that has shown the newest row. */
+function bestSurvivor({ world, clients }: Rounds, destroyed: readonly string[]): Member {
+  const rank = ({ name }: Member): number =>
+    name === clients.lastWriter
+      ? Number.MAX_SAFE_INTEGER
+      : (clients.reads.findLast(({ node }) => node === name)?.newest[0] ?? 0)
+  const [best] = world.cluster.members.filter(({ name }) => !destroyed.includes(name)).sort((a, b) => rank(b) - rank(a))
+  if (!best) throw new Error('no disk is left')
+  return best
+}
+
+/** The steps of docs/raft.md for a lost majority. */
+async function foundNewGroup(world: World, survivor: Member): Promise<void> {
   const { members } = world.cluster
   await Promise.all(members.map((member) => member.stop(PATIENCE_MS)))
   for (const member of members) {
     signalHost(world.namespaceOf(member.name), 'SIGKILL')
     await asServerUser('rm -rf "$1"/raft/matriarch-raft-*', [stateDirOf(member.dataDir)])
   }
-  for (const member of members) await member.start()
+  const raft = survivor.config['raft'] as ConfigDocument
+  survivor.config['raft'] = { ...raft, partner_addrs: [raft['self_addr']] }
+  await survivor.start()
+  survivor.config['raft'] = raft
+  await until(`${survivor.name} is the primary of a new group`, HEAL_LIMIT_MS, async () => {
+    await sleep(LOOK_EVERY_MS)
+    return (await survivor.sql('SELECT WHERE NOT pg_is_in_recovery()')).length > 0
+  })
+  for (const member of members) if (member !== survivor) await member.start()
 }
 
 /** @returns the answer */

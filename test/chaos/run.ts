@@ -29,6 +29,8 @@ export interface RunOptions {
   readonly verdict: boolean
   /** So many faults, each on a healthy cluster, in place of a plan for `lengthMs`; 0: that plan. Needs `verdict`. */
   readonly singleFaults: number
+  /** The logs stay also when nothing was wrong. */
+  readonly keep: boolean
   readonly say: (text: string) => void
   readonly signal: AbortSignal
 }
@@ -65,7 +67,7 @@ export async function runChaos(options: RunOptions): Promise<RunResult> {
     }
     await createTables(await world.cluster.writable(BOOTSTRAP_LIMIT_MS))
     const result = await attack(world, options)
-    keep = result.verdict.violations.length > 0 || signal.aborted
+    keep = options.keep || result.verdict.violations.length > 0 || signal.aborted
     return { ...result, folder: keep ? world.cluster.folder : null }
   } finally {
     await world.close({ keep })
