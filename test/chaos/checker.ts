@@ -9,7 +9,7 @@ import {
   type History,
   isAcknowledged,
 } from './history.ts'
-import { type Outage, outagesOf } from './outages.ts'
+import { type Outage, outagesOf, untilRejoined } from './outages.ts'
 import { checkReads, type ReadVerdict } from './reads.ts'
 import { type DualWrite, dualWrites, type Reign, reignsOf, sharedTimelines } from './reigns.ts'
 
@@ -79,7 +79,7 @@ export function check(
   const lost = lostWrites(history, final)
   const reigns = reignsOf(writes.map((write) => beforePause(write, faults, lost)))
   const dual = dualWrites(reigns)
-  const outages = outagesOf(history, faults, expected.size)
+  const outages = outagesOf(history, expected.isStrict ? untilRejoined(faults, history.streams) : faults, expected.size)
   const outageLimitMs = expected.ttlMs + BEYOND_LEASE_MS
   const evidence: Evidence = {
     destructions,

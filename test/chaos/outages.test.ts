@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FaultRecord, Write } from './history.ts'
-import { outagesOf } from './outages.ts'
+import { outagesOf, untilRejoined } from './outages.ts'
 
 /** Writes at these seconds, and nothing else. */
 function outages(
@@ -58,4 +58,17 @@ test('a new fault begins the time anew', () => {
 
 test('what nobody can act against is not owed', () => {
   assert.equal(outages([1, 22], [fault(2, 20, { members: ['n1'], isUnavoidable: true })])[0]?.owed, 2)
+})
+
+test('in strict mode a former primary is away until it streams again, and a standby only as long as its fault', () => {
+  const streams = [
+    { at: 0, primary: 'n1', replicas: ['n2', 'n3'] },
+    { at: 5000, primary: 'n2', replicas: ['n3'] },
+    { at: 50_000, primary: 'n2', replicas: ['n1', 'n3'] },
+  ]
+  const owed = (...faults: FaultRecord[]) => outages([7, 60], untilRejoined(faults, streams))[0]?.owed
+  const primaryLost = fault(2, 6, { members: ['n1'] })
+  assert.equal(owed(primaryLost), 53, 'one former primary leaves a standby')
+  assert.equal(owed(primaryLost, fault(7, 20, { members: ['n3'] })), 40)
+  assert.equal(owed(primaryLost, fault(7, 20, { members: ['n2'] })), 10)
 })

@@ -30,6 +30,20 @@ export function outagesOf(history: History, faults: readonly FaultRecord[], size
   })
 }
 
+/**
+ * In strict mode commits need a standby, and a former primary is none until it has been rewound. So it counts as away
+ * until it is seen to stream or to lead again. The limit for healing bounds that time.
+ */
+export function untilRejoined(faults: readonly FaultRecord[], streams: readonly Stream[]): readonly FaultRecord[] {
+  return faults.flatMap((fault) => {
+    const former = streams.findLast(({ at }) => at <= fault.from)?.primary
+    if (former === undefined || !fault.members.includes(former)) return [fault]
+    const back = streams.find(({ at, primary, replicas }) => at > fault.to && [primary, ...replicas].includes(former))
+    const rejoining = { ...fault, kind: 'rejoining', on: former, members: [former], isUnavoidable: false }
+    return [fault, { ...rejoining, to: back?.at ?? fault.to }]
+  })
+}
+
 /** Who is known to hold the last acknowledged commits: the primary, and the replicas it counted on. `null`: nobody knows. */
 function holdersAt(moment: Moment, streams: readonly Stream[]): ReadonlySet<string> | null {
   const last = streams.findLast(({ at }) => at <= moment)
