@@ -1,3 +1,4 @@
+import { memberCloned } from './clones.ts'
 import type { Fault, FaultKind } from './fault.ts'
 import * as hosts from './hosts.ts'
 import * as local from './local.ts'
@@ -18,6 +19,7 @@ export const CATALOGUE: Readonly<Record<FaultKind, Fault>> = {
   'host frozen': processes.hostFrozen,
   'power failure': hosts.powerFailure,
   'host paused': hosts.hostPaused,
+  'member cloned': memberCloned,
   'disk hangs': processes.diskHangs,
   'disk slow': processes.diskSlow,
   'promotion hangs': processes.promotionHangs,

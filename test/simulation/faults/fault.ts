@@ -54,6 +54,7 @@ export const FAULTS = [
   'shared storage hangs',
   'power failure',
   'host paused',
+  'member cloned',
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 

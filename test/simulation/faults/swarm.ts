@@ -40,12 +40,13 @@ export function swarm(
   seed: string,
   { store, ...given }: Pick<WorldOptions, 'traceLines' | 'pardoned'> & { readonly store: RealStore | null },
 ): Swarm {
-  const usual = FAULTS.filter((kind) => kind !== 'session lost')
+  const usual = FAULTS.filter((kind) => kind !== 'session lost' && kind !== 'member cloned')
   const drawn = usual.filter((kind) =>
     rng.chance(kind === 'paused' || kind === 'store restored' ? 0.25 : SELDOM.has(kind) ? 0.12 : 0.5),
   )
   const style = storeStyle(rng, store)
   const kinds: FaultKind[] = [...drawn, ...(style.losesSessions ? (['session lost'] as const) : [])]
+  if (rng.fork('clone').chance(0.25)) kinds.push('member cloned')
   const members = NAMES.slice(0, rng.pick([2, 3, 3, 3, 4, 5]))
   const standby = rng.chance(0.1)
   return {
@@ -58,6 +59,7 @@ export function swarm(
       standby,
       store: style,
       rewind: rng.chance(0.85),
+      archive: !standby && rng.fork('archive').chance(0.3),
       tempo: USUAL_TEMPO,
       fence: true,
       writeEveryMs: rng.between(200, 2000),
@@ -148,7 +150,7 @@ export function planFaults(
 }
 
 /** What the seed drew, in words: so that it can be seen what was run how often. */
-export function traitsOf({ members, dynamicConfig, rewind, standby, store, tags }: WorldOptions): string[] {
+export function traitsOf({ archive, members, dynamicConfig, rewind, standby, store, tags }: WorldOptions): string[] {
   const mode = dynamicConfig['synchronous_mode'] ?? false
   const replication = mode === false ? 'asynchronous' : mode === 'quorum' ? 'quorum' : 'synchronous'
   return [
@@ -161,6 +163,7 @@ export function traitsOf({ members, dynamicConfig, rewind, standby, store, tags 
     ...(dynamicConfig['check_timeline'] ? ['check_timeline'] : []),
     ...(dynamicConfig['primary_race_backoff'] ? ['primary_race_backoff'] : []),
     ...(dynamicConfig['primary_start_timeout'] === 0 ? ['primary_start_timeout 0'] : []),
+    ...(archive ? ['WAL archive'] : []),
     ...(rewind === false ? ['no pg_rewind'] : []),
     ...(store.usualDelayMs ? [`store: ${store.usualDelayMs} ms for every answer`] : []),
     `store: sessions ${store.sessions}`,

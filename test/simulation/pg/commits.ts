@@ -75,7 +75,7 @@ export class CommitQueue {
 
   standbys(): Standby[] {
     return [...this.#postmaster.links.values()].map((link) => ({
-      name: link.standby.server.host,
+      name: link.standby.server.member,
       streaming: link.state === 'streaming',
       flushLsn: link.flushLsn,
     }))

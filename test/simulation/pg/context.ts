@@ -85,7 +85,9 @@ export function limit(local: Local, signal: AbortSignal): Limit {
 
 export function upstreamHost(upstream: Upstream | null): string | null {
   if (upstream === null) return null
-  return upstream.kind === 'member' ? upstream.member.name : upstream.standbyCluster.host
+  if (upstream.kind !== 'member') return upstream.standbyCluster.host
+  const { name, data } = upstream.member
+  return data.connUrl?.split(/[/:]/)[3] ?? name
 }
 
 export function usesSlot(upstream: Upstream | null): boolean {

@@ -16,7 +16,7 @@ export function observation(postmaster: Postmaster, at: Instant): Observation {
     timeline: inRecovery ? UNKNOWN_TIMELINE : branch.timeline,
     primaryLsn: inRecovery ? ZERO_LSN : lsn,
     insertLsn: inRecovery ? ZERO_LSN : maxLsn(postmaster.commits.insertLsn, lsn),
-    receivedLsn: inRecovery && receiver.everStreamed ? lsn : ZERO_LSN,
+    receivedLsn: inRecovery ? receiver.receivedLsn : ZERO_LSN,
     replayedLsn: inRecovery ? postmaster.replayLsn : ZERO_LSN,
     replayedAt: null,
     replayPaused: postmaster.replayPaused,
@@ -25,7 +25,7 @@ export function observation(postmaster: Postmaster, at: Instant): Observation {
       inRecovery && link
         ? {
             status: 'streaming',
-            slotName: slotName(postmaster.server.host),
+            slotName: slotName(postmaster.server.member),
             timeline: branch.timeline,
             latestEndLsn: lsn,
             sender: { host: link.upstream.server.host, port: '5432' },
@@ -45,20 +45,20 @@ export function observation(postmaster: Postmaster, at: Instant): Observation {
     },
     synchronousStandbyNames: files.synchronousStandbyNames,
     synchronousCommit: 'on',
-    hasRestoreCommand: false,
+    hasRestoreCommand: postmaster.server.restoreSource !== null,
   }
 }
 
 function walSenders(postmaster: Postmaster): WalSender[] {
   const states = postmaster.commits.states()
-  return [...postmaster.links].map(([name, link]) => ({
+  return [...postmaster.links].map(([host, link]) => ({
     pid: link.pid,
-    applicationName: name,
+    applicationName: link.standby.server.member,
     userName: 'replicator',
-    clientAddr: name,
+    clientAddr: host,
     state: link.state,
-    syncState: states.get(name)?.state ?? 'async',
-    syncPriority: states.get(name)?.priority ?? 0,
+    syncState: states.get(link.standby.server.member)?.state ?? 'async',
+    syncPriority: states.get(link.standby.server.member)?.priority ?? 0,
     repliedAt: String(link.heardAt),
     writeLsn: link.flushLsn,
     flushLsn: link.flushLsn,

@@ -3,6 +3,7 @@ import { timeline } from '../../../src/cluster/timeline.ts'
 import type { StopMode } from '../../../src/ports/postgres.ts'
 import { EPOCH_MS } from '../engine/clock.ts'
 import { Process } from '../engine/process.ts'
+import { ARCHIVE_EVERY_MS } from './archive.ts'
 import { CommitQueue } from './commits.ts'
 import type { DataFiles } from './data.ts'
 import type { ReplicationLink } from './link.ts'
@@ -31,10 +32,11 @@ export class Postmaster {
   isDeaf = false
   /** Fault: a query holds a lock that replay needs. */
   replayBlocked = false
+  archivedSegments = 0
   #promoting = false
   readonly receiver: WalReceiver
   readonly commits: CommitQueue
-  /** Walsenders by application name. */
+  /** Walsenders by the host of their standby. */
   readonly links = new Map<string, ReplicationLink>()
 
   constructor(server: PgServer, files: DataFiles) {
@@ -176,6 +178,17 @@ export class Postmaster {
     }
     if (files.state === 'in crash recovery') this.#writeCheckpoint()
     files.state = 'in production'
+    this.#archiveRegularly()
+  }
+
+  #archiveRegularly(): void {
+    const { archive } = this.server.around
+    if (!archive) return
+    this.process.after(ARCHIVE_EVERY_MS, () => {
+      archive.store(this.files.position)
+      this.archivedSegments++
+      this.#archiveRegularly()
+    })
   }
 
   #finishPromotion(ms: number): void {
@@ -187,7 +200,8 @@ export class Postmaster {
         return
       }
       const { branch: parent, lsn: end } = files.position
-      const next = timeline(Math.max(files.newestTimeline, parent.timeline) + 1)
+      const archived = server.restoreSource?.newestTimeline(parent.systemIdentifier) ?? 0
+      const next = timeline(Math.max(files.newestTimeline, parent.timeline, archived) + 1)
       const branch: Branch = {
         systemIdentifier: parent.systemIdentifier,
         timeline: next,
@@ -203,6 +217,8 @@ export class Postmaster {
       files.standbySignal = false
       this.inRecovery = false
       server.around.observer.branchCreated(branch, 'promotion')
+      server.around.archive?.store(files.position)
+      this.#archiveRegularly()
       for (const link of this.links.values()) link.close()
       this.advanceTo(lsn(end + END_OF_RECOVERY_BYTES))
       this.commits.opened()
@@ -239,6 +255,7 @@ export class Postmaster {
     server.disk.io(this.process, duration(around, around.tempo.checkpoint), () => {
       this.#writeCheckpoint()
       files.state = 'shut down'
+      around.archive?.store(files.position)
       server.changed()
       this.#endWhenSent()
     })

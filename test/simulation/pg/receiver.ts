@@ -1,4 +1,4 @@
-import { type Lsn, maxLsn } from '../../../src/cluster/lsn.ts'
+import { type Lsn, maxLsn, ZERO_LSN } from '../../../src/cluster/lsn.ts'
 import { slotName } from '../../../src/cluster/slot-name.ts'
 import { timeline } from '../../../src/cluster/timeline.ts'
 import type { Timer } from '../engine/scheduler.ts'
@@ -21,8 +21,8 @@ export class WalReceiver {
   #usesSlot = true
   #restartpointAt = Number.NEGATIVE_INFINITY
   link: ReplicationLink | null = null
-  /** Since this start something was streamed: only then pg_last_wal_receive_lsn() tells anything. */
-  everStreamed = false
+  /** pg_last_wal_receive_lsn(): zero until something was streamed since this start. WAL from the archive does not count. */
+  receivedLsn = ZERO_LSN
   /** Why it does not stream, as PostgreSQL would log it. */
   lastError: string | null = null
 
@@ -57,6 +57,11 @@ export class WalReceiver {
   }
 
   wrote(branch: Branch, end: Lsn): void {
+    this.receivedLsn = end
+    this.#append(branch, end)
+  }
+
+  #append(branch: Branch, end: Lsn): void {
     const { files, server } = this.#postmaster
     const { now } = server.around.scheduler
     // The model keeps the minimum recovery point on the timeline of the end of WAL.
@@ -66,7 +71,6 @@ export class WalReceiver {
       files.minRecoveryLsn = maxLsn(files.minRecoveryLsn, this.#postmaster.replayLsn)
     }
     files.position = { branch, lsn: end }
-    this.everStreamed = true
     this.#postmaster.ship()
     if (this.#postmaster.replayPaused || this.#postmaster.replayBlocked) return
     if (server.replayDelayMs === 0) this.#postmaster.replayLsn = end
@@ -86,10 +90,14 @@ export class WalReceiver {
     const { files, server, process } = this.#postmaster
     const { network, servers } = server.around
     if (!this.#running || this.link) return
+    this.#restore()
     this.#target = files.upstream
     this.#usesSlot = files.usesSlot
     const upstream = this.#target === null ? undefined : servers.get(this.#target)
-    if (!upstream || this.#target === null || upstream === server) return
+    if (!upstream || this.#target === null || upstream === server) {
+      if (server.restoreSource) this.#retry(RETRY_MS)
+      return
+    }
     this.#retry(CONNECT_TIMEOUT_MS)
     const attempt = this.#attempt
     const answer = (error: string | null, there: Postmaster | null): void => {
@@ -110,6 +118,16 @@ export class WalReceiver {
     })
   }
 
+  /** The startup process asks the archive when it has replayed all that it has, before each attempt to stream. */
+  #restore(): void {
+    const { files, server, replayLsn } = this.#postmaster
+    if (replayLsn < files.position.lsn || server.disk.isHung) return
+    const end = server.restoreSource?.beyond(files.position)
+    if (!end) return
+    files.newestTimeline = timeline(Math.max(files.newestTimeline, end.branch.timeline))
+    this.#append(end.branch, end.lsn)
+  }
+
   /** Why streaming cannot begin. PostgreSQL knows timelines by their numbers only. */
   #obstacle(upstream: Postmaster): string | null {
     if (upstream.phase !== 'ready') return 'the database system is starting up'
@@ -118,7 +136,7 @@ export class WalReceiver {
     if (files.systemIdentifier !== upstream.files.systemIdentifier) return 'database system identifier differs'
     if (theirs.branch.timeline < mine.branch.timeline)
       return `highest timeline ${theirs.branch.timeline} of the primary is behind recovery timeline ${mine.branch.timeline}`
-    const slot = slotName(server.host)
+    const slot = slotName(server.member)
     if (this.#usesSlot && upstream.inRecovery && upstream.server.standbySlots?.has(slot) === false)
       return `replication slot "${slot}" does not exist`
     files.newestTimeline = timeline(Math.max(files.newestTimeline, theirs.branch.timeline))
@@ -136,7 +154,7 @@ export class WalReceiver {
     upstream.links.get(name)?.close()
     this.link = new ReplicationLink(upstream, this.#postmaster)
     upstream.links.set(name, this.link)
-    this.everStreamed = true
+    this.receivedLsn = this.#postmaster.files.position.lsn
     upstream.commits.check()
     this.link.pump()
   }

@@ -1,3 +1,4 @@
+import type { Archive } from './archive.ts'
 import type { DataFiles } from './data.ts'
 import { Disk } from './disk.ts'
 import { Postmaster } from './postmaster.ts'
@@ -6,6 +7,8 @@ import type { PgSurroundings } from './surroundings.ts'
 /** PostgreSQL on one host: files, a disk, and at times a postmaster. It knows nothing of agents. */
 export class PgServer {
   readonly host: string
+  /** Its `application_name` and the name of its slot. Only a clone's differs from its host. */
+  readonly member: string
   readonly disk = new Disk()
   files: DataFiles | null = null
   postmaster: Postmaster | null = null
@@ -29,13 +32,16 @@ export class PgServer {
   diskProbeBroken = false
   /** The slots that its agent keeps here. Only a standby refuses a member without one; `null`: it has no agent yet. */
   standbySlots: ReadonlySet<string> | null = null
+  /** It has a `restore_command`, if there is an archive. */
+  restoresFromArchive = true
   clientStatements = 0
   readonly around: PgSurroundings
   readonly #listeners = new Set<() => void>()
   #wasWritable = false
 
-  constructor(host: string, around: PgSurroundings) {
+  constructor(host: string, around: PgSurroundings, member = host) {
     this.host = host
+    this.member = member
     this.around = around
     around.servers.set(host, this)
   }
@@ -44,6 +50,11 @@ export class PgServer {
   get isWritable(): boolean {
     const { postmaster } = this
     return postmaster !== null && postmaster.phase === 'ready' && !postmaster.inRecovery
+  }
+
+  /** Where it looks for WAL while it does not stream. */
+  get restoreSource(): Archive | null {
+    return this.restoresFromArchive ? this.around.archive : null
   }
 
   /** @returns false when there is nothing to start */

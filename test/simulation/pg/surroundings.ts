@@ -1,6 +1,7 @@
 import type { Rng } from '../engine/random.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 import type { Network } from '../net/network.ts'
+import type { Archive } from './archive.ts'
 import type { PgServer } from './server.ts'
 import type { Branch } from './wal.ts'
 
@@ -43,6 +44,7 @@ export interface PgSurroundings {
   readonly rng: Rng
   readonly tempo: PgTempo
   readonly observer: PgObserver
+  readonly archive: Archive | null
   /** By host. */
   readonly servers: Map<string, PgServer>
 }

@@ -1,4 +1,5 @@
 import type { Scenario } from '../scenario.ts'
+import * as clones from './clones.ts'
 import * as failsafe from './failsafe.ts'
 import * as idle from './idle-primaries.ts'
 import * as leases from './leases.ts'
@@ -24,4 +25,5 @@ export const MUSEUM: readonly Scenario[] = [
   ...Object.values(planned),
   ...Object.values(lost),
   ...Object.values(snapshots),
+  ...Object.values(clones),
 ]

@@ -27,6 +27,8 @@ import type { ChangeKind, StoreTree } from './tree.ts'
 
 interface Client {
   readonly name: string
+  /** Default: its name. */
+  readonly address?: string
   /** Of this life of the member: its session. */
   readonly incarnation: string
   readonly store: StoreService
@@ -96,11 +98,11 @@ class SimTree implements Tree {
   }
 
   async read(budget: Budget): Promise<StoreOutcome<Keys>> {
-    const { store, name } = this.#client
+    const { store, name, address = name } = this.#client
     const least = this.#ownRevision
     const read = await this.#ask(budget, 'other', () => ({
       kind: 'read' as const,
-      keys: store.read(store.lagOf(name), least),
+      keys: store.read(store.lagOf(address), least),
     }))
     this.#copy = read.kind === 'read' ? read.keys : null
     if (read.kind !== 'read') return { kind: 'unknown', reason: read.reason }
@@ -215,10 +217,10 @@ class SimTree implements Tree {
   }
 
   #ask<T>(budget: Budget, what: 'renewal' | 'other', apply: (tree: StoreTree) => T): Promise<T | Failure> {
-    const { name, store, process, clock } = this.#client
+    const { name, address = name, store, process, clock } = this.#client
     const late = (): Failure => ({ kind: 'unknown', reason: 'no answer in time' })
     return callWorld<T | Failure>(process, clock, budget, late, (finish) => {
-      store.request(name, what, apply, (answer) => {
+      store.request(address, what, apply, (answer) => {
         if (answer.kind === 'answer') finish(answer.value)
         else finish({ kind: answer.forbidden ? 'forbidden' : 'unknown', reason: answer.reason })
       })
@@ -253,13 +255,13 @@ class SimTree implements Tree {
   }
 
   #noticed(key: string, kind: ChangeKind, author: string | null): void {
-    const { name, store, process, incarnation } = this.#client
+    const { name, address = name, store, process, incarnation } = this.#client
     if (!process.isAlive || author === incarnation) return
     const event = kind === 'renewed' ? null : eventOf(key, kind, store.style.tellsAll)
     const leader = this.#observer && key === KEYS.leader ? store.tree.keys.get(key) : undefined
-    if ((event === null && !leader) || !store.isHearing(name)) return
-    process.after(store.style.watchDelayMs + store.lagOf(name), () => {
-      if (!store.isHearing(name)) return
+    if ((event === null && !leader) || !store.isHearing(address)) return
+    process.after(store.style.watchDelayMs + store.lagOf(address), () => {
+      if (!store.isHearing(address)) return
       this.#observer?.hear(leader)
       if (event !== null) this.#listener(event)
     })

@@ -1,6 +1,8 @@
+import { awaitOwnName } from '../../../src/agent/name-check.ts'
 import type { JsonObject } from '../../../src/cluster/json.ts'
 import { MemberProblems } from '../../../src/cluster/member-problem.ts'
 import { adjustedTiming } from '../../../src/cluster/settings.ts'
+import type { ClusterView } from '../../../src/cluster/view.ts'
 import type { Store } from '../../../src/dcs/tree/store.ts'
 import { createHa } from '../../../src/ha/create.ts'
 import { receiveFailsafe } from '../../../src/ha/failsafe.ts'
@@ -10,6 +12,7 @@ import { shutdown } from '../../../src/ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../../../src/ha/waiting-clients.ts'
 import type { Ha } from '../../../src/ha/world.ts'
 import { NO_COORDINATOR } from '../../../src/ports/citus.ts'
+import { withBudget } from '../../../src/ports/clock.ts'
 import type { Log } from '../../../src/ports/log.ts'
 import { Haste } from '../checks/haste.ts'
 import { watchPlannedStops } from '../checks/planned-stops.ts'
@@ -47,7 +50,14 @@ export class Agent {
     this.process = new Process(world.scheduler, { wakesCode: true })
     const clock = new ProcessClock(host.clock, this.process)
     const incarnation = `${host.name}#${host.incarnations}`
-    const client = { name: host.name, incarnation, store: world.store, process: this.process, clock: host.clock }
+    const client = {
+      name: host.member,
+      address: host.name,
+      incarnation,
+      store: world.store,
+      process: this.process,
+      clock: host.clock,
+    }
     this.dcs = createSimDcs(client, this.#log())
     const local = { process: this.process, clock: host.clock, server: host.server, around: world.around }
     this.postgres = simPostgres(local)
@@ -65,7 +75,7 @@ export class Agent {
     const peers = new SimPeers(world, this)
     const ha = createHa(
       {
-        name: host.name,
+        name: host.member,
         clock: world.filters.clock(clock, host),
         random: world.rng.fork(`agent/${host.name}/${host.incarnations}`),
         dcs: world.filters.dcs(this.dcs, host),
@@ -89,7 +99,7 @@ export class Agent {
           connUrl: connUrlOf(host.name),
           apiUrl: apiUrlOf(host.name),
           proxyUrl: null,
-          ...siteOf(world.options, host.name),
+          ...siteOf(world.options, host.member),
           version: '5.0.0',
           tags: host.tags,
         }),
@@ -141,6 +151,7 @@ export class Agent {
       this.host.dynamicConfig = this.ha.memory.store.dynamicConfig
     }
     try {
+      if (this.#world.clone?.member === this.host.member && !(await this.#awaitOwnName())) return this.kill()
       await this.fastFailover.start()
       await this.#loop.run(this.ha, { beforeCycle, afterCycle }, this.#ending.signal)
       await this.fastFailover.end()
@@ -150,6 +161,26 @@ export class Agent {
       this.#world.violations.report('no exceptions', `agent of ${this.host.name}: ${String(error)}`, error)
     }
     this.kill()
+  }
+
+  /** The program always checks. Here only namesakes do, because it costs every start a round trip. */
+  async #awaitOwnName(): Promise<boolean> {
+    const { clock, peers } = this.ha
+    const { signal } = this.#ending
+    const ttlMs = Number(this.#world.options.dynamicConfig['ttl']) * 1000
+    const load = async (): Promise<ClusterView | null> => {
+      while (!signal.aborted) {
+        const read = await withBudget(clock, ttlMs, signal, (budget) => this.ha.dcs.load(budget))
+        if (read.kind === 'done') return read.value
+        await clock.sleep(1000, signal)
+      }
+      return null
+    }
+    const parts = { own: this.ha.identity(), expiryMs: () => 2 * ttlMs, load, peers, clock, log: this.#log(), signal }
+    const verdict = await awaitOwnName({ name: this.host.member, ...parts })
+    if (verdict.kind === 'taken') this.#log().critical(verdict.text)
+    this.host.hasHadItsName ||= verdict.kind === 'free'
+    return verdict.kind === 'free'
   }
 
   #leave(): void {

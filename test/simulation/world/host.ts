@@ -13,7 +13,10 @@ const DRIFT_PPM = 200
 
 /** A machine: clocks, a disk with PostgreSQL on it, a lease guard, and mostly an agent. */
 export class Host {
+  /** Its address. */
   readonly name: string
+  /** The name in its configuration. Only a clone's differs from its address. */
+  readonly member: string
   readonly clock: HostClock
   readonly server: PgServer
   readonly guard: LeaseGuard
@@ -25,12 +28,15 @@ export class Host {
   dynamicConfig: JsonObject | null = null
   /** Agents started here so far. */
   incarnations = 0
+  /** An agent here has found its name free, although another host has it too. */
+  hasHadItsName = false
 
-  constructor(name: string, around: PgSurroundings, rng: Rng, tags: Tags) {
+  constructor(name: string, around: PgSurroundings, rng: Rng, tags: Tags, member = name) {
     this.name = name
+    this.member = member
     this.tags = tags
     this.clock = new HostClock(around.scheduler, rng.between(-DRIFT_PPM, DRIFT_PPM), -rng.between(1e4, 1e8))
-    this.server = new PgServer(name, around)
+    this.server = new PgServer(name, around, member)
     this.guard = new LeaseGuard(around.scheduler, this.clock, this.server)
     this.peerGuard = new SimPeerGuard(this, () => around.observer.writableChanged(this.server))
   }

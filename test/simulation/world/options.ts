@@ -21,6 +21,8 @@ export interface WorldOptions {
   readonly tempo: PgTempo
   /** Whether the servers can be rewound. */
   readonly rewind?: boolean
+  /** Primaries archive their WAL, and all members have a `restore_command`. */
+  readonly archive?: boolean
   /** The lease guard is on. */
   readonly fence: boolean
   /** Between two rows of a client on one server. */

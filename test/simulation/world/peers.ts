@@ -116,9 +116,11 @@ export class SimPeers implements Peers {
     nothing: T,
     handle: (agent: Agent, reply: (value: T) => void) => void,
   ): Promise<T> {
-    const { network } = this.#world
+    const { network, hosts, clone } = this.#world
     const from = this.#self.host
-    const to: Host | undefined = [...this.#world.hosts.values()].find((host) => apiUrlOf(host.name) === apiUrl)
+    const to: Host | undefined = [...hosts.values(), ...(clone ? [clone] : [])].find(
+      (host) => apiUrlOf(host.name) === apiUrl,
+    )
     return callWorld<T>(
       this.#self.process,
       from.clock,

@@ -10,6 +10,7 @@ import { Violations } from '../checks/violations.ts'
 import { Rng } from '../engine/random.ts'
 import { Scheduler } from '../engine/scheduler.ts'
 import { Network } from '../net/network.ts'
+import { Archive } from '../pg/archive.ts'
 import type { PgServer } from '../pg/server.ts'
 import type { PgSurroundings } from '../pg/surroundings.ts'
 import { StoreService } from '../store/service.ts'
@@ -47,6 +48,8 @@ export class World {
   readonly coverage = new Coverage()
   /** What a standby cluster copies; `null` where this is none, or no longer. */
   remote: PgServer | null
+  /** A second machine with a member's name. It is not among `hosts`, so no other fault hits it. */
+  clone: Host | null = null
   #ended = false
 
   constructor(options: WorldOptions, filters: Filters = NO_FILTERS) {
@@ -68,6 +71,7 @@ export class World {
       network: this.network,
       rng: this.rng.fork('postgres'),
       tempo: options.tempo,
+      archive: options.archive ? new Archive() : null,
       servers,
       observer: {
         writableChanged: (server) => {
