@@ -16,6 +16,8 @@ const USAGE = `Runs clusters of the real decision code in a virtual world with f
       --store NAME      the clusters have this store: ${Object.keys(REAL_STORES).join(', ')}
       --fast-failover   the clusters have fast_failover on
       --sites           the members are spread over sites
+      --archive         primaries archive their WAL, and standbys restore from the archive
+      --clones          members are cloned too
       --lines N         lines of log to show of a failure (60)
       --no-shrink       do not look for a smaller failure
       --keep-going      do not stop at the first seed that fails
@@ -41,6 +43,8 @@ async function main(): Promise<number> {
       'keep-going': { type: 'boolean', default: false },
       'fast-failover': { type: 'boolean', default: false },
       sites: { type: 'boolean', default: false },
+      archive: { type: 'boolean', default: false },
+      clones: { type: 'boolean', default: false },
       coverage: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
@@ -77,6 +81,8 @@ async function main(): Promise<number> {
       store,
       fastFailover: values['fast-failover'],
       hasSites: values.sites,
+      hasArchive: values.archive,
+      hasClones: values.clones,
     }
     const result = await runSeed(request)
     total.add(result)
@@ -118,7 +124,7 @@ async function explain(
   const option = smaller.without.size > 0 ? ` --without ${[...smaller.without].join(',')}` : ''
   const store = request.store === null ? '' : ` --store ${request.store}`
   say(
-    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasSites ? ' --sites' : ''}${option}`,
+    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasSites ? ' --sites' : ''}${request.hasArchive ? ' --archive' : ''}${request.hasClones ? ' --clones' : ''}${option}`,
   )
 }
 

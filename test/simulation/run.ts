@@ -25,6 +25,10 @@ export interface RunRequest {
   readonly fastFailover?: boolean
   /** The members are spread over sites. */
   readonly hasSites?: boolean
+  /** All clusters but standby clusters have a WAL archive. */
+  readonly hasArchive?: boolean
+  /** `member cloned` is among the faults. */
+  readonly hasClones?: boolean
 }
 
 export interface RunResult {
@@ -56,8 +60,10 @@ export function healingBoundMs(ttlSeconds: number): number {
 /** One history: faults for ten minutes, then everything heals and must become whole, and again. */
 export async function runSeed(request: RunRequest): Promise<RunResult> {
   const rng = new Rng(`swarm/${request.seed}`)
-  const { options: drawn, kinds } = swarm(rng, request.seed, request)
-  const options = request.hasSites ? withSites(drawn) : drawn
+  const { options: drawn, kinds: usual } = swarm(rng, request.seed, request)
+  const kinds = request.hasClones ? [...usual, 'member cloned' as const] : usual
+  const placed = request.hasSites ? withSites(drawn) : drawn
+  const options = request.hasArchive && !placed.standby ? { ...placed, archive: true } : placed
   const world = new World(
     request.fastFailover ? { ...options, dynamicConfig: { ...options.dynamicConfig, fast_failover: true } } : options,
   )

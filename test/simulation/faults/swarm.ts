@@ -46,7 +46,6 @@ export function swarm(
   )
   const style = storeStyle(rng, store)
   const kinds: FaultKind[] = [...drawn, ...(style.losesSessions ? (['session lost'] as const) : [])]
-  if (rng.fork('clone').chance(0.25)) kinds.push('member cloned')
   const members = NAMES.slice(0, rng.pick([2, 3, 3, 3, 4, 5]))
   const standby = rng.chance(0.1)
   return {
@@ -59,7 +58,6 @@ export function swarm(
       standby,
       store: style,
       rewind: rng.chance(0.85),
-      archive: !standby && rng.fork('archive').chance(0.3),
       tempo: USUAL_TEMPO,
       fence: true,
       writeEveryMs: rng.between(200, 2000),

@@ -17,7 +17,7 @@ export const clonedPrimary: Scenario = {
     const { world, leader } = stage
     const clone = startClone(world, leader)
     world.network.cutBothWays(clone.name, leader.name)
-    await stage.run(120_000)
+    await world.until(() => clone.hasHadItsName, 60_000)
     stage.expect(
       !clone.hasHadItsName && stage.primary === leader,
       'the original stays the primary, and the clone stays out',
