@@ -107,8 +107,11 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     packages: ['node:'],
   },
   'src/image': { rooms: [...BORDER, 'pg-tools', 'backup', 'backup/core', 'system', 'kubernetes'], packages: ['node:'] },
+  // Half of the contract runs on real servers.
+  'test/simulation/pg/contract': { rooms: [...PURE, 'test/simulation', 'test/harness'], packages: ['node:'] },
+  // Of `agent` and `postgres` it runs two parts that do no I/O: the name check and the choice of slots.
   'test/simulation': {
-    rooms: [...PURE, 'upgrade', 'upgrade/core', 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT],
+    rooms: [...PURE, 'agent', 'postgres', 'upgrade', 'upgrade/core', 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT],
     packages: ['node:'],
   },
   // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.
@@ -119,7 +122,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   },
   'scripts/provision': { rooms: [], packages: ['node:'] },
   'test/harness/demo': { rooms: ['test/harness', 'system'], packages: ['node:'] },
-  'test/chaos': { rooms: ['test/harness', 'test/simulation', 'system'], packages: ['node:'] },
+  'test/chaos': { rooms: ['test/harness', 'test/simulation', 'system', 'fence'], packages: ['node:', 'yaml'] },
   'test/security': { rooms: ['test/harness', 'test/simulation', 'fence'], packages: ['node:'] },
   packaging: { rooms: ['cluster', 'ctl', 'agent'], packages: ['node:'] },
   'bench/gray': { rooms: ['test/harness', 'test/chaos', 'system'], packages: ['node:'] },
