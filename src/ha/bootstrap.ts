@@ -183,6 +183,8 @@ async function raceForInitialize(c: Founder & Pick<Cycle, 'settings' | 'signal'>
     )
   }
   return beginOrBusy(c, longAction('bootstrap'), result('bootstrap'), async (signal) => {
+    // Until it has the lock it may give way to an earlier cluster, and what clients wrote would be lost.
+    if (c.gate?.holdNewCluster) await c.gate.holdNewCluster()
     if (!(await bootstrap.create(signal))) change(memory, { result: false })
   })
 }
@@ -233,6 +235,7 @@ async function openNewCluster(c: Cycle): Promise<CycleResult> {
   change(memory, { active: false })
   await guardLease(c)
   if (isSynchronous) await setNames(c, minimumSync(settings) > 0 ? STRICT_PLACEHOLDER : null)
+  if (c.gate?.releaseNewCluster) await c.gate.releaseNewCluster(c.signal)
   callbacks.fire('on_start', postgres.role)
   did(c, 'open new cluster', { systemIdentifier: identifier, leader: leaderMember(c.view)?.name ?? name })
   await reloadView(c)

@@ -25,6 +25,9 @@ export interface ClientGate {
   readonly closedAt: Instant | null
   /** Does nothing if it was closed anew since `closedAt`. @returns why it stays closed; `null`: nothing has failed */
   open(closedAt: Instant, signal: AbortSignal): Promise<string | null>
+  /** From the next start until `releaseNewCluster`, no other host can connect. Absent where clients have no address. */
+  holdNewCluster?(): Promise<void>
+  releaseNewCluster?(signal: AbortSignal): Promise<void>
   /** @returns what ends the subscription */
   onChange(listener: () => void): () => void
 }

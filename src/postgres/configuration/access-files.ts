@@ -69,11 +69,16 @@ export async function trustLines(config: Config, address: LocalAddress): Promise
   ]
   const { host } = address.replication
   if (host === '' || host.startsWith('/')) return lines('local', '')
-  const targets = (await lookup(host, { all: true }).catch(() => [])).map((one) => one.address)
-  const addresses = [...new Set([...targets, ...(await Promise.all(targets.map(sourceAddress)))])]
+  const addresses = await addressesAt(host)
   // one address each: /32 of IPv6 would let in a whole provider
   const hosts = addresses.flatMap((one) => lines('host', `${one}/${isIPv6(one) ? 128 : 32}`))
   return [...lines('local', ''), ...hosts]
+}
+
+/** What a name of this host stands for, and where this host's connections to it come from. */
+export async function addressesAt(host: string): Promise<readonly string[]> {
+  const targets = (await lookup(host, { all: true }).catch(() => [])).map((one) => one.address)
+  return [...new Set([...targets, ...(await Promise.all(targets.map(sourceAddress)))])]
 }
 
 /** A connection to a secondary address, or to 127.0.2.1, comes from the first address of the interface. Asking sends no packet. */

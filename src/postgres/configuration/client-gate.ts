@@ -8,7 +8,8 @@ import { dataDirectoryModes, errorCode, errorText, readText, replaceFile } from 
 import { nullableText, textColumn } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
-import { gateBlock, ruleLines, withoutGate } from './gate-rules.ts'
+import { gateBlock, markedBlock, ruleLines, withoutGate } from './gate-rules.ts'
+import { ownAddresses, rejectOtherHosts } from './other-hosts.ts'
 
 /** In the data directory. It names the file that has the block. */
 const NOTE = 'matriarch.gate'
@@ -35,6 +36,8 @@ export class HbaGate implements ClientGate {
   #turn: Promise<unknown> = Promise.resolve()
   /** The file with the block; `null`: none has it. */
   #path: string | null = null
+  /** The addresses of this host, while a new cluster lacks the lock. No standby is awaited then, so `closedAt` stays `null`. */
+  #newClusterAt: readonly string[] | null = null
   closedAt: Instant | null = null
 
   constructor(parts: GateParts) {
@@ -52,12 +55,31 @@ export class HbaGate implements ClientGate {
     if (this.#path !== null) this.#set(this.#parts.clock.now())
   }
 
+  /** This host gets in as any role: `post_bootstrap` may log in as one that it has just made. */
+  async holdNewCluster(): Promise<void> {
+    this.#newClusterAt = await ownAddresses(this.#parts.config())
+  }
+
+  async releaseNewCluster(signal: AbortSignal): Promise<void> {
+    if (this.#newClusterAt === null) return
+    this.#newClusterAt = null
+    // Should this attempt fail, it is an ordinary closed gate, and its watcher tries again.
+    const closedAt = this.#parts.clock.now()
+    this.#set(closedAt)
+    await this.open(closedAt, signal)
+  }
+
+  /** A custom bootstrap ends by restoring the file of the backup. The caller reloads. */
+  async afterRestore(path: string): Promise<void> {
+    if (this.#newClusterAt !== null) await this.#inTurn(() => this.#close(path))
+  }
+
   /** While no server runs. A copy of another member may have brought that one's block along. */
   beforeStart(path: string, closes: boolean): Promise<void> {
     return this.#inTurn(async () => {
       for (const one of new Set([this.#path ?? path, path])) await this.#removeBlock(one)
       await this.#forget()
-      if (closes) await this.#close(path)
+      if (closes || this.#newClusterAt !== null) await this.#close(path)
       else this.#set(null)
     })
   }
@@ -109,7 +131,7 @@ export class HbaGate implements ClientGate {
       await replaceFile(this.#note, path, (await dataDirectoryModes(config().postgresql.dataDir)).file)
       await rewrite(path, block + text)
       this.#path = path
-      this.#set(clock.now())
+      if (this.#newClusterAt === null) this.#set(clock.now())
     } catch (error) {
       this.#unenforced(path, errorText(error))
       await this.#forget()
@@ -124,6 +146,7 @@ export class HbaGate implements ClientGate {
   }
 
   async #block(path: string, text: string): Promise<string> {
+    if (this.#newClusterAt !== null) return markedBlock(rejectOtherHosts(this.#newClusterAt))
     const { superuser, replication, rewind, database } = this.#parts.config().postgresql
     const roles = [superuser.username ?? userInfo().username, replication.username, rewind?.username]
     const own = [...new Set(roles.flatMap((role) => (role ? [asBytes(role)] : [])))]

@@ -376,6 +376,7 @@ export class ConfigurationFiles implements ServerFiles {
     }
     await this.writeServerConfiguration(signal)
     await this.writeAccess()
+    await this.#parts.gate.afterRestore(this.#hbaPath)
     return files.hbaIsForeign || wasRaised || wasCold ? 'restart' : 'reload'
   }
 }

@@ -16,11 +16,14 @@ export interface OwnLogins {
 
 /** @param rules as `ruleLines` gives them, with included files in their place */
 export function gateBlock(rules: readonly string[], own: OwnLogins): string {
-  const lines = [
+  return markedBlock([
     ...rules.flatMap((rule) => narrowed(rule, own) ?? []),
     'local all all reject',
     'host all all all reject',
-  ]
+  ])
+}
+
+export function markedBlock(lines: readonly string[]): string {
   return `${BEGIN}${lines.join('\n')}\n${END}`
 }
 
