@@ -92,7 +92,8 @@ function announce(c: Pick<Cycle, 'log' | 'journal'>, mode: DemotionPlan['mode'])
 }
 
 async function stopPrimary(
-  c: Cycle,
+  c: Pick<Cycle, 'name' | 'settings' | 'memory' | 'clock' | 'dcs' | 'fence' | 'journal' | 'log'> &
+    Pick<Cycle, 'postgres' | 'lifecycle' | 'dataDirectory' | 'routers' | 'coordinator'>,
   { plan, handover, signal }: Demotion,
   limits?: DemotionTerms['limits'],
 ): Promise<boolean> {
@@ -122,13 +123,16 @@ async function stopPrimary(
   return outcome === 'stopped'
 }
 
-async function lastPositions(c: Cycle, { plan, handover, signal }: Demotion): Promise<ShutdownPositions | null> {
+async function lastPositions(
+  c: Pick<Cycle, 'dataDirectory' | 'postgres'>,
+  { plan, handover, signal }: Demotion,
+): Promise<ShutdownPositions | null> {
   const isWanted = plan.lastPosition !== null && !handover.isDone && !c.postgres.hasKilledProcesses
   return isWanted ? endOfShutdown(c, signal) : null
 }
 
 async function settleLock(
-  c: Cycle,
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'log' | 'fastFailover'>,
   { plan, handover, signal }: Demotion,
   positions: ShutdownPositions | null,
 ): Promise<void> {
@@ -141,14 +145,17 @@ async function settleLock(
 }
 
 /** @returns false: the rest needs the data disk, so the cycle recovers the server when its processes are gone */
-async function prepareRestart(c: Cycle, { handover, signal }: Demotion): Promise<boolean> {
+async function prepareRestart(
+  c: Pick<Cycle, 'memory' | 'clock' | 'dcs' | 'postgres' | 'recovery'>,
+  { handover, signal }: Demotion,
+): Promise<boolean> {
   if (c.postgres.hasKilledProcesses) return false
   if (handover.isDone) await awaitPromotion(c, SUCCESSION_MS, signal)
   await requestDivergenceCheck(c, signal)
   return true
 }
 
-async function comeBack(c: Cycle, { plan, signal }: Demotion): Promise<void> {
+async function comeBack(c: RepairScope & Pick<Cycle, 'configuration'>, { plan, signal }: Demotion): Promise<void> {
   if (syncMode(c.settings) !== 'off') await setNames(c, null)
   if (plan.restart !== 'after divergence check') return startAsLongAction(c, plan)
   const fresh = await freshCycle(c, signal)

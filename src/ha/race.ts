@@ -24,6 +24,8 @@ import { type Cycle, holdsLock } from './world.ts'
 /** A member that may not take over waits so long for somebody who may, before it decides whom to follow. */
 const ANOTHER_LEADER_MS = 2000
 
+const RACE_LOST = { demoting: result('demoted-race-lost'), following: result('follow-race-lost') }
+
 /** Nobody has the lock (spec ha.md 6). */
 export async function race(c: Cycle): Promise<CycleResult> {
   const backoff = await raceBackoff(c)
@@ -37,13 +39,13 @@ export async function race(c: Cycle): Promise<CycleResult> {
     // What we read before may have been old: a primary whose own key is there after all has not lost anything.
     await reloadView(c)
     if (holdsLock(c)) return locked(c)
-    return raceLost(c)
+    return follow(c, RACE_LOST)
   }
   forgetPrePromote(c.memory)
   if (hasPromised(c)) {
     // Asked for our consent, and got it, while the lock was on its way to us.
     await releaseLock(c, c.signal)
-    return raceLost(c)
+    return follow(c, RACE_LOST)
   }
   await settleRequest(c)
   await reloadView(c)
@@ -51,10 +53,6 @@ export async function race(c: Cycle): Promise<CycleResult> {
   if (!isLeader(c)) return result('follow-race-lost')
   if (c.settings.standbyCluster) return enforceStandbyLeader(c, result('standby-leader-by-acquiring'))
   return enforcePrimary(c, { already: result('acquired-lock'), promoting: result('promote-by-acquiring') })
-}
-
-function raceLost(c: Cycle): Promise<CycleResult> {
-  return follow(c, { demoting: result('demoted-race-lost'), following: result('follow-race-lost') })
 }
 
 async function standBack(c: Cycle): Promise<CycleResult> {

@@ -111,7 +111,13 @@ export class World {
 
   /** As `Cluster.healthy`, but it asks less often: the logins would take the processor from the cluster. */
   healthy(limitMs: number): Promise<Member> {
-    return until('the cluster is healthy', limitMs, () => this.cluster.healthy(0).finally(() => sleep(LOOK_EVERY_MS)))
+    return until('the cluster is healthy', limitMs, async () => {
+      try {
+        return await this.cluster.healthy(0)
+      } finally {
+        await sleep(LOOK_EVERY_MS)
+      }
+    })
   }
 
   /** Keeps what each member says of the cluster now, beside its log. */
