@@ -38,3 +38,13 @@ test('an inherited lock is given back where the DCS is older than the data', asy
   assert.match((await s.cycle()).text, /older than the data \(it ends at timeline 1, a is on 2\)/)
   assert.ok(s.did('release') && !s.did('promote'))
 })
+
+test('a clone does not promote on the lock of the member that it was copied from', async () => {
+  const s = found().peer('a', { inRecovery: false })
+  const original = { name: 'a', conn_url: 'postgres://original/', api_url: 'http://original:8008/patroni' }
+  s.keys.set(
+    'status',
+    JSON.stringify({ optime: 1000, last_leader: { ...original, version: '5.1.0', lease_ms: 30_000 } }),
+  )
+  assert.equal((await s.cycle()).rule, 'lock-released-found')
+})

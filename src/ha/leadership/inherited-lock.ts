@@ -75,7 +75,9 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
  * store was put back. No race has shown that there is no other primary, so that is asked before promoting.
  * @returns `null`: nothing speaks against it
  */
-export async function whyNotPromoteOnInheritedLock(c: SuccessorSearch & PositionSources): Promise<string | null> {
+export async function whyNotPromoteOnInheritedLock(
+  c: SuccessorSearch & PositionSources & Pick<Cycle, 'identity'>,
+): Promise<string | null> {
   const position = await ownPosition(c)
   const timeline = c.settings.standbyCluster ? null : await c.sql.identifyTimeline(c.signal)
   return objectionOf(c, INHERITED_LOCK_RULES, { position, timeline })
@@ -86,21 +88,24 @@ export async function whyNotPromoteOnInheritedLock(c: SuccessorSearch & Position
  * @param timeline of its last checkpoint
  */
 export function whyNotStartOnInheritedLock(
-  c: SuccessorSearch & Pick<Cycle, 'memory'>,
+  c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,
   timeline: Timeline | null,
 ): Promise<string | null> {
   return objectionOf(c, SUCCESSOR_RULES, { position: null, timeline })
 }
 
 async function objectionOf(
-  c: SuccessorSearch & Pick<Cycle, 'memory'>,
+  c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,
   rules: readonly Rule<InheritedLockFacts>[],
   own: Pick<InheritedLockFacts, 'position' | 'timeline'>,
 ): Promise<string | null> {
   const { view, settings, memory, name, log } = c
   const { lockedView, trust } = memory.store
   const others = otherMembers({ view, settings, name, lockedView }).flatMap(({ address }) => address ?? [])
-  const answers = await askMembers(c, others)
+  // The lock under this name may be that of the member of which this one is a clone.
+  const { leader: last } = view.status
+  const namesake = last?.name === name && last.apiUrl !== c.identity().apiUrl ? [{ name, apiUrl: last.apiUrl }] : []
+  const answers = await askMembers(c, [...others, ...namesake])
   noteTimelines(memory, answers)
   const { objection, notes } = decide(rules, { view, settings, name, trust, answers, ...own })
   for (const { level, text } of notes) log[level](text)

@@ -88,7 +88,7 @@ async function recover(c: Cycle): Promise<CycleResult> {
 }
 
 async function recoveryFacts(
-  c: SuccessorSearch & Look & Pick<Cycle, 'dataDirectory' | 'recovery'>,
+  c: SuccessorSearch & Look & Pick<Cycle, 'dataDirectory' | 'recovery' | 'identity'>,
   hasLock: boolean,
 ): Promise<RecoveryFacts> {
   const { dataDirectory, recovery, sql, postgres, memory, settings, log, signal } = c
