@@ -14,6 +14,7 @@ const PARTS = [
   'src/dcs/tree',
   'src/router/core',
   'src/postgres/slots',
+  'src/agent/name-check.js',
   'test/simulation',
 ]
 

@@ -5,11 +5,12 @@ import { viewFromKeys } from '../../../src/cluster/view.ts'
 import { includes, type WalPosition } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'
 import { primaryOf, type Scene } from './fault.ts'
-import { standbysOf } from './hosts.ts'
+import { powerFailure, standbysOf } from './hosts.ts'
 import { bootHost, crashHost } from './processes.ts'
 
 /** Longer than any `loop_wait` of the swarm, twice: the `sync` key and the slots are then those of the healed cluster. */
 const SETTLE_MS = 25_000
+const POWER_OFF_MS = 60_000
 
 /**
  * The primary of a healthy cluster fails while nothing else is wrong, so more is asked than among random faults: a successor must
@@ -21,6 +22,12 @@ export async function drill(scene: Scene, boundMs: number): Promise<void> {
   const primary = primaryOf(world)
   const { files } = primary?.server ?? {}
   if (!primary || !files || world.remote) return
+  if (rng.chance(1 / 3)) {
+    // Among random faults the primary's host usually returns before the others have elected.
+    const restorePower = powerFailure(scene)
+    await world.run(POWER_OFF_MS)
+    return restorePower?.()
+  }
   const snapshot = rng.chance(0.5) ? { ...files } : null
   await world.run(rng.between(1000, 5000))
   const standbys = standbysOf(scene, primary)
