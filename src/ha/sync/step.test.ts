@@ -280,6 +280,12 @@ const PROMOTIONS: readonly (readonly [
     ['sync a:b,c:0', 'names 2 (b,c)'],
   ],
   [
+    'after a change from quorum mode no former voter may lead without votes, since it may lack commits',
+    { synchronous_mode: true },
+    ['b', 'a,c', 1],
+    ['sync a::0'],
+  ],
+  [
     '17.3, postgres 8.6 a voter waits for as many as could elect somebody else',
     { synchronous_mode: 'quorum' },
     ['b', 'a,c,d', 2],

@@ -55,7 +55,8 @@ async function prepareQuorum(c: SyncScope): Promise<'ready' | 'refused'> {
 async function preparePriority(c: SyncScope): Promise<'ready' | 'refused'> {
   const sync = knownSync(c)
   const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
-  const names = keepsStandbys(c) ? before.without([c.name]) : new NameSet()
+  // Any one voter of a quorum may lack commits, and in this key it could lead without votes.
+  const names = keepsStandbys(c) && sync.quorum === 0 ? before.without([c.name]) : new NameSet()
   if ((await writeSync(c, c.name, names, 0)) !== 'done') return 'refused'
   await announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
   return 'ready'
