@@ -14,6 +14,9 @@ test('the block admits nobody whom the rules do not, and of those only the roles
     ['hostssl shop +admins all cert', null],
     ['host all app,"all" all trust', null],
     ['host replication all all md5', null],
+    ['host all,replication all all reject', 'host all all all reject'],
+    ['host replication, all all all cert', 'host all "postgres","rewind" all cert'],
+    ['host "replication" rewind all md5', 'host "replication" "rewind" all md5'],
   ] as const) {
     const rejects = ['local all all reject', 'host all all all reject']
     assert.deepEqual(ruleLines(block(rule)), narrowed === null ? rejects : [narrowed, ...rejects], rule)

@@ -46,9 +46,10 @@ const FIELD = /(?:"[^"]*"|,[ \t]*|[^ \t",])+/g
 const ITEM = /(?:"[^"]*"|[^ \t",])+/g
 
 function narrowed(rule: string, { roles, database }: OwnLogins): string | null {
-  const [type, databases, users, ...rest] = rule.match(FIELD) ?? []
-  if (databases === undefined || users === undefined || databases === 'replication') return null
-  if (rest.includes('reject')) return rule
+  const [type, written = '', users, ...rest] = rule.match(FIELD) ?? []
+  const databases = withoutReplication(written)
+  if (databases === '' || users === undefined) return null
+  if (rest.includes('reject')) return [type, databases, users, ...rest].join(' ')
   const listed: readonly string[] = users.match(ITEM) ?? []
   const own = roles.filter((role) => isNamed(listed, role))
   const lines = own.length > 0 ? [[type, databases, own.map(quoted).join(','), ...rest]] : []
@@ -57,6 +58,12 @@ function narrowed(rule: string, { roles, database }: OwnLogins): string | null {
   if (indirect.length > 0 && isNamed(databases.match(ITEM) ?? [], database))
     lines.push([type, quoted(database), indirect.join(','), ...rest])
   return lines.length === 0 ? null : lines.map((fields) => fields.join(' ')).join('\n')
+}
+
+/** A rule in the block that matched physical replication would overtake the user's rules for it. */
+function withoutReplication(databases: string): string {
+  const items: readonly string[] = databases.match(ITEM) ?? []
+  return items.includes('replication') ? items.filter((item) => item !== 'replication').join(',') : databases
 }
 
 function isNamed(items: readonly string[], name: string): boolean {
