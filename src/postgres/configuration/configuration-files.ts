@@ -7,7 +7,7 @@ import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
-import { exists, fileModeFor, readText } from '../files.ts'
+import { errorText, exists, fileModeFor, readText } from '../files.ts'
 import type { LaunchPlan, ServerFiles } from '../lifecycle/start.ts'
 import { listeningBy } from '../local-address.ts'
 import type { StartGuard } from '../rewind/start-guard.ts'
@@ -173,7 +173,21 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   async preparePromotion(signal: AbortSignal): Promise<void> {
-    if (this.#isSynchronousPrimary('primary')) await this.#parts.gate.beforePromotion(this.#hbaPath, signal)
+    if (!this.#isSynchronousPrimary('primary')) return
+    await this.#setCrashRestart(signal).catch((error: unknown) =>
+      this.#parts.log.warning(`restart_after_crash could not be set before the promotion: ${errorText(error)}`),
+    )
+    await this.#parts.gate.beforePromotion(this.#hbaPath, signal)
+  }
+
+  /** The other parameters of a primary follow only after the cycle that promotes. */
+  async #setCrashRestart(signal: AbortSignal): Promise<void> {
+    const wanted = valueOf(this.compute('primary').parameters, 'restart_after_crash')
+    const before = this.inForce
+    if (wanted === undefined || wanted === valueOf(before.parameters, 'restart_after_crash')) return
+    this.effective = { ...before, parameters: withParameters(before.parameters, { restart_after_crash: wanted }) }
+    await this.writeServerConfiguration(signal)
+    this.#parts.server.reload()
   }
 
   /** An agent that could not ask its primary yet must not drop the standbys that the last one made it wait for. */

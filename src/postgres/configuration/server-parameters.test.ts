@@ -194,3 +194,12 @@ test('synchronized_standby_slots follows the synchronous standbys where it is ma
   assert.equal(slots({ dynamic: { manage_synchronized_standby_slots: true } }), 'node_2,other')
   assert.equal(slots({ dynamic, syncNames: 'n2', parameters: {}, version: 160000 }), undefined)
 })
+
+test('only a synchronous primary without failsafe mode leaves the restart after a crash to the agent', () => {
+  const dynamic = { synchronous_mode: true }
+  for (const role of ['primary', 'promoted'] as const)
+    assert.equal(value('restart_after_crash', { dynamic, role }), 'off')
+  for (const role of ['replica', 'demoted', 'standby_leader'] as const)
+    assert.equal(value('restart_after_crash', { dynamic, role }), undefined, role)
+  assert.equal(value('restart_after_crash', { dynamic: { ...dynamic, failsafe_mode: true } }), undefined)
+})

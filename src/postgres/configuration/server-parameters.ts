@@ -46,7 +46,7 @@ export function serverParameters(input: ParametersInput): ServerParameters {
   const configured = withDefaults(parametersFrom(config.postgresql.parameters))
   let parameters = withParameters(configured, { ...derivedParameters(config), ...syncNames(configured, input) })
   parameters = withParameters(parameters, standbySlots(configured, input))
-  parameters = withParameters(parameters, crashRestart(configured, input.settings))
+  parameters = withParameters(parameters, crashRestart(configured, input))
   parameters = withParameters(parameters, walLevel(parameters, major))
   parameters = withParameters(parameters, walKeep(parameters, major))
   if (config.citus) parameters = withParameters(parameters, citusParameters(parameters, config))
@@ -80,9 +80,13 @@ function syncNames(configured: Parameters, input: ParametersInput): Record<strin
   return { synchronous_standby_names: managed === undefined ? strict : managed }
 }
 
-/** A postmaster that recovers by itself would admit clients at once. In pause nobody else would start it. */
-function crashRestart(configured: Parameters, settings: ClusterSettings): Record<string, string> {
-  const isOurs = syncMode(settings) !== 'off' && !settings.paused && !configured.has('restart_after_crash')
+/**
+ * A primary that recovers by itself would admit clients at once. But the agent starts nothing in pause, nor without the DCS,
+ * which a primary in failsafe mode has to outlast.
+ */
+function crashRestart(configured: Parameters, { settings, role }: ParametersInput): Record<string, string> {
+  const isGated = syncMode(settings) !== 'off' && roleClass(role) === 'primary'
+  const isOurs = isGated && !settings.paused && !settings.failsafeMode && !configured.has('restart_after_crash')
   return isOurs ? { restart_after_crash: 'off' } : {}
 }
 
