@@ -77,3 +77,27 @@ test('an agent that never saw its primary run starts it with the synchronous sta
   assert.equal(await next.lifecycle.startAsPrimary({ timeoutMs: null }, never), 'running')
   assert.equal(await next.ask('SHOW synchronous_standby_names'), 'ANY 1 ("node-2")')
 })
+
+test('a rule that loads but cannot match is no error: the gate opens, and the rules count as accepted', async () => {
+  const pgHba = ['hostssl all all 127.0.0.1/32 trust', ...RULES]
+  const first = await herd.primary('node-1', { ...SYNCHRONOUS, postgresql: { pgHba } })
+  await first.ask('CREATE ROLE app LOGIN')
+  assert.deepEqual([await open(first), first.gate.closedAt, await getsIn(first, 'app')], [null, null, true])
+  await first.configuration.apply({ force: true }, never)
+  assert.equal(
+    await readFile(join(first.dataDir, 'pg_hba.conf'), 'utf8').then((text) => text.includes('hostssl')),
+    true,
+  )
+  assert.deepEqual(first.problems.list, [])
+})
+
+test('a standby recovers from a crash by itself until it is promoted; a copy for an older agent has no block', async () => {
+  const first = await herd.primary('node-1', SYNCHRONOUS)
+  const second = await herd.replicaOf(first, 'node-2', SYNCHRONOUS)
+  assert.equal(await second.ask('SHOW restart_after_crash'), 'on')
+  second.gate.olderMembers = () => ['node-1']
+  assert.equal(await second.lifecycle.promote(60_000, never), 'promoted')
+  assert.equal(await second.ask('SHOW restart_after_crash'), 'off')
+  assert.doesNotMatch(await readFile(join(second.dataDir, 'pg_hba.conf'), 'utf8'), /reject/)
+  assert.notEqual(second.gate.closedAt, null, 'health checks and routers still wait')
+})

@@ -1,6 +1,6 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { userInfo } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, resolve, sep } from 'node:path'
 import type { Instant } from '../../cluster/time.ts'
 import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { Context } from '../context.ts'
@@ -18,8 +18,9 @@ const BYTES = 'latin1'
 /** As in PostgreSQL. */
 const INCLUDE_DEPTH_MAX = 10
 
+/** A rule that loads but cannot match, such as `hostssl` with `ssl = off`, has an error too, but keeps its type. */
 const RULES_IN_USE = `SELECT pg_catalog.current_setting('hba_file') AS path,
-  (SELECT error FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL LIMIT 1) AS error`
+  (SELECT error FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL LIMIT 1) AS error`
 
 interface GateParts extends Pick<Context, 'clock' | 'config' | 'log'> {
   readonly server: WatchedServer
@@ -39,6 +40,8 @@ export class HbaGate implements ClientGate {
   /** The addresses of this host, while a new cluster lacks the lock. No standby is awaited then, so `closedAt` stays `null`. */
   #newClusterAt: readonly string[] | null = null
   closedAt: Instant | null = null
+  /** Members whose agents would copy the block with the data directory, and never remove it. */
+  olderMembers: () => readonly string[] = () => []
 
   constructor(parts: GateParts) {
     this.#parts = parts
@@ -125,6 +128,9 @@ export class HbaGate implements ClientGate {
 
   async #close(path: string): Promise<void> {
     const { clock, config } = this.#parts
+    const older = this.olderMembers()
+    if (older.length > 0 && resolve(path).startsWith(resolve(config().postgresql.dataDir) + sep))
+      return this.#unenforced(path, `the older agent of ${older.join(', ')} could copy the block and would keep it`)
     try {
       const text = withoutGate(await readFile(path, BYTES))
       const block = await this.#block(path, text)

@@ -11,11 +11,12 @@ import { sortedParameters, valueOf } from './parameters.ts'
 import { librariesIn, MISSING_LIBRARIES, PRELOAD_PARAMETERS, withoutLibraries } from './preload-libraries.ts'
 import { isRecoverySetting } from './recovery-names.ts'
 
-/** From this version on the server shows what it thinks of each line. */
-const VIEWS: Readonly<Record<AccessFile, { readonly name: string; readonly since: number }>> = {
-  'pg_hba.conf': { name: 'pg_hba_file_rules', since: 100000 },
-  'pg_ident.conf': { name: 'pg_ident_file_mappings', since: 150000 },
-}
+/** From this version on the server shows what it thinks of each line. `parsed` is a column that is null in a line that it refuses. */
+const VIEWS: Readonly<Record<AccessFile, { readonly name: string; readonly since: number; readonly parsed: string }>> =
+  {
+    'pg_hba.conf': { name: 'pg_hba_file_rules', since: 100000, parsed: 'type' },
+    'pg_ident.conf': { name: 'pg_ident_file_mappings', since: 150000, parsed: 'map_name' },
+  }
 
 /** A value that only waits for a restart has the same `error`. */
 const REFUSED_SETTINGS = `SELECT s.name, f.setting, s.source = 'configuration file' AS configured,
@@ -83,11 +84,11 @@ export class Refusals {
   }
 
   async #checkAccessFile(file: AccessFile, signal: AbortSignal): Promise<void> {
-    const { name, since } = VIEWS[file]
+    const { name, since, parsed } = VIEWS[file]
     const config = this.#files.config()
     if (this.#files.majorVersion < since || !managedLines(file, config, this.#files.inForce.parameters)) return
     const text = await readText(accessPath(file, config))
-    const sql = `SELECT line_number, error FROM pg_catalog.${name} WHERE error IS NOT NULL ORDER BY line_number`
+    const sql = `SELECT line_number, error FROM pg_catalog.${name} WHERE error IS NOT NULL AND ${parsed} IS NULL ORDER BY line_number`
     const refused = await this.#parts.sql.rows(sql, [], signal)
     // Whatever stands there now may be another file than the one that was judged.
     if (!refused || text === null || text !== (await readText(accessPath(file, config)))) return
