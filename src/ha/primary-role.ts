@@ -10,6 +10,7 @@ import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { beginPrePromote, beginPromotion, forgetPrePromote, reserveTimeline } from './promotion.ts'
 import { stepDown } from './step-down.ts'
 import { finishSlowPromotion, freeStuckPromotion } from './stuck-promotion.ts'
+import { notePromoting } from './sync/readiness.ts'
 import { prepareSyncForPromotion, syncStep } from './sync/step.ts'
 import type { Cycle } from './world.ts'
 
@@ -94,5 +95,6 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   forgetFailsafe(c)
   forgetTimeline(memory)
+  notePromoting(memory, c.clock.now())
   return beginPromotion(c, begins, reasons.promoting)
 }

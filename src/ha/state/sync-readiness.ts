@@ -1,4 +1,5 @@
 import type { Lsn } from '../../cluster/lsn.ts'
+import type { Instant } from '../../cluster/time.ts'
 import type { NameUse } from '../sync/sender-identity.ts'
 import type { ReplicationProgress } from '../sync/standby-progress.ts'
 
@@ -18,4 +19,6 @@ export interface SyncReadiness {
   readonly progress: ReplicationProgress | null
   /** By member name in lower case: who streams under it. */
   readonly nameUses: ReadonlyMap<string, NameUse>
+  /** When this member last began a promotion, or saw it unfinished. */
+  readonly promotingAt: Instant | null
 }

@@ -2,6 +2,7 @@ import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings.ts'
 import { parseStandbyNames, type StandbyNames } from '../../cluster/standby-names.ts'
 import { replicatefrom } from '../../cluster/tags.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { observation, walPosition } from '../local-server.ts'
@@ -10,7 +11,7 @@ import { isQuorumMode } from './active.ts'
 import { knownSync, writeSync } from './key.ts'
 import { assignNames, memberNames } from './names.ts'
 import type { SyncScope } from './observe.ts'
-import { forgetReadiness, noteNameUses } from './readiness.ts'
+import { forgetReadiness, noteNameUses, notePromoting } from './readiness.ts'
 import { canConfirm, foreignSenderText, holdsSlotOf, judgeName, type NameUse } from './sender-identity.ts'
 
 /**
@@ -21,6 +22,7 @@ import { canConfirm, foreignSenderText, holdsSlotOf, judgeName, type NameUse } f
  */
 export async function excludeForeignSenders(c: SyncScope): Promise<boolean> {
   const seen = await observation(c)
+  if (seen?.inRecovery) notePromoting(c.memory, c.clock.now())
   if (!seen || seen.inRecovery) return true
   const live = parseStandbyNames(seen.synchronousStandbyNames)
   const listed = new NameSet(live?.members.map(memberNames(c)))
@@ -53,6 +55,7 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
   const { view, settings, memory, clock } = c
   const nameOf = memberNames(c)
   const senders = seen.walSenders.filter(canConfirm)
+  const { promotingAt } = memory.sync
   const uses = names.names().map((name): [string, NameUse] => {
     const key = name.toLowerCase()
     const member = view.members.find((one) => one.name.toLowerCase() === key) ?? null
@@ -63,6 +66,7 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
       cascades: upstream !== null && upstream !== c.name && memberNamed(view, upstream)?.data.state === 'running',
       senders: senders.filter(({ applicationName }) => nameOf(applicationName).toLowerCase() === key),
       usesSlots: settings.useSlots,
+      isNewPrimary: promotingAt !== null && elapsedMs(promotingAt, clock.now()) < settings.ttlMs,
       walEnd: walPosition(seen),
       now: clock.now(),
       patienceMs: settings.ttlMs,
@@ -74,7 +78,8 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
 
 /**
  * Whether the positions of this sender count as the member's. One that awaits its proof keeps the member's place and gains none.
- * One that has connected during this cycle is judged in the next, and counts until then if it holds the member's slot.
+ * One that has connected during this cycle is judged in the next, and counts until then if it holds the member's slot;
+ * from a new address it gains no place either.
  */
 export function speaksFor(
   { memory, settings, view }: Pick<Cycle, 'memory' | 'settings' | 'view'>,
@@ -85,7 +90,9 @@ export function speaksFor(
   const judged = use?.senders.find(({ pid }) => pid === sender.pid)
   if (isRefuted(use) || judged?.isStale) return false
   if (judged && use?.verdict === 'proven') return true
-  return settings.useSlots ? holdsSlotOf(name, sender) : new NameSet(view.sync.voters).has(name)
+  const isVoter = new NameSet(view.sync.voters).has(name)
+  if (judged || !settings.useSlots) return isVoter
+  return holdsSlotOf(name, sender) && (isVoter || !use?.proof || use.proof.address === sender.clientAddr)
 }
 
 export function reportForeignSenders({

@@ -104,6 +104,8 @@ function eligible(
   for (const { sender, name } of senders) {
     const member = members.get(name.toLowerCase())
     const lsn = confirmedLsn(seen, sender)
+    // While the old connection of a standby lingers beside its new one, commits wait for only one of them.
+    if (member && found.get(member.name)?.sender.syncState === 'sync') continue
     if (sender.state === 'streaming' && member && lsn !== null && speaksFor(c, member.name, sender))
       found.set(member.name, { member, sender, lsn, condition: conditionOf(c.memory.sync.progress, member.name) })
   }

@@ -1,4 +1,5 @@
 import type { Lsn } from '../../cluster/lsn.ts'
+import type { Instant } from '../../cluster/time.ts'
 import type { Memory } from '../memory.ts'
 import type { SyncReadiness } from '../state/sync-readiness.ts'
 import type { ReplicationProgress } from './standby-progress.ts'
@@ -11,6 +12,7 @@ export const NO_READINESS: SyncReadiness = {
   steppingDown: 0,
   progress: null,
   nameUses: new Map(),
+  promotingAt: null,
 }
 
 type Known = Pick<Memory, 'sync'>
@@ -46,6 +48,10 @@ export function noteProgress(memory: Known, progress: ReplicationProgress): void
 
 export function noteNameUses(memory: Known, nameUses: SyncReadiness['nameUses']): void {
   change(memory, { nameUses })
+}
+
+export function notePromoting(memory: Known, promotingAt: Instant): void {
+  change(memory, { promotingAt })
 }
 
 /** Every standby has to show again that it has all commits. */

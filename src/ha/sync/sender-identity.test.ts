@@ -23,7 +23,7 @@ function verdicts(usesSlots: boolean, ...cycles: Partial<NameFacts>[]) {
   let use: NameUse | undefined
   return cycles.map((cycle, i) => {
     const usual = { name: 'b', member: member(), cascades: false, senders: [], walEnd: lsn(100), patienceMs: 20_000 }
-    use = judgeName(use, { ...usual, usesSlots, now: (i * 10_000) as Instant, ...cycle })
+    use = judgeName(use, { ...usual, usesSlots, isNewPrimary: false, now: (i * 10_000) as Instant, ...cycle })
     return use.verdict
   })
 }
@@ -43,7 +43,9 @@ test('a sender without the slot is foreign at once, beside the member or in its 
 
 test("the slot from another address needs the member's word: new WAL, or a new conn_url", () => {
   const senders = [sender(2, 'b', 'elsewhere')]
-  assert.deepEqual(verdicts(true, real, { senders }, { senders, member: newWal }), ['proven', 'unproven', 'proven'])
+  assert.deepEqual(verdicts(true, real, { senders }, { senders, member: newWal }), ['proven', 'pending', 'proven'])
+  assert.deepEqual(verdicts(true, real, { senders }, { senders }, { senders }).slice(2), ['pending', 'unproven'])
+  assert.equal(verdicts(true, real, { senders, member: null })[1], 'unproven')
   assert.equal(verdicts(true, real, { senders, member: member({ conn_url: 'postgres://c/x' }) })[1], 'proven')
 })
 
@@ -71,4 +73,34 @@ test('the silent connection from before a reboot is no namesake', () => {
     member: member({ xlog_location: 151 }),
   })
   assert.deepEqual(found, ['pending', 'proven', 'pending', 'proven'])
+})
+
+test('a sender gains no time by reconnecting', () => {
+  const cycles = [2, 3, 4].map((pid) => ({ senders: [sender(pid, 'b', 'elsewhere')] }))
+  assert.deepEqual(verdicts(true, real, ...cycles), ['proven', 'pending', 'pending', 'unproven'])
+})
+
+test('a sender may lack the slot only just after a promotion', () => {
+  const senders = [sender(2, null)]
+  assert.deepEqual(verdicts(true, { senders, isNewPrimary: true }, real), ['pending', 'proven'])
+  assert.deepEqual(verdicts(true, { senders, isNewPrimary: true }, { senders }), ['pending', 'unproven'])
+})
+
+const withoutSlot = { senders: [sender(1, null)] }
+const provenWithoutSlot = [withoutSlot, { ...withoutSlot, member: newWal }]
+
+test('without slots a standby may reconnect, from any address, while its old connection lingers', () => {
+  for (const address of ['nat', 'elsewhere']) {
+    // The old connection replied once more before the link failed.
+    const both = { senders: [sender(1, null, 'nat', 110), sender(2, null, address, 150)], walEnd: lsn(150) }
+    const told = { ...both, member: member({ xlog_location: 151 }) }
+    const found = verdicts(false, ...provenWithoutSlot, both, both, both, told)
+    assert.deepEqual(found.slice(2), ['pending', 'pending', 'pending', 'proven'])
+  }
+})
+
+test('without slots a second sender is foreign once the first replies beside it, or when the time is up', () => {
+  const both = (at: number) => ({ senders: [sender(1, null, 'nat', at), sender(2, null, 'nat', at)] })
+  assert.deepEqual(verdicts(false, ...provenWithoutSlot, both(100), both(110)).slice(2), ['pending', 'duplicate'])
+  assert.equal(verdicts(false, ...provenWithoutSlot, both(100), both(100), both(100))[4], 'duplicate')
 })

@@ -22,13 +22,14 @@ export interface NameUse {
   readonly senders: readonly SeenSender[]
   /** The last sender that was tied to the member, and where the member said that it was then. */
   readonly proof: { readonly pid: number; readonly address: string | null; readonly connUrl: string | null } | null
-  /** The only sender, as long as it is not proven, and the end of the WAL when it became the only one. */
+  /** The only sender, as long as it is not proven, and the end of the WAL when it became the only one. `since` outlasts a reconnect. */
   readonly trial: { readonly pid: number; readonly since: Instant; readonly walEnd: Lsn } | null
 }
 
 interface SeenSender {
   readonly pid: number
   readonly address: string | null
+  readonly firstSeenAt: Instant
   /** Changes with each reply. */
   readonly reply: string
   readonly repliedAt: Instant
@@ -44,6 +45,8 @@ export interface NameFacts {
   readonly cascades: boolean
   readonly senders: readonly WalSender[]
   readonly usesSlots: boolean
+  /** Just promoted: a standby that caught up from this member before the election still streams without a slot. */
+  readonly isNewPrimary: boolean
   readonly walEnd: Lsn
   readonly now: Instant
   /** How long the member's key may take to show new WAL. */
@@ -67,22 +70,33 @@ export function judgeName(before: NameUse | undefined, facts: NameFacts): NameUs
   const [only, another] = facts.senders.filter((_, i) => !senders[i]?.isStale)
   const proof = before?.proof ?? null
   if (!only) return { verdict: null, senders, proof, trial: null }
-  if (another) return { verdict: 'duplicate', senders, proof, trial: null }
+  const mayWait = facts.member !== null && before?.verdict !== 'duplicate' && before?.verdict !== 'unproven'
+  if (another) {
+    const isPending = mayWait && mayHaveReconnected(senders, proof, facts)
+    return { verdict: isPending ? 'pending' : 'duplicate', senders, proof, trial: null }
+  }
   if (proof?.pid === only.pid) return { verdict: 'proven', senders, proof, trial: null }
   const { member, now, walEnd } = facts
   const { pid, clientAddr: address } = only
-  const trial = before?.trial?.pid === pid ? before.trial : { pid, since: now, walEnd }
+  const trial = before?.trial?.pid === pid ? before.trial : { pid, since: before?.trial?.since ?? now, walEnd }
   const hasMoved = member !== null && member.data.connUrl !== proof?.connUrl
   const fitsAddress = proof === null || hasMoved || proof.address === address
   const hasSlot = facts.usesSlots && holdsSlotOf(facts.name, only)
-  const wasRefuted = before?.verdict === 'duplicate' || before?.verdict === 'unproven'
   if ((hasSlot && fitsAddress) || hasReceivedBeyond(facts, trial.walEnd)) {
     const connUrl = member?.data.connUrl ?? proof?.connUrl ?? null
     return { verdict: 'proven', senders, proof: { pid, address, connUrl }, trial: null }
   }
-  const isPlausible = !facts.usesSlots && fitsAddress && member !== null && !wasRefuted
+  const isPlausible = mayWait && (hasSlot || !facts.usesSlots || facts.isNewPrimary)
   const isPending = isPlausible && elapsedMs(trial.since, now) < facts.patienceMs
   return { verdict: isPending ? 'pending' : 'unproven', senders, proof, trial }
+}
+
+/** Only without slots can a standby stream again while its old connection lingers. That one never replies again. */
+function mayHaveReconnected(senders: readonly SeenSender[], proof: NameUse['proof'], facts: NameFacts): boolean {
+  const old = senders.find(({ pid }) => pid === proof?.pid)
+  const [next, third] = senders.filter((one) => one !== old && !one.isStale)
+  if (facts.usesSlots || !old || !next || third) return false
+  return old.repliedAt <= next.firstSeenAt && elapsedMs(next.firstSeenAt, facts.now) < facts.patienceMs
 }
 
 function hasReceivedBeyond({ member, cascades }: NameFacts, position: Lsn): boolean {
@@ -96,7 +110,8 @@ function seenSender(sender: WalSender, before: NameUse | undefined, { senders, n
   const earlier = before?.senders.find((one) => one.pid === pid)
   const repliedAt = earlier?.reply === reply ? earlier.repliedAt : now
   const isBehind = senders.some((other) => (other.flushLsn ?? 0) > (flushLsn ?? 0))
-  return { pid, address, reply, repliedAt, isStale: isBehind && elapsedMs(repliedAt, now) >= STALE_AFTER_MS }
+  const isStale = isBehind && elapsedMs(repliedAt, now) >= STALE_AFTER_MS
+  return { pid, address, firstSeenAt: earlier?.firstSeenAt ?? now, reply, repliedAt, isStale }
 }
 
 /** For the leader's problem; `null`: nothing speaks against the senders of this name. */

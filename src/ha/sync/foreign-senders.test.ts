@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { printJson } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import type { WalSender } from '../../ports/postgres-sql.ts'
+import { Scene } from '../testing/scene.ts'
+
+/** The member `a`, to which connections stream under the name `b`. */
+class Streaming extends Scene {
+  live = ''
+  /** Each by how it differs from the usual one. */
+  connections: Partial<WalSender>[] = [{}]
+
+  constructor() {
+    super()
+    this.config({ synchronous_mode: true })
+    const { sql, configuration } = this.ha
+    const look = sql.observe.bind(sql)
+    Object.assign(sql, {
+      observe: async (signal: AbortSignal) => {
+        const seen = await look(signal)
+        if (seen.kind !== 'observed') return seen
+        const at = lsn(1000)
+        const usual = { pid: 1, applicationName: 'b', slotName: 'b', clientAddr: 'here', state: 'streaming' }
+        const progress = { syncState: this.live === 'b' ? 'sync' : 'async', writeLsn: at, flushLsn: at, replayLsn: at }
+        const walSenders = this.connections.map((more) => ({ ...usual, ...progress, ...more }))
+        return { ...seen, observation: { ...seen.observation, synchronousStandbyNames: this.live, walSenders } }
+      },
+    })
+    Object.assign(configuration, {
+      setSynchronousStandbyNames: async (text: string | null) => {
+        this.live = text ?? ''
+      },
+    })
+  }
+
+  /** What one cycle writes to the sync key. */
+  async step(): Promise<readonly string[]> {
+    this.calls.length = 0
+    const { text } = await this.cycle()
+    assert.ok(!text.includes('BUG'), this.log.join('\n'))
+    return this.calls.filter((call) => call.startsWith('sync'))
+  }
+}
+
+async function settledPrimary(): Promise<Streaming> {
+  const s = new Streaming().primary()
+  assert.deepEqual(await s.step(), ['sync a::0', 'sync a:b:0'])
+  return s
+}
+
+test('a sender from a new address keeps the place of its member until its proof is overdue', async () => {
+  const s = await settledPrimary()
+  s.connections = [{ pid: 2, clientAddr: 'elsewhere' }]
+  for (const writes of [[], [], [], ['sync a::0']]) {
+    assert.deepEqual(await s.step(), writes)
+    s.nowMs += 10_000
+  }
+})
+
+test('a sender from a new address gains no place before its proof', async () => {
+  const s = await settledPrimary()
+  s.connections = []
+  assert.deepEqual(await s.step(), ['sync a::0'])
+  s.connections = [{ pid: 2, clientAddr: 'elsewhere' }]
+  assert.deepEqual(await s.step(), [])
+  assert.equal(s.live, '')
+})
+
+test('a standby that streams without a slot stays in the key of a new primary', async () => {
+  const s = new Streaming().primary()
+  s.server.inRecovery = true
+  s.ha.postgres.becomes('replica')
+  s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b', quorum: 0 }))
+  s.connections = [{ slotName: null }]
+  await s.step()
+  assert.ok(
+    s.calls.some((call) => call.startsWith('promote')),
+    [...s.calls, ...s.log].join('\n'),
+  )
+  s.server.inRecovery = false
+  assert.deepEqual(await s.step(), [])
+  assert.equal(s.live, 'b')
+})
+
+test('without slots a standby stays in the key when it reconnects beside its old connection', async () => {
+  const s = await settledPrimary()
+  s.config({ synchronous_mode: true, postgresql: { use_slots: false } })
+  s.connections = [{ slotName: null }, { pid: 2, slotName: null, syncState: 'potential' }]
+  assert.deepEqual(await s.step(), [])
+})
