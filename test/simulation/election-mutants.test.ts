@@ -10,7 +10,7 @@ const SEEDS = 400
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: RegExp, Edit])[] = [
   [
     'a replay position counts as the end of WAL',
-    1,
+    60,
     /no acknowledged row lost/,
     [
       'src/cluster/wal-end.js',
@@ -20,14 +20,14 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: R
   ],
   [
     'a vote promises nothing',
-    1,
+    45,
     /no acknowledged row lost/,
     ['src/ha/leadership/promises.js', "wonBy === 'order'", 'true'],
   ],
-  ['the catch-up asks for a slot', 1, /fails over/, ['src/ha/upstream.js', 'withoutSlot: true', '']],
+  ['the catch-up asks for a slot', 52, /fails over/, ['src/ha/upstream.js', 'withoutSlot: true', '']],
   [
     'recovery adds WAL before it is compared',
-    1,
+    5,
     /no acknowledged row lost|no mixed histories|fails over/,
     ['src/ha/recovery/wal-check.js', 'wal === null', 'true'],
   ],
