@@ -107,8 +107,17 @@ export class Bench {
       this.#settings = settings
       await sleep((this.options.agent === 'patroni' ? this.timing.loopWait + 2 : 2) * 1000)
     }
-    if (settings['synchronous_mode']) await this.synchronousStandby()
+    if (settings['synchronous_mode'] === 'quorum') await this.#quorumOfAll()
+    else if (settings['synchronous_mode']) await this.synchronousStandby()
     if (this.hasFastFailover) await armedPrimary(cluster, HEAL_MS)
+  }
+
+  #quorumOfAll(): Promise<boolean> {
+    return until('all standbys are in the quorum', HEAL_MS, async () => {
+      await sleep(200)
+      const voters = (await this.cluster.rows()).filter(({ role }) => role === 'quorum_standby')
+      return voters.length === this.cluster.members.length - 1
+    })
   }
 
   synchronousStandby(): Promise<string> {

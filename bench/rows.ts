@@ -18,6 +18,8 @@ export interface Row {
 
 export const EVENT_TITLES: Readonly<Record<string, string>> = {
   'host-lost': 'host killed',
+  'host-lost-quorum': 'host killed, quorum mode',
+  'host-silent-quorum': 'host silent, quorum mode',
   'host-silent': 'host silent',
   switchover: 'switchover',
   crash: 'crash',
