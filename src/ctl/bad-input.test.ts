@@ -8,6 +8,7 @@ process.env['TZ'] = 'UTC'
 /** A command line of every command that works in a healthy cluster. */
 const RIGHT: Readonly<Record<string, readonly string[]>> = {
   backups: ['orders'],
+  bootstrap: ['orders', '--force'],
   clone: ['orders', '--into', '/nowhere/copy'],
   completion: ['bash'],
   dashboard: ['orders'],
