@@ -5,6 +5,7 @@ import type { Instant } from '../cluster/time.ts'
 import { viewFromKeys } from '../cluster/view.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
+import type { PeerStatus } from '../ports/peers.ts'
 import { awaitOwnName } from './name-check.ts'
 
 const at = (host: string) => ({ conn_url: `postgres://${host}:5432/postgres`, api_url: `http://${host}:8008/patroni` })
@@ -17,6 +18,8 @@ interface Case {
   readonly expiresAt?: number
   readonly answersAt?: number
   readonly expiryMs?: null
+  /** The original leads without the DCS, and `b` consents to that until then. */
+  readonly failsafeUntil?: number
 }
 
 /** @returns the verdict, and after how many milliseconds */
@@ -26,6 +29,7 @@ async function check({
   expiresAt = Infinity,
   answersAt = Infinity,
   expiryMs,
+  failsafeUntil,
 }: Case): Promise<string> {
   let now = 0
   const stored = (text: string) => ({ text, version: version('1'), session: null })
@@ -36,13 +40,23 @@ async function check({
     load: async () => {
       const keys = new Map([['leader', stored(leader)]])
       if (key && now < expiresAt) keys.set('members/a', stored(JSON.stringify(key)))
+      if (failsafeUntil !== undefined) {
+        const last = { ...THERE, name: 'a', version: '5.1.0', lease_ms: 30_000 }
+        keys.delete('leader')
+        keys.set('status', stored(JSON.stringify({ optime: 1, last_leader: last })))
+        keys.set('failsafe', stored(JSON.stringify({ a: THERE.api_url, b: 'http://b:8008/patroni' })))
+      }
       return viewFromKeys(keys)
     },
     peers: {
       isAlive: async (url) => {
-        assert.equal(url, (key as typeof HERE).api_url)
+        assert.equal(url, ((key ?? THERE) as typeof HERE).api_url)
         return now >= answersAt
       },
+      statuses: async (members) =>
+        members.map(
+          ({ name }) => ({ kind: 'reachable', name, failsafeActive: now < (failsafeUntil ?? 0) }) as PeerStatus,
+        ),
     },
     clock: {
       now: () => now as Instant,
@@ -57,6 +71,8 @@ async function check({
 
 const CASES: readonly (readonly [string, Case, string])[] = [
   ['a name without a key is free', {}, 'free 0'],
+  ['a primary in failsafe mode keeps its name without a key', { failsafeUntil: Infinity }, 'taken 60500'],
+  ['that name is free once the members no longer consent', { failsafeUntil: 5000 }, 'free 5000'],
   ['ha.md 2.1 a key without an address was left behind', { key: { state: 'running' }, answersAt: 0 }, 'free 0'],
   ['ha.md 2.1 a name is taken where the member of that name answers', { key: HERE, answersAt: 0 }, 'taken 0'],
   ['a restarted leader does not wait', { key: HERE, leader: 'a' }, 'free 0'],

@@ -2,7 +2,7 @@ import { type Addresses, authority, isElsewhere } from '../cluster/namesake.ts'
 import { DEFAULT_TIMING } from '../cluster/settings.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { parseInteger } from '../cluster/values.ts'
-import { type ClusterView, lockOwner, memberNamed } from '../cluster/view.ts'
+import { type ClusterView, failsafeMembers, isLocked, lockOwner, memberNamed } from '../cluster/view.ts'
 import type { Config } from '../config/types.ts'
 import { type Clock, withBudget } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
@@ -18,7 +18,7 @@ export interface NameCheck {
   readonly expiryMs: (view: ClusterView) => number | null
   /** `null`: the agent ends. */
   readonly load: () => Promise<ClusterView | null>
-  readonly peers: Pick<Peers, 'isAlive'>
+  readonly peers: Pick<Peers, 'isAlive' | 'statuses'>
   readonly clock: Clock
   readonly log: Log
   readonly signal: AbortSignal
@@ -45,21 +45,37 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
     if (!view) return { kind: 'stopped' }
     if (round === 0) since = clock.now()
     const waitedMs = elapsedMs(since, clock.now())
-    const apiUrl = memberNamed(view, name)?.data.apiUrl
+    const keyUrl = memberNamed(view, name)?.data.apiUrl
+    const apiUrl = keyUrl ?? (await failsafeNamesake(view, check))
     if (!apiUrl) return { kind: 'free', view }
     const at = authority(apiUrl) ?? apiUrl
     // Later questions are short: they must not delay the start once the key is gone.
     const answerMs = round === 0 ? ANSWER_MS : POLL_MS
     if (await withBudget(clock, answerMs, signal, (budget) => peers.isAlive(apiUrl, budget))) return taken(at)
     const limitMs = check.expiryMs(view)
-    if (limitMs === null || !mustExpire(view, check)) return { kind: 'free', view }
-    if (waitedMs > limitMs) return taken(at, ': it does not answer, but it keeps renewing its member key')
+    if (limitMs === null || (keyUrl && !mustExpire(view, check))) return { kind: 'free', view }
+    if (waitedMs > limitMs)
+      return taken(at, `: it does not answer, but it keeps renewing its ${keyUrl ? 'member key' : 'failsafe lease'}`)
     if (round === 0)
       log.warning(
         `The member key of '${name}' belongs to an agent at ${at}, which does not answer. Waiting for the key to expire.`,
       )
     await clock.sleep(POLL_MS, signal)
   }
+}
+
+/** A primary in failsafe mode has no keys, so only the members that consent to it know that it runs. @returns its REST address */
+async function failsafeNamesake(
+  view: ClusterView,
+  { name, own, peers, clock, signal }: NameCheck,
+): Promise<string | null> {
+  const { leader } = view.status
+  if (isLocked(view) || leader?.name !== name || !isElsewhere(leader, own)) return null
+  const others = Object.entries(failsafeMembers(view) ?? {})
+    .filter(([other]) => other !== name)
+    .map(([other, apiUrl]) => ({ name: other, apiUrl }))
+  const answers = await withBudget(clock, ANSWER_MS, signal, (budget) => peers.statuses(others, budget))
+  return answers.some((peer) => peer.kind === 'reachable' && peer.failsafeActive) ? leader.apiUrl : null
 }
 
 /** An agent that has stopped its server and does not lead loses nothing by a takeover, even if it still runs. */
