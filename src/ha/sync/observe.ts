@@ -4,6 +4,7 @@ import type { Member } from '../../cluster/member.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { wantedSync } from '../../cluster/settings.ts'
 import { NO_STANDBY_NAMES, parseStandbyNames, type StandbyNames } from '../../cluster/standby-names.ts'
+import { isVoter } from '../../cluster/sync-state.ts'
 import { isNofailover, isNosync, replicatefrom, syncPriority } from '../../cluster/tags.ts'
 import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { type Look, observation, walPosition } from '../local-server.ts'
@@ -93,9 +94,11 @@ function eligible(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>,
   seen: Observation,
 ): readonly Candidate[] {
+  // A restarted standby streams before its agent has published that it runs. Dropping it would let the primary commit alone.
   const members = new Map(
     c.view.members
-      .filter(({ name, data }) => name !== c.name && data.state === 'running' && !isNosync(data.tags))
+      .filter(({ name, data }) => data.state === 'running' || isVoter(c.view.sync, name))
+      .filter(({ name, data }) => name !== c.name && !isNosync(data.tags))
       .map((member) => [member.name.toLowerCase(), member]),
   )
   const nameOf = memberNames(c)

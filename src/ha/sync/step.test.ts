@@ -81,6 +81,16 @@ test('16.5 and 16.6, postgres 8.5 a standby goes into PostgreSQL first and into 
   assert.ok(s.said("INFO Updating /sync key temporarily from ['b'] to []"))
 })
 
+test('a former primary that confirms commits keeps its place while its member key still says that it starts', async () => {
+  const s = new Synchronous({ synchronous_mode: true })
+  s.streaming = { b: 1000 }
+  await s.cycle()
+  assert.equal(s.live, 'b')
+  s.member('b', { state: 'starting' }).calls.length = 0
+  await s.cycle()
+  assert.deepEqual([s.live, s.did('sync ')], ['b', false])
+})
+
 test('16.5 a key of somebody else, and one that promises whom no commit waits for, are put right first', async () => {
   const foreign = new Synchronous({ synchronous_mode: true }).key('c', 'b')
   assert.equal((await foreign.step())[0], 'sync a::0')
