@@ -95,6 +95,17 @@ class Voter {
     )
   }
 
+  /** A member that has joined can write before it votes. */
+  awaitVoters(count: number): Promise<unknown> {
+    return this.asClient((client) =>
+      until(`${this.address} knows ${count} voters`, LIMIT_MS, async () => {
+        const status = await client.ask({ do: 'status' }, budget(5000))
+        const members = status.kind === 'answer' ? (status.body['members'] as readonly { voter: boolean }[]) : []
+        return members.filter(({ voter }) => voter).length === count
+      }),
+    )
+  }
+
   keys(): Promise<readonly string[]> {
     return this.asClient((client) =>
       until(`${this.address} reads`, LIMIT_MS, async () => {
@@ -111,6 +122,7 @@ async function releasedGroup(t: TestContext): Promise<readonly [Voter, Voter, Vo
   t.after(() => Promise.all(voters.map((voter) => voter.stop())))
   for (const voter of voters) await voter.runRelease()
   for (const voter of voters) await voter.put('/released')
+  for (const voter of voters) await voter.awaitVoters(voters.length)
   return voters as [Voter, Voter, Voter]
 }
 
@@ -139,8 +151,11 @@ test('a member that was down while its group gained an ID joins it again', { ski
   const [first, second, late] = await releasedGroup(t)
   await late.stop()
   const upgraded = await first.runCurrent()
-  await second.runCurrent()
-  const id = await until('the group has an ID', LIMIT_MS, () => upgraded.replica.group)
+  const other = await second.runCurrent()
+  const id = await until('the group has an ID', LIMIT_MS, () => {
+    const seen = [upgraded, other].map(({ replica, arrival }) => ({ ...replica.raft.status, arrival }))
+    return upgraded.replica.group ?? assert.fail(JSON.stringify(seen))
+  })
   const node = await late.runCurrent()
   assert.deepEqual(await late.keys(), ['/released'])
   assert.equal(node.replica.group, id)
