@@ -113,11 +113,14 @@ told(
     await until('it says why not', LIMIT_MS, () =>
       lagging.logSince(from).includes('My wal position exceeds maximum replication lag'),
     )
-    signalAll(receivers, 'SIGCONT')
     await sleep(2000)
     assert.equal((await lagging.rest('GET', '/primary'))?.status, 503)
+    // It catches up from the member that may not lead.
+    signalAll(receivers, 'SIGCONT')
+    assert.equal(await cluster.writable(LIMIT_MS), lagging)
+    assert.deepEqual(await lagging.sql('SELECT count(*)::int AS rows FROM big'), [{ rows: 6000 }])
     await leader.start()
-    assert.equal(await cluster.healthy(LIMIT_MS), leader)
+    assert.equal(await cluster.healthy(LIMIT_MS), lagging)
     await untag()
   },
 )
