@@ -14,6 +14,7 @@ import type { Branch } from './wal.ts'
 
 export const CHECKPOINT_BYTES = 120
 const END_OF_RECOVERY_BYTES = 56
+const REPLAY_STEP_MS = 200
 
 /** One life of a postmaster with its children, from launch to end. */
 export class Postmaster {
@@ -78,8 +79,13 @@ export class Postmaster {
       this.hasReplayedLocalWal = true
       if (!this.#promoting) this.receiver.start()
     }
+    // On a slow disk it goes in steps, so that the rest is fast once the disk is well again.
+    const replay = (leftMs: number): void => {
+      const ms = disk.factor > 1 ? Math.min(leftMs, REPLAY_STEP_MS) : leftMs
+      disk.io(this.process, ms, () => (leftMs > ms ? replay(leftMs - ms) : replayed()))
+    }
     if (this.replayLsn >= this.files.position.lsn) replayed()
-    else disk.io(this.process, duration(around, around.tempo.replay), replayed)
+    else replay(duration(around, around.tempo.replay))
   }
 
   /** Everything up to here is on the disk: standbys may have it, commits may be acknowledged. */
