@@ -10,6 +10,7 @@
  *
  *   guard FILE
  *   guard --peer < FILE    for the peer lease of fast failover: suspends the server first, see guard_peer_lease
+ *   guard --clock          prints CLOCK_BOOTTIME and CLOCK_MONOTONIC in microseconds, see print_clocks
  *
  * Exit codes: 0 the file says that there is nothing to guard any more (or a newer guard took over); 1 the file cannot
  * be used; 2 wrong usage; 3 the server was killed.
@@ -106,6 +107,7 @@ __asm__(".globl _start\n_start:\n mov x29, xzr\n mov x0, sp\n bl begin\n");
 #define S_IFMT 0170000
 #define S_IFREG 0100000
 #define CLOCK_REALTIME 0
+#define CLOCK_MONOTONIC 1
 #define CLOCK_BOOTTIME 7
 #define TFD_TIMER_ABSTIME 1
 #define SIGKILL 9
@@ -148,12 +150,14 @@ void *memcpy(void *to, const void *from, u64 n)
     return to;
 }
 
-static u64 clock_ms(int clock)
+static u64 clock_us(int clock)
 {
     struct timespec t;
     call(SYS_clock_gettime, clock, (i64)&t, 0, 0);
-    return (u64)t.sec * 1000 + (u64)t.nsec / 1000000;
+    return (u64)t.sec * 1000000 + (u64)t.nsec / 1000;
 }
+
+static u64 clock_ms(int clock) { return clock_us(clock) / 1000; }
 
 /* Reads the record; a torn or damaged one is read again for a moment, then the caller goes on with what it knew. */
 static int read_record(int fd, u32 magic, struct record *into)
@@ -407,6 +411,30 @@ static void guard_peer_lease(void)
     }
 }
 
+/*
+ * For src/fence/guard-clock.ts. CLOCK_BOOTTIME is read first, so a delay between the two can only make deadlines early.
+ * The pair with the least delay is printed.
+ */
+static void print_clocks(void)
+{
+    char line[48] = "";
+    u64 boot = 0, monotonic = 0;
+    int try;
+    for (try = 0; try < 5; try++) {
+        u64 b = clock_us(CLOCK_BOOTTIME), m = clock_us(CLOCK_MONOTONIC);
+        if (try == 0 || (i64)(b - m) > (i64)(boot - monotonic)) {
+            boot = b;
+            monotonic = m;
+        }
+    }
+    append_number(line, boot);
+    append(line, " ");
+    append_number(line, monotonic);
+    append(line, "\n");
+    call(SYS_write, 1, (i64)line, length(line), 0);
+    end(0);
+}
+
 static int equal(const char *a, const char *b)
 {
     for (; *a && *a == *b; a++) b++;
@@ -418,10 +446,11 @@ __attribute__((used)) void begin(i64 *stack)
     i64 argc = stack[0];
     char **argv = (char **)(stack + 1);
     if (argc != 2) {
-        say("usage: guard FILE | guard --peer < FILE\n");
+        say("usage: guard FILE | guard --peer < FILE | guard --clock\n");
         end(2);
     }
     ignore_signals();
     if (equal(argv[1], "--peer")) guard_peer_lease();
+    else if (equal(argv[1], "--clock")) print_clocks();
     else guard(argv[1]);
 }

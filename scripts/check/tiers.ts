@@ -38,6 +38,7 @@ export const WITH_TOOLS = [
   'src/config/yaml-print',
   'src/ctl/completion',
   'src/fence/guard-binaries',
+  'src/fence/guard-clock',
   'src/files/*',
   'src/log/strftime',
   'src/postgres/password-file',

@@ -1,11 +1,5 @@
-import { readFileSync } from 'node:fs'
 import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
-
-/** Milliseconds since boot, sleep included, with a resolution of 10 ms. */
-export function bootTimeMs(): number {
-  return Number(readFileSync('/proc/uptime', 'latin1').split(' ')[0]) * 1000
-}
 
 /**
  * Translates moments of the agent's monotonic clock, which stands still while the machine sleeps, to the clock that
@@ -17,7 +11,7 @@ export class BootClock {
   readonly #bootTimeMs: () => number
   #distanceMs: number
 
-  constructor(clock: Clock, boot: () => number = bootTimeMs) {
+  constructor(clock: Clock, boot: () => number) {
     this.#clock = clock
     this.#bootTimeMs = boot
     this.#distanceMs = this.#measure()

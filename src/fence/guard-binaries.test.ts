@@ -7,6 +7,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 
 const COMPILERS = { x64: 'x86_64-linux-gnu-gcc', arm64: 'aarch64-linux-gnu-gcc' }
+/** Red Hat 8 has pages of 64 KiB on arm64. */
+const LARGEST_PAGE: Readonly<Record<string, bigint>> = { x64: 4096n, arm64: 65536n }
+const PT_LOAD = 1
 
 for (const [arch, compiler] of Object.entries(COMPILERS)) {
   const name = `guard-linux-${arch}`
@@ -15,6 +18,25 @@ for (const [arch, compiler] of Object.entries(COMPILERS)) {
   test(`${name} carries the checksum of the current source and build script`, () => {
     const sum = createHash('sha256').update(readFileSync('fence/guard.c')).update(readFileSync('fence/build.sh'))
     assert.ok(committed.includes(sum.digest('hex')), 'run fence/build.sh with both compilers')
+  })
+
+  test(`${name} can be mapped with the largest pages of its architecture`, () => {
+    const page = LARGEST_PAGE[arch] ?? assert.fail(arch)
+    const [table, size] = [Number(committed.readBigUInt64LE(32)), committed.readUInt16LE(54)]
+    const headers = Array.from({ length: committed.readUInt16LE(56) }, (_, i) => committed.subarray(table + i * size))
+    const segments = headers.filter((header) => header.readUInt32LE(0) === PT_LOAD)
+    assert.ok(segments.length >= 2, 'code and data')
+    let lastPage = -1n
+    for (const header of segments) {
+      const [offset, address, bytes] = [
+        header.readBigUInt64LE(8),
+        header.readBigUInt64LE(16),
+        header.readBigUInt64LE(40),
+      ]
+      assert.equal(offset % page, address % page, 'a segment has the same place in its page in the file and in memory')
+      assert.ok(address / page > lastPage, 'two segments share no page')
+      lastPage = (address + bytes - 1n) / page
+    }
   })
 
   test(`${name} is rebuilt byte for byte by the compiler that built it`, (t) => {

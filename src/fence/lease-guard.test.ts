@@ -238,6 +238,32 @@ test('a guard that does not start is tried in the next cycle, not at once', { sk
   assert.equal(deaths() + missing.deaths(), 0)
 })
 
+test('a guard that crashes is reported with its signal, on a standby too, until it runs', { skip }, async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'guard-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const program = join(directory, 'guard')
+  writeFileSync(program, '#!/bin/sh\nulimit -c 0\nkill -SEGV $$\n', { mode: 0o700 })
+  const server = await fakeServer(t)
+  const problems = new MemberProblems()
+  const guard = new LeaseGuard(
+    { program, file: async () => join(directory, 'lease'), safetyMarginMs: 0 },
+    { clock: systemClock, log: quiet, problems, postmaster: () => postmaster(server.pid), onDeath: () => {} },
+  )
+  const reported = (): string => problems.list.map(({ code, text }) => `${code}: ${text}`).join()
+  assert.match(reported(), /^no_lease_guard: .*guard cannot run on this host: it exited with SIGSEGV$/)
+  await guard.disable()
+  assert.match(reported(), /SIGSEGV/)
+  rmSync(program)
+  symlinkSync(PROGRAM, program)
+  const signal = AbortSignal.timeout(30_000)
+  while (reported() !== '' && !signal.aborted) {
+    await systemClock.sleep(100, signal)
+    await guard.activate(later(systemClock.now(), 60_000))
+  }
+  assert.ok(guard.isRunning, reported())
+  await guard.disable()
+})
+
 test('the guard is small', { skip }, async (t) => {
   const server = await fakeServer(t)
   const { guard, file } = setUp(t, server)

@@ -7,6 +7,7 @@ import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
 import { BootClock } from './boot-clock.ts'
 import { earlierGuards } from './earlier-guards.ts'
+import { GuardClock } from './guard-clock.ts'
 import { LeaseFile } from './lease-file.ts'
 
 export interface LeaseGuardOptions {
@@ -42,6 +43,7 @@ export class LeaseGuard implements Fence {
   readonly #options: LeaseGuardOptions
   readonly #deps: LeaseGuardDeps
   readonly #file: LeaseFile
+  readonly #guardClock: GuardClock
   readonly #boot: BootClock
   #child: ChildProcess | null = null
   #firesAt: Instant | null = null
@@ -55,7 +57,10 @@ export class LeaseGuard implements Fence {
     this.#options = options
     this.#deps = deps
     this.#file = new LeaseFile(options.file)
-    this.#boot = new BootClock(deps.clock)
+    this.#guardClock = new GuardClock(options.program)
+    this.#boot = new BootClock(deps.clock, () => this.#guardClock.now())
+    // A standby says so too, before it has to lead.
+    this.#tell(this.#guardClock.problem())
   }
 
   /** Whether there is a guard program for this machine. */
@@ -100,6 +105,8 @@ export class LeaseGuard implements Fence {
 
   /** @returns why there is no guard; `null`: there is */
   async #begin(leaseEnd: Instant): Promise<string | null> {
+    const cannotRun = this.#guardClock.problem()
+    if (cannotRun !== null) return cannotRun
     // The file may have been removed since.
     await this.#file.close()
     const before = await this.#file.read()
@@ -149,7 +156,7 @@ export class LeaseGuard implements Fence {
     const child = this.#child
     this.#child = null
     if (this.#isDisabled) return
-    this.#tell(null)
+    this.#tell(this.#guardClock.problem())
     const known = await this.#file.read().catch((error: unknown) => {
       this.#deps.log.error(`Whether an earlier lease guard watches is not known: ${reasonOf(error)}`)
       return null

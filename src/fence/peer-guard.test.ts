@@ -93,9 +93,9 @@ test('a suspended server is killed on order, and without one when its time is ov
   }
 })
 
-test('a guard program that does not know the peer lease binds nothing, and the reason names it', options, async (t) => {
+test('a guard program that cannot run binds nothing, and the reason names it', options, async (t) => {
   const { newGuard, directory } = await setUp(t)
   const guard = newGuard('/bin/false')
-  assert.match((await guard.bind(inMs(0), 60_000)) ?? '', /\/bin\/false --peer exited with 1/)
+  assert.match((await guard.bind(inMs(0), 60_000)) ?? '', /\/bin\/false cannot run on this host: it exited with 1/)
   assert.deepEqual(readdirSync(directory), [])
 })

@@ -4,7 +4,7 @@ import { type FileHandle, rm } from 'node:fs/promises'
 import type { Instant } from '../cluster/time.ts'
 import { openOwn } from '../files/own-file.ts'
 import type { PeerGuard } from '../ports/peer-lease.ts'
-import { bootTimeMs } from './boot-clock.ts'
+import { GuardClock } from './guard-clock.ts'
 import { type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
 import type { LeaseGuardDeps, LeaseGuardOptions } from './lease-guard.ts'
 
@@ -21,7 +21,7 @@ interface Binding {
 }
 
 const START_MS = 2000
-/** The resolution of `bootTimeMs`. */
+/** How far our reading of the guard's clock may be behind. */
 const TICK_MS = 10
 /** Of fence/guard.c: nothing to guard any more, the server was killed. */
 const GOOD_EXITS: readonly (number | null)[] = [0, 3]
@@ -33,11 +33,13 @@ const GOOD_EXITS: readonly (number | null)[] = [0, 3]
 export class PeerLeaseGuard implements PeerGuard {
   readonly #options: Options
   readonly #deps: Deps
+  readonly #guardClock: GuardClock
   #binding: Binding | null = null
 
   constructor(options: Options, deps: Deps) {
     this.#options = options
     this.#deps = deps
+    this.#guardClock = new GuardClock(options.program)
   }
 
   async inherit(): Promise<boolean> {
@@ -58,8 +60,10 @@ export class PeerLeaseGuard implements PeerGuard {
   async bind(until: Instant, killAfterMs: number): Promise<string | null> {
     const server = this.#deps.postmaster()
     if (!server) return 'PostgreSQL is not running'
+    const cannotRun = this.#guardClock.problem()
+    if (cannotRun !== null) return cannotRun
     try {
-      const offsetMs = bootTimeMs() - this.#deps.clock.now()
+      const offsetMs = this.#guardClock.now() - this.#deps.clock.now()
       const path = await this.#path()
       await rm(path, { force: true })
       const record = { pid: server.pid, startTicks: server.startTicks, deadlineMs: until + offsetMs, killAfterMs }
@@ -91,11 +95,11 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 
   hasExpired(): boolean {
-    return this.#binding !== null && this.#binding.record.deadlineMs <= bootTimeMs() + TICK_MS
+    return this.#binding !== null && this.#binding.record.deadlineMs <= this.#guardClock.now() + TICK_MS
   }
 
   expiredForMs(): number {
-    return this.#binding ? bootTimeMs() - this.#binding.record.deadlineMs : 0
+    return this.#binding ? this.#guardClock.now() - this.#binding.record.deadlineMs : 0
   }
 
   unbind(): Promise<void> {
@@ -144,7 +148,7 @@ export class PeerLeaseGuard implements PeerGuard {
       child.on('error', reject)
       child.on('exit', (code, signal) => {
         if (until === 'exit' && GOOD_EXITS.includes(code)) resolve(child)
-        else reject(new Error(`${program} --peer exited with ${signal ?? code}; is it of an older release?`))
+        else reject(new Error(`${program} --peer exited with ${signal ?? code}`))
       })
     }).finally(() => {
       clearTimeout(late)

@@ -1,0 +1,73 @@
+import { spawnSync } from 'node:child_process'
+
+const ANSWER_MS = 2000
+/** The least time between two starts of the program. */
+const PAUSE_MS = 1000
+/** `Date.now` is rounded. */
+const ROUNDING_MS = 2
+
+const monotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6
+
+/** The least and the most that the wall clock can be ahead of the monotonic one. */
+type Lead = readonly [number, number]
+
+function wallLead(): Lead {
+  const [before, wall, after] = [monotonicMs(), Date.now(), monotonicMs()]
+  return [wall - after - ROUNDING_MS, wall - before + ROUNDING_MS]
+}
+
+/**
+ * The clock by which the guard judges deadlines: CLOCK_BOOTTIME. Node.js cannot read it, and /proc/uptime is another clock
+ * in an LXC container. So the guard's program is asked how far it is ahead of CLOCK_MONOTONIC.
+ *
+ * That distance grows only when the host sleeps. A sleep also moves the wall clock against the monotonic one, and then the
+ * program is asked again. Invariant: once it has answered, `now` is never ahead of the guard, so no deadline is late.
+ */
+export class GuardClock {
+  readonly #program: string
+  #known: { readonly distanceMs: number; readonly lead: Lead } | null = null
+  #failure: string | null = null
+  #askedAt = -Infinity
+
+  constructor(program: string) {
+    this.#program = program
+  }
+
+  /** Milliseconds since boot, sleep included. */
+  now(): number {
+    this.#refresh()
+    return monotonicMs() + (this.#known?.distanceMs ?? 0)
+  }
+
+  /** Why the program has never answered; no deadline may be written then. */
+  problem(): string | null {
+    this.#refresh()
+    return this.#known ? null : this.#failure
+  }
+
+  #refresh(): void {
+    const lead = wallLead()
+    const known = this.#known
+    if (known && lead[0] <= known.lead[1] && lead[1] >= known.lead[0]) return
+    const before = monotonicMs()
+    if (before - this.#askedAt < PAUSE_MS) return
+    const { error, signal, status, stdout } = spawnSync(this.#program, ['--clock'], {
+      encoding: 'latin1',
+      env: {},
+      cwd: '/',
+      timeout: ANSWER_MS,
+      killSignal: 'SIGKILL',
+    })
+    const after = monotonicMs()
+    this.#askedAt = after
+    const answer = error ? null : /^(\d+) (\d+)\n$/.exec(stdout)
+    if (!answer) {
+      this.#failure = `${this.#program} cannot run on this host: ${error?.message ?? `it exited with ${signal ?? status}`}`
+      return
+    }
+    const [boot, monotonic] = [Number(answer[1]) / 1000, Number(answer[2]) / 1000]
+    // A preloaded library may give this process another monotonic clock. The end of the call is the safe substitute.
+    const readAt = monotonic >= before && monotonic <= after ? monotonic : after
+    this.#known = { distanceMs: boot - readAt, lead }
+  }
+}
