@@ -227,6 +227,7 @@ export class Agent {
         ...createInsight(this.#ha, {
           disks: this.#disks,
           lost: this.#lost,
+          raftGroup: () => this.#parts.store.raftGroup?.() ?? null,
           history: this.#history,
           work: () =>
             [server.ports.copies.running, this.#backups.running, this.#inPlace.running].filter((one) => one !== null),
@@ -464,6 +465,7 @@ export class Agent {
       connUrl: connUrl(postgresql.connectAddress ?? server.ports.sql.clientAddress, postgresql.database),
       apiUrl: `${restapi.certfile === null ? 'http' : 'https'}://${restapi.connectAddress}/patroni`,
       proxyUrl: postgresql.proxyAddress === null ? null : connUrl(postgresql.proxyAddress, postgresql.database),
+      raftAddress: this.#parts.store.raftGroup?.()?.self,
       ...(config.site === null ? {} : { site: config.site }),
       version: VERSION,
       tags: { ...publishedTags(config.tags), ...this.#inPlace.tags },

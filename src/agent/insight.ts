@@ -4,7 +4,7 @@ import type { WalHistory } from '../diagnostics/status/wal-history.ts'
 import { previewSuccession } from '../ha/leadership/preview.ts'
 import type { Ha } from '../ha/world.ts'
 import { readPeerStatus } from '../peers/peers.ts'
-import type { Insight } from '../ports/insight.ts'
+import type { Insight, RaftGroup } from '../ports/insight.ts'
 import { processStat } from '../postgres/process-table.ts'
 import type { ActivityWatch } from './activity.ts'
 import type { Disks } from './disks.ts'
@@ -14,6 +14,7 @@ import type { StoreProbe } from './store-probe.ts'
 interface InsightParts {
   readonly disks: Disks
   readonly lost: LostMembers
+  readonly raftGroup: () => RaftGroup | null
   readonly history: Pick<WalHistory, 'since'>
   readonly work: Insight['work']
   readonly probe: StoreProbe
@@ -26,7 +27,7 @@ interface InsightParts {
 /** What those see who look at the cluster through this agent. */
 export function createInsight(
   { memory, clock, recovery, sql }: Ha,
-  { disks, lost, history, work, probe, activity, ask, postmaster }: InsightParts,
+  { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster }: InsightParts,
 ): Insight {
   const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
   const startedAt = clock.now()
@@ -38,7 +39,8 @@ export function createInsight(
       return probe.silentForMs !== null
     },
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
-    lostMembers: () => lost.list(clock.now(), memory.settings),
+    lostMembers: () => lost.list(clock.now(), memory.settings, raftGroup()),
+    raftGroup,
     isServerSuspended() {
       const pid = postmaster()
       return pid !== null && processStat(pid)?.state === 'T'

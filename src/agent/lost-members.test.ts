@@ -68,3 +68,16 @@ test('a member that has stopped is forgotten with its key, unless it left with f
     [['b', problems]],
   )
 })
+
+test('a member that was removed from the Raft group is no longer lost', () => {
+  const lost = new LostMembers()
+  const key = { text: JSON.stringify({ state: 'running', raft_addr: 'b:2380' }), version: version('1'), session: null }
+  lost.note(viewFromKeys(new Map([['members/b', key]])), 0 as Instant)
+  lost.note(viewFromKeys(new Map()), 1000 as Instant)
+  const lostWith = (...addresses: string[]): readonly string[] => {
+    const members = addresses.map((address) => ({ address, isVoter: true, isConnected: false }))
+    const found = lost.list(2000 as Instant, { ttlMs: 20_000, loopWaitMs: 2000 }, { self: 'a:2380', members })
+    return found.map(({ name }) => name)
+  }
+  assert.deepEqual([lostWith('a:2380', 'b:2380'), lostWith('a:2380')], [['b'], []])
+})

@@ -1,8 +1,8 @@
-import type { MemberData } from '../cluster/member.ts'
+import { type MemberData, raftAddressOf } from '../cluster/member.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import { type ClusterView, memberNamed } from '../cluster/view.ts'
-import type { LostMember } from '../ports/insight.ts'
+import type { LostMember, RaftGroup } from '../ports/insight.ts'
 
 /** Whoever has been gone for longer was taken away on purpose. */
 const REMEMBERED_MS = 24 * 3_600_000
@@ -41,14 +41,22 @@ export class LostMembers {
       this.#traces.set(name, nextTrace(this.#traces.get(name), data, newest, now))
   }
 
-  list(now: Instant, { ttlMs, loopWaitMs }: Pick<ClusterSettings, 'ttlMs' | 'loopWaitMs'>): readonly LostMember[] {
+  list(
+    now: Instant,
+    { ttlMs, loopWaitMs }: Pick<ClusterSettings, 'ttlMs' | 'loopWaitMs'>,
+    group: RaftGroup | null = null,
+  ): readonly LostMember[] {
     return [...this.#traces].flatMap(([name, { data, movedAt, overdueAt, goneAt }]) => {
       const { apiUrl } = data
+      const raftAddress = raftAddressOf(data)
       if (goneAt !== null) {
+        if (isRemoved(raftAddress, group) && !hasForeignData(data)) return []
         // The key outlived the last renewal by ttl, and the agent ran for up to loop_wait after that renewal.
         const byLeaseMs = elapsedMs(goneAt, now) + ttlMs - loopWaitMs
         const why = hasForeignData(data) ? { lastProblems: data.problems } : {}
-        return [{ name, apiUrl, goneForMs: Math.min(byLeaseMs, elapsedMs(movedAt ?? LONG_AGO, now)), ...why }]
+        return [
+          { name, apiUrl, raftAddress, goneForMs: Math.min(byLeaseMs, elapsedMs(movedAt ?? LONG_AGO, now)), ...why },
+        ]
       }
       const overdueMs = elapsedMs(overdueAt ?? now, now)
       // After more than ttl the key proves that its agent has run since.
@@ -57,6 +65,11 @@ export class LostMembers {
         : []
     })
   }
+}
+
+/** By `matriarchctl raft remove`, which says that nobody waits for this member. */
+function isRemoved(raftAddress: string | undefined, group: RaftGroup | null): boolean {
+  return raftAddress !== undefined && group !== null && !group.members.some(({ address }) => address === raftAddress)
 }
 
 function hasForeignData({ problems }: MemberData): boolean {

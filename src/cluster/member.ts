@@ -126,3 +126,8 @@ export function isVersionBelow(version: string | null, limit: readonly number[])
   }
   return false
 }
+
+/** Where it takes part in the built-in Raft. Members with another DCS, and releases before 5.1, publish none. */
+export function raftAddressOf({ raw }: MemberData): string | undefined {
+  return typeof raw['raft_addr'] === 'string' ? raw['raft_addr'] : undefined
+}

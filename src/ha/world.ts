@@ -48,6 +48,7 @@ export interface Identity {
   readonly apiUrl: string
   readonly proxyUrl: string | null
   readonly site?: string
+  readonly raftAddress?: string | undefined
   readonly version: string
   /** Tags as published (spec configuration.md 12). */
   readonly tags: Tags

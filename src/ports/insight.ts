@@ -39,6 +39,13 @@ export interface LostMember {
   readonly goneForMs: number
   /** From its last member key, where that says why its agent has exited. */
   readonly lastProblems?: readonly MemberProblem[]
+  readonly raftAddress?: string | undefined
+}
+
+/** The built-in Raft group, as one of its members sees it. */
+export interface RaftGroup {
+  readonly self: string
+  readonly members: readonly { readonly address: string; readonly isVoter: boolean; readonly isConnected: boolean }[]
 }
 
 /** A running primary other than the leader. */
@@ -78,6 +85,8 @@ export interface Insight {
   /** The store has stopped answering, whether the loop has noticed or not. Known only while this is asked every second or two. */
   isStoreSilent(): boolean
   lostMembers(): readonly LostMember[]
+  /** `null`: the DCS is another one. */
+  raftGroup?(): RaftGroup | null
   /** Asks the servers that were primaries lately, whether or not a member key still leads to them. */
   strayPrimaries?(budget: Budget): Promise<readonly StrayPrimary[]>
   /** For how long this member keeps the lock without another renewal; 0 where it does not have it. */

@@ -1,6 +1,7 @@
 import { parseJson } from '../../cluster/json.ts'
+import { raftAddressOf } from '../../cluster/member.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { lockOwner } from '../../cluster/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { ClusterFacts, SeenMember } from '../../diagnostics/status/facts.ts'
 import { readReport } from '../../diagnostics/status/report.ts'
 import { type ClusterState, type MemberState, stateOf } from '../../diagnostics/status/state.ts'
@@ -94,12 +95,14 @@ export class Dashboard {
       ),
     )
     const status = control.status()
-    const members = answers.map(
-      ({ seen }): SeenMember => ({
+    const members = answers.map(({ seen }): SeenMember => {
+      const [key, lost] = [memberNamed(view, seen.name), lostMembers.find(({ name }) => name === seen.name)]
+      return {
         ...seen,
-        lastProblems: lostMembers.find(({ name }) => name === seen.name)?.lastProblems ?? [],
-      }),
-    )
+        lastProblems: lost?.lastProblems ?? [],
+        raftAddress: key ? raftAddressOf(key.data) : lost?.raftAddress,
+      }
+    })
     const documents = new Map(answers.flatMap(({ seen, document }) => (document ? [[seen.name, document]] : [])))
     const owner = lockOwner(view)
     const leader = members.find(({ report }) => report?.holdsLock === true)?.name ?? owner
@@ -113,6 +116,7 @@ export class Dashboard {
       members: members.sort((a, b) => (a.name < b.name ? -1 : 1)),
       silentOwner: await this.#silentOwner(call, members, owner),
       strayPrimaries: await strays,
+      raftGroup: control.insight.raftGroup?.() ?? null,
       candidates: control.insight.successors(leader, documents),
     }
     return stateOf(facts)

@@ -1,5 +1,6 @@
 import { later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
+import type { RaftGroup } from '../../ports/insight.ts'
 import { RaftClient } from '../../raft/client/client.ts'
 import type { KeyValue } from '../../raft/kv/history.ts'
 import type { KeyAccess } from '../../raft/node/access.ts'
@@ -29,6 +30,8 @@ export interface Backend {
   readonly access: KeyAccess
   /** A member's only. */
   readonly local: LocalKeys | null
+  /** A member's only, once it is started. */
+  readonly group?: RaftGroup | null
   close(): Promise<void>
 }
 
@@ -49,6 +52,10 @@ export class MemberBackend implements Backend {
 
   get access(): KeyAccess {
     return this.node
+  }
+
+  get group(): RaftGroup | null {
+    return this.#node?.membership ?? null
   }
 
   get local(): LocalKeys {

@@ -1,13 +1,15 @@
 import type { Store, StoreDeps, StoreIdentity } from '../tree/store.ts'
 import { TreeDcs } from '../tree/tree-dcs.ts'
-import { ClientBackend, MemberBackend } from './backend.ts'
+import { type Backend, ClientBackend, MemberBackend } from './backend.ts'
 import type { RaftOptions } from './options.ts'
 import { RaftTree } from './tree.ts'
 
 /** Makes the adapter for the embedded Raft; `start` makes this process a member of the group, or a client of it. */
 export function createRaft(options: RaftOptions, identity: StoreIdentity, deps: StoreDeps): Store {
-  const backend = identity.mode === 'member' ? new MemberBackend(options, deps) : new ClientBackend(options, deps)
-  return new TreeDcs(new RaftTree(backend, identity, deps), identity, deps.log)
+  const backend: Backend =
+    identity.mode === 'member' ? new MemberBackend(options, deps) : new ClientBackend(options, deps)
+  const store = new TreeDcs(new RaftTree(backend, identity, deps), identity, deps.log)
+  return Object.assign(store, { raftGroup: () => backend.group ?? null })
 }
 
 export { parseRaftOptions, type RaftOptions } from './options.ts'

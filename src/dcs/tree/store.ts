@@ -3,6 +3,7 @@ import type { MemberProblems } from '../../cluster/member-problem.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Dcs, DcsTiming, StoreOutcome } from '../../ports/dcs.ts'
+import type { RaftGroup } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RevocableLock } from '../../ports/peer-lease.ts'
 
@@ -30,6 +31,8 @@ export interface Store extends Dcs, RevocableLock {
   clusters(budget: Budget): Promise<StoreOutcome<readonly string[]>>
   /** The local configuration was read again: takes over what can change while running (credentials). */
   reload(section: JsonObject): void
+  /** Of a member of the built-in Raft. */
+  raftGroup?(): RaftGroup | null
 }
 
 export interface StoreIdentity {

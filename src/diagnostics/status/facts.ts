@@ -5,7 +5,7 @@ import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
-import type { StrayPrimary } from '../../ports/insight.ts'
+import type { RaftGroup, StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { verdictWords } from '../incidents/step-words.ts'
 import type { MemberReport } from './report.ts'
@@ -23,6 +23,8 @@ export interface SeenMember {
   readonly maySilenceBeLonger?: boolean
   /** From its member key, which has expired. */
   readonly lastProblems?: readonly MemberProblem[]
+  /** Where it takes part in the built-in Raft, if its member key says so. */
+  readonly raftAddress?: string | undefined
 }
 
 /** A member that could take over, or could not: by the rules of the election itself. */
@@ -49,6 +51,7 @@ export interface ClusterFacts {
   /** What the PostgreSQL of the lock's owner says, where its agent says nothing; `null`: it was not asked. */
   readonly silentOwner: ServerRole | null
   readonly strayPrimaries?: readonly StrayPrimary[]
+  readonly raftGroup?: RaftGroup | null
 }
 
 export type HeardMember = SeenMember & { readonly report: MemberReport }

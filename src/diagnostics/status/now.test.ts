@@ -597,3 +597,94 @@ test('a member with the log of another Raft group is one problem of the cluster,
   )
   assert.equal(state.ifLeaderIsLost, null)
 })
+
+describe('one fault is listed once', () => {
+  const reports = (code: string): JsonObject => ({ problems: [{ code, text: code }] })
+  const behind = { replication_state: '', xlog: { received_location: 5, replayed_location: 5 } }
+  const cases: readonly (readonly [JsonObject, string])[] = [
+    [replica({ ...behind, ...reports('cannot_reach_leader') }), 'error n3: cannot_reach_leader'],
+    [replica(behind), 'warning n3: it gets no WAL from its leader as a stream'],
+    [replica({ state: 'unknown', xlog: null, ...reports('cannot_log_in') }), 'error n3: cannot_log_in'],
+    [
+      replica({ state: 'unknown', xlog: null, ...stalled('not_responding') }, { suspended: true }),
+      'error n3: PostgreSQL not responding for 12 s: the evidence',
+    ],
+    [
+      replica(reports('disk_full'), { disks: [{ of: 'data', free_bytes: 0, total_bytes: 1e9 }] }),
+      'error n3: disk_full',
+    ],
+  ]
+  for (const [n3, said] of cases) test(said, () => assert.deepEqual(told({ members: { n3 } }), [said]))
+
+  test('a bad value in the dynamic configuration is not listed for each member', () => {
+    const bad = reports('dynamic_configuration')
+    assert.deepEqual(told({ members: { n1: leader(bad), n2: replica(bad), n3: replica(bad) } }), [
+      'error -: dynamic_configuration',
+    ])
+    assert.deepEqual(told({ members: { n2: replica(bad) } }), ['error n2: dynamic_configuration'])
+  })
+
+  test('an unrelated problem does not hide a stopped server', () => {
+    assert.deepEqual(told({ members: { n3: replica({ state: 'stopped', xlog: null, ...reports('backup_fails') }) } }), [
+      'error n3: backup_fails',
+      'error n3: PostgreSQL is not running: stopped',
+    ])
+  })
+})
+
+test('a replica that its agent is starting, or that waits for its first copy, is not broken', () => {
+  const stopped = { state: 'stopped', xlog: null }
+  const members = { n2: replica(stopped, { action: 'starting' }), n3: replica({ ...stopped, role: 'uninitialized' }) }
+  assert.deepEqual(told({ members }), ['note n2: not ready: starting', 'note n3: not ready: it has no data yet'])
+})
+
+test('no start is promised in a pause, and no reason is an empty sentence', () => {
+  const scene = { members: { n3: replica({ state: 'stopped', xlog: null }) }, config: { pause: true }, fit: [] }
+  assert.deepEqual(
+    stateOf(factsOf(scene))
+      .problems.slice(0, 2)
+      .map(({ todo }) => todo),
+    ['If the leader is lost, there is no primary.', 'The agent does not start it while the cluster is paused.'],
+  )
+})
+
+describe('the built-in Raft', () => {
+  /** The keys of silent members have expired. @param voters by name, with whether each is connected */
+  function withGroup(scene: Scene, voters: Readonly<Record<string, boolean>>): ReturnType<typeof stateOf> {
+    const facts = factsOf(scene)
+    const group = Object.entries(voters).map(([name, isConnected]) => ({
+      address: `${name}:2380`,
+      isVoter: true,
+      isConnected,
+    }))
+    return stateOf({
+      ...facts,
+      view: { ...facts.view, members: facts.view.members.filter(({ name }) => scene.members?.[name] !== null) },
+      members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })),
+      raftGroup: { self: 'n2:2380', members: group },
+    })
+  }
+
+  test('a lost quorum is named, and no removal is advised, because none would work', () => {
+    const scene = { members: { n1: null, n3: null }, facts: { storeHeardMsAgo: 40_000 } }
+    const { problems } = withGroup(scene, { n1: false, n2: true, n3: true })
+    assert.equal(problems[0]?.text, 'the Raft group has lost its quorum: n2 reaches 1 of 3 voters, and 2 are needed')
+    assert.doesNotMatch(JSON.stringify(problems), /raft remove|Restore access/)
+  })
+
+  test('a dead voter is listed once, with the way to remove it, and no failover is promised without a quorum', () => {
+    const { problems, ifLeaderIsLost } = withGroup({ members: { n3: null } }, { n1: true, n2: true, n3: false })
+    assert.equal(problems.length, 1)
+    assert.match(problems[0]?.todo ?? '', /gone for good, run matriarchctl raft remove n3:2380/)
+    assert.equal(ifLeaderIsLost, 'If n1 were lost now: no failover, because the Raft group would lose its quorum.')
+  })
+
+  test('an absent voter that is no member is named', () => {
+    const { problems, ifLeaderIsLost } = withGroup({}, { n1: true, n2: true, n3: true, n4: true, witness: false })
+    assert.deepEqual(
+      problems.map(({ text }) => text),
+      ['n2 does not reach the Raft voter at witness:2380'],
+    )
+    assert.match(ifLeaderIsLost ?? '', /takes over/)
+  })
+})

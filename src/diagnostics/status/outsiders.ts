@@ -3,7 +3,23 @@ import { memberNamed } from '../../cluster/view.ts'
 import { type ClusterFacts, heardMembers, type SeenMember } from './facts.ts'
 
 /** Every member reports these alike, and they concern the cluster. */
-export const SHARED_PROBLEMS: readonly ProblemCode[] = ['raft_outsider', 'bootstrap_waits']
+const SHARED_PROBLEMS: readonly ProblemCode[] = ['raft_outsider', 'bootstrap_waits']
+
+/** These have one cause, in the DCS or in the dynamic configuration, if all members report the same. */
+const OFTEN_SHARED: readonly ProblemCode[] = [
+  'dynamic_configuration',
+  'parameter_refused',
+  'access_file_refused',
+  'dcs_write_fails',
+]
+
+/** What is listed once for the cluster, and not for each member. */
+export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
+  const [first, ...others] = heardMembers(facts).map(({ report }) => report.problems)
+  const isOfAll = ({ code, text }: MemberProblem): boolean =>
+    OFTEN_SHARED.includes(code) && others.length > 0 && others.every((list) => list.some((one) => one.text === text))
+  return [...SHARED_PROBLEMS.flatMap((code) => sharedProblem(facts, code) ?? []), ...(first?.filter(isOfAll) ?? [])]
+}
 
 export function sharedProblem(facts: ClusterFacts, code: ProblemCode): MemberProblem | null {
   const all = heardMembers(facts).flatMap(({ report }) => report.problems)

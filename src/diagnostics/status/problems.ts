@@ -18,9 +18,11 @@ import {
 } from './facts.ts'
 import { failoverDelayText, fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
-import { foreignDataText, mayRealDataBeOutside, SHARED_PROBLEMS, sharedProblem } from './outsiders.ts'
+import { commonProblems, foreignDataText, mayRealDataBeOutside } from './outsiders.ts'
+import { absentVoters, isNeededForMajority, lostMajority, removalCommand } from './raft-group.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
+import { type Topic, withoutSymptoms } from './symptoms.ts'
 import { isAsIntended, type Verdict } from './verdict.ts'
 
 /** `note`: nothing is wrong now, and somebody should know it. */
@@ -38,7 +40,7 @@ export interface Problem {
   readonly command: string | null
 }
 
-export type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: string }
+export type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: string; readonly topic?: Topic }
 
 /** What is wrong, worst first. */
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {
@@ -49,7 +51,7 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
     const found =
       member.report === null
         ? [silent(facts, member)]
-        : MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
+        : withoutSymptoms(MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? []))
     return (found.length > 0 ? found : notReady(member)).map((one) => problem(member.name, one))
   })
   const order: readonly Severity[] = ['error', 'warning', 'note']
@@ -70,48 +72,69 @@ export function withVerdict(problems: readonly Problem[], verdict: Verdict): rea
 function notReady({ report }: SeenMember): readonly Found[] {
   if (report === null || report.state === 'running') return []
   if (report.problems.some(({ code }) => code === 'bootstrap_waits')) return []
-  return [
-    { severity: 'note', text: `not ready: ${report.action ?? report.state}`, todo: 'Wait for its agent to finish.' },
-  ]
+  const doing =
+    report.action ??
+    (report.role === 'uninitialized' && report.state === 'stopped' ? 'it has no data yet' : report.state)
+  return [{ severity: 'note', text: `not ready: ${doing}`, todo: 'Wait for its agent to finish.' }]
 }
 
-function problem(member: string | null, found: Found): Problem {
-  return { command: null, ...found, member }
+const FAILED_STATES = ['start failed', 'restart failed', 'stop failed', 'initdb failed']
+
+/** A server that its agent is starting, rewinding or copying is only not ready. */
+function notRunning({ report }: HeardMember, facts: ClusterFacts): Found | null {
+  const { state, action, role, problems } = report
+  const isIdle = action === null && (role !== 'uninitialized' || facts.settings.paused)
+  const isDown = FAILED_STATES.includes(state) || (['stopped', 'crashed'].includes(state) && isIdle)
+  if (!isDown || problems.some(({ code }) => code === 'bootstrap_waits')) return null
+  return {
+    topic: 'not running',
+    severity: 'error',
+    text: `PostgreSQL is not running: ${state}`,
+    todo: facts.settings.paused
+      ? 'The agent does not start it while the cluster is paused.'
+      : 'The agent starts it again by itself. If that goes on, the log of PostgreSQL says why it ends.',
+  }
 }
 
-function silent({ at }: ClusterFacts, { silentForMs, silentBecause: because, maySilenceBeLonger }: SeenMember): Found {
+function problem(member: string | null, { severity, text, todo, command }: Found): Problem {
+  return { severity, member, text, todo, command: command ?? null }
+}
+
+function silent(facts: ClusterFacts, member: SeenMember): Found {
+  const { silentForMs, silentBecause: because, maySilenceBeLonger } = member
+  const removal = removalCommand(facts, member)
+  const forGood = removal === null ? '' : ` If it is gone for good, run ${removal}.`
   const since =
-    silentForMs === null || at === 0 ? '' : ` for ${maySilenceBeLonger ? 'at least ' : ''}${spanText(silentForMs)}`
+    silentForMs === null || facts.at === 0
+      ? ''
+      : ` for ${maySilenceBeLonger ? 'at least ' : ''}${spanText(silentForMs)}`
   return {
     severity: 'error',
     text: `has not answered${since}${because === null ? '' : ` (${because})`}`,
-    todo: 'Check its host and its agent. It rejoins automatically when they are back.',
+    todo: `Check its host and its agent. It rejoins automatically when they are back.${forGood}`,
     command: 'systemctl status matriarch',
   }
 }
 
-type ClusterCheck = (facts: ClusterFacts) => Found | null
+type ClusterCheck = (facts: ClusterFacts) => Found | readonly Found[] | null
 type MemberCheck = (member: HeardMember, facts: ClusterFacts) => Found | readonly Found[] | null
 
 const CLUSTER_CHECKS: readonly ClusterCheck[] = [
-  ...SHARED_PROBLEMS.map(
-    (code): ClusterCheck =>
-      (facts) => {
-        const shared = sharedProblem(facts, code)
-        return shared && { severity: 'error', text: shared.text, todo: '' }
-      },
-  ),
+  (facts) => commonProblems(facts).map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
   fastFailoverNotArmed,
   (facts) =>
     hearsStore(facts) || isTellerStalled(facts)
       ? null
-      : {
+      : (lostMajority(facts) ?? {
           severity: 'error',
           text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
-          todo: facts.settings.failsafeMode
-            ? 'Restore access to the DCS; for the built-in Raft, see matriarchctl list. Until then the primary works only while all members agree.'
-            : 'Restore access to the DCS; for the built-in Raft, see matriarchctl list. Without it no primary may work for longer than its lease.',
-        },
+          todo: `${facts.raftGroup ? 'See matriarchctl raft status' : 'Restore access to the DCS'}. ${
+            facts.settings.failsafeMode
+              ? 'Without the DCS the primary works only while all members agree.'
+              : 'Without the DCS no primary may work for longer than its lease.'
+          }`,
+        }),
+  absentVoters,
   (facts) => {
     const others = facts.members.length - 1
     if (others === 0 || leaderOf(facts) === null || facts.settings.standbyCluster || successors(facts).length > 0)
@@ -120,7 +143,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
     return {
       severity: 'error',
       text: 'no member could take over now',
-      todo: `If the leader is lost, there is no primary. ${why.join('; ')}.`,
+      todo: `If the leader is lost, there is no primary.${why.length === 0 ? '' : ` ${why.join('; ')}.`}`,
     }
   },
   (facts) => {
@@ -146,21 +169,21 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   stallProblems,
   ({ report }, facts) =>
     report.problems
-      .filter(({ code }) => !SHARED_PROBLEMS.includes(code))
+      .filter(({ code }) => !commonProblems(facts).some((common) => common.code === code))
       .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
-      .map(({ code, text }): Found => ({ severity: code === 'slot_unmanaged' ? 'warning' : 'error', text, todo: '' })),
+      .map(
+        ({ code, text }): Found => ({
+          topic: code,
+          severity: code === 'slot_unmanaged' ? 'warning' : 'error',
+          text,
+          todo: '',
+        }),
+      ),
+  notRunning,
   ({ report }) =>
-    ['stopped', 'crashed', 'start failed', 'restart failed', 'stop failed', 'initdb failed'].includes(report.state) &&
-    report.problems.length === 0
+    report.state === 'unknown'
       ? {
-          severity: 'error',
-          text: `PostgreSQL is not running: ${report.state}`,
-          todo: 'The agent starts it again by itself. If that goes on, the log of PostgreSQL says why it ends.',
-        }
-      : null,
-  ({ report }) =>
-    report.state === 'unknown' && !hasStall(report, 'connections_full', 'not_responding', 'disk_stalled', 'crash_loop')
-      ? {
+          topic: 'no answer',
           severity: 'error',
           text: 'its PostgreSQL does not answer its agent',
           todo: 'Check the processes, the disks and the PostgreSQL log on its host.',
@@ -169,6 +192,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   ({ report }, facts) =>
     report.isSuspended
       ? {
+          topic: 'suspended',
           severity: 'error',
           text: 'its PostgreSQL takes no new connections: the postmaster is suspended',
           todo: suspensionAdvice(facts) ?? 'Send SIGCONT to the process in the first line of postmaster.pid.',
@@ -229,6 +253,7 @@ function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found
   const { storeHeardMsAgo } = report
   if (storeHeardMsAgo === null || !(hearsStore(facts) || isTellerStalled(facts)) || hearsStore(facts, name)) return null
   return {
+    topic: 'no DCS',
     severity: 'error',
     text: `it has heard nothing from the DCS for ${spanText(storeHeardMsAgo)}`,
     todo: `${hasStall(report, 'disk_stalled') ? 'Repair its disk first: the embedded Raft cannot work without it' : 'Check the network between its host and the DCS'}. Until then it can neither renew the lock nor take it.`,
@@ -245,7 +270,7 @@ function isLeaderOutOfReach({ members, view }: ClusterFacts): boolean {
 function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const leader = leaderOf(facts)
   const isStandby = report.inRecovery === true && report.state === 'running' && !report.isStreaming
-  if (!isStandby || leader === null || leader.name === name || report.problems.length > 0) return null
+  if (!isStandby || leader === null || leader.name === name) return null
   if (report.replayDelayed)
     return {
       severity: 'note',
@@ -253,8 +278,9 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
       todo: 'PostgreSQL connects to the leader again when it has replayed the WAL that it has.',
     }
   // Then the fault is the leader's, and is named there.
-  if (leader.report.progress.failover) return null
+  if (leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
   return {
+    topic: 'no stream',
     severity: 'warning',
     text: 'it gets no WAL from its leader as a stream',
     todo: 'If it stays so for more than a minute, its log of PostgreSQL says why.',
@@ -268,6 +294,7 @@ function tooFarBehind({ name, report }: HeardMember, facts: ClusterFacts): Found
   if (leader === null || leader.name === name || behind <= settings.maximumLagOnFailover) return null
   if (isNofailover(memberNamed(view, name)?.data.tags ?? {}) || settings.standbyCluster) return null
   return {
+    topic: 'behind',
     severity: 'warning',
     text: `it is ${bytesText(behind)} behind: more than maximum_lag_on_failover`,
     todo: 'Until it has caught up it does not take over by itself.',
@@ -298,6 +325,7 @@ function diskProblem({ of, freeBytes, totalBytes, fullInMs }: DiskReport): Found
   if (freeBytes >= totalBytes * NEARLY_FULL && !isFullSoon) return null
   const soon = isFullSoon ? `, and is full in ${spanText(fullInMs)} if it goes on like this` : ''
   return {
+    topic: 'disk space',
     severity: freeBytes < totalBytes * 0.01 ? 'error' : 'warning',
     text: `the disk of ${of === 'wal' ? 'its WAL' : 'its data'} has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}${soon}`,
     todo: 'Free up space, or PostgreSQL stops when it is full. Never delete files in pg_wal.',
@@ -313,6 +341,8 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   if (settings.paused) return `If ${leader.name} were lost now: no automatic failover, because the cluster is paused.`
   if (!hearsStore(facts, next))
     return `If ${leader.name} were lost now: ${next} could not take over until it reaches the DCS again.`
+  if (isNeededForMajority(facts, leader))
+    return `If ${leader.name} were lost now: no failover, because the Raft group would lose its quorum.`
   const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
   const rank = (name: string): string =>
     `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})} ${slotWords(facts, name) === null}`

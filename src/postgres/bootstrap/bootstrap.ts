@@ -124,7 +124,11 @@ export class ClusterBootstrap implements Bootstrap {
     log.info(`Running custom bootstrap script: ${argv?.join(' ') ?? ''}`)
     const result = argv && (await commands.run(argv, { inheritOutput: true, signal }))
     if (result?.code !== 0) {
-      log.error(`Custom bootstrap script failed: ${result?.failure ?? `exit code ${result?.code ?? 'unknown'}`}`)
+      const reason =
+        result?.failure === 'not-started'
+          ? `${argv?.[0]} cannot be run (${result.stderr}). Check that it is executable and on the agent's PATH`
+          : (result?.failure ?? `exit code ${result?.code ?? 'unknown'}`)
+      log.error(`Custom bootstrap script failed: ${reason}`)
       server.enters('custom bootstrap failed')
       return false
     }

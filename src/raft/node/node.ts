@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { type Budget, withBudget } from '../../ports/clock.ts'
+import type { RaftGroup } from '../../ports/insight.ts'
 import { Session } from '../client/session.ts'
 import { type Message, type NodeId } from '../core/types.ts'
 import type { Command } from '../kv/command.ts'
@@ -148,6 +149,16 @@ export class RaftNode implements KeyAccess {
   /** The addresses of members that stay out because they have the log of another group. */
   get outsiders(): readonly string[] {
     return this.#outsiders.addresses()
+  }
+
+  get membership(): RaftGroup {
+    const self = this.#options.selfAddress
+    const { voters, learners } = this.replica.raft.log.membership
+    const members = [...voters, ...learners].map((id) => {
+      const address = addressOf(id)
+      return { address, isVoter: voters.includes(id), isConnected: address === self || this.#mesh.isConnected(address) }
+    })
+    return { self, members }
   }
 
   /** Leaves the group, which goes on with one voter less. @returns `null`, or why that is not sure */

@@ -170,3 +170,11 @@ test('files that are missing, no certificates, or do not belong together are tol
   assert.ok(files(pathsOf(expired)).expiredSince(systemClock.wallMs()))
   assert.equal(files(pathsOf(one)).expiredSince(systemClock.wallMs()), null)
 })
+
+test('a peer that hangs up before the handshake was not refused', async (t) => {
+  const server = await listening(t, trust(one))
+  const socket = createConnection({ host: '127.0.0.1', port: server.port })
+  await new Promise((resolve) => socket.end().resume().on('close', resolve))
+  assert.deepEqual(await ask(t, server.port, trust(two), 30_000), ANSWER)
+  assert.ok(!server.log.has('refused'), server.log.lines.join())
+})

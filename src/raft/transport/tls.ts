@@ -41,7 +41,11 @@ export class TlsDoor {
       if (reason === null) onSecure(socket)
       else refuse(socket, reason)
     })
-    this.#server.on('tlsClientError', (error, socket) => refuse(socket, troubleText(error)))
+    this.#server.on('tlsClientError', (error, socket) => {
+      // The other side gave up, as a member does on a busy host, or was a port check: nobody was refused.
+      if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') socket.on('error', () => {}).destroy()
+      else refuse(socket, troubleText(error))
+    })
   }
 
   admit(socket: Socket): void {

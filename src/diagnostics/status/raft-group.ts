@@ -1,0 +1,61 @@
+import { namesText } from '../../cluster/quantities.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import { commandLine } from './command-line.ts'
+import { type ClusterFacts, hearsStore, type SeenMember } from './facts.ts'
+import type { Found } from './problems.ts'
+
+interface Votes {
+  readonly present: readonly string[]
+  readonly absent: readonly string[]
+  readonly needed: number
+}
+
+/** A connection to a host that lost power stays open for a while, so a member that gives no sign at all counts as absent too. */
+function votesOf(facts: ClusterFacts): Votes | null {
+  const voters = facts.raftGroup?.members.filter(({ isVoter }) => isVoter) ?? []
+  if (voters.length === 0) return null
+  const gone = facts.members
+    .filter(({ name, report }) => report === null && !(hearsStore(facts) && memberNamed(facts.view, name)))
+    .map(({ raftAddress }) => raftAddress)
+  const addresses = (isPresent: boolean): readonly string[] =>
+    voters.filter((one) => (one.isConnected && !gone.includes(one.address)) === isPresent).map(({ address }) => address)
+  return { present: addresses(true), absent: addresses(false), needed: Math.floor(voters.length / 2) + 1 }
+}
+
+/** Why the built-in DCS does not answer; `null`: the DCS is another one, or the number of voters is not the reason. */
+export function lostMajority(facts: ClusterFacts): Found | null {
+  const votes = votesOf(facts)
+  if (!votes || votes.present.length >= votes.needed || hearsStore(facts)) return null
+  const { present, absent, needed } = votes
+  return {
+    severity: 'error',
+    text: `the Raft group has lost its quorum: ${facts.teller} reaches ${present.length} of ${present.length + absent.length} voters, and ${needed} are needed`,
+    todo: `Start the agents at ${namesText(absent)}, or repair the network to them. If they are lost for good, see "A lost majority" in docs/raft.md.`,
+  }
+}
+
+/** Absent voters that are not listed as silent members: a witness, or a member that was stopped or has long been gone. */
+export function absentVoters(facts: ClusterFacts): Found | null {
+  const silent = facts.members.filter(({ report }) => report === null).map(({ raftAddress }) => raftAddress)
+  const absent = votesOf(facts)?.absent.filter((address) => !silent.includes(address)) ?? []
+  // A member of an older release does not publish its address.
+  if (absent.length === 0 || silent.includes(undefined) || !hearsStore(facts)) return null
+  return {
+    severity: 'warning',
+    text: `${facts.teller} does not reach the Raft ${absent.length === 1 ? 'voter' : 'voters'} at ${namesText(absent)}`,
+    todo: 'Start the agent there, or repair the network. Take a host that is gone for good out with matriarchctl raft remove.',
+  }
+}
+
+/** How to take a silent member out of the group; `null`: it is in none, may still be running, or no change is possible now. */
+export function removalCommand(facts: ClusterFacts, { name, raftAddress }: SeenMember): string | null {
+  const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
+  if (raftAddress === undefined || !isInGroup || !hearsStore(facts) || memberNamed(facts.view, name)) return null
+  return commandLine`matriarchctl raft remove ${raftAddress}`
+}
+
+/** Without the host of this member, too few voters would be left for any failover. */
+export function isNeededForMajority(facts: ClusterFacts, { raftAddress }: SeenMember): boolean {
+  const votes = votesOf(facts)
+  return votes !== null && votes.present.includes(raftAddress ?? '') && votes.present.length === votes.needed
+}
