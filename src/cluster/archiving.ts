@@ -51,7 +51,7 @@ function waitingSegments(facts: ArchiverFacts, position: Lsn): number | null {
 }
 
 /** The number of a segment from the beginning of the WAL; `null`: the file is none. */
-function segmentNumber(file: string | undefined, segmentBytes: number): number | null {
+export function segmentNumber(file: string | undefined, segmentBytes: number): number | null {
   const parts = /^[0-9A-F]{8}([0-9A-F]{8})([0-9A-F]{8})/.exec(file ?? '')
   if (!parts) return null
   return Number.parseInt(parts[1] as string, 16) * (2 ** 32 / segmentBytes) + Number.parseInt(parts[2] as string, 16)

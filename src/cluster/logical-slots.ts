@@ -6,8 +6,9 @@ import { parseTimeline, type Timeline } from './timeline.ts'
  * Why a consumer cannot get every change. `missing`: a primary was promoted without the slot. `lost`: PostgreSQL invalidated
  * it. `ahead`: the consumer had confirmed WAL that the promoted standby never had. `demoted`: the cluster became a standby cluster.
  * `dropped`: somebody dropped a configured slot. `unmanaged`: the agent dropped a slot that was not configured and not in use.
+ * `expendable`: the agent gave the slot up before the disk was full. Only for this cause a physical slot has a record too.
  */
-export const GAP_CAUSES = ['missing', 'lost', 'ahead', 'demoted', 'dropped', 'unmanaged'] as const
+export const GAP_CAUSES = ['missing', 'lost', 'ahead', 'demoted', 'dropped', 'unmanaged', 'expendable'] as const
 export type GapCause = (typeof GAP_CAUSES)[number]
 
 /** A permanent logical slot or a failover slot, as the last primary that had it saw it. Each leader carries it along. */

@@ -85,9 +85,27 @@ export const PROBLEMS = {
     remedy: 'The PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
   },
   disk_full: {
-    meaning: 'The disk of the data or the WAL is full or nearly full. PostgreSQL stops when it is full.',
+    meaning: 'The disk of the data, the WAL or the Raft log is full or nearly full. PostgreSQL stops when it is full.',
     remedy:
       'Enlarge the volume or move other files away. Look for failing archiving and inactive replication slots. Never delete files in `pg_wal`.',
+  },
+  wal_retained: {
+    meaning: 'Retained WAL is filling the disk. The text names the slot, the archiver or the setting that retains it.',
+    remedy: 'Follow the text; `status` shows the time left. See [WAL and disk space](disk-space.md).',
+  },
+  wal_threshold_refused: {
+    meaning: "`min_free_wal_space` cannot work on this member's disk, so the default is in force there.",
+    remedy: 'Set a value in the range that the text gives, or remove the setting.',
+  },
+  slot_given_up: {
+    meaning: 'The leader [gave up the WAL of a slot](disk-space.md) to keep its disk from filling up.',
+    remedy:
+      'Bring the member back. It catches up from the archive, or needs a [new copy](#before-you-reinitialize). The problem ends when it streams, or its slot expires.',
+  },
+  raft_storage: {
+    meaning: 'The built-in Raft cannot write its log, so this member neither votes nor holds the lock.',
+    remedy:
+      'Free up space on the disk of `raft.data_dir`; the member then rejoins by itself. After another error, repair the disk and restart the agent.',
   },
   backup_fails: {
     meaning: 'A backup, its restore test or the expiry of old backups failed.',

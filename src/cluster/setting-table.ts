@@ -4,7 +4,7 @@ import { isPeerLeaseMs } from './peer-lease.ts'
 import { isRouterName } from './routing.ts'
 import { BOOLEAN, type Kind, MAPPING, optional, type Setting, setting, table, whole } from './setting.ts'
 import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
-import { isTruthy, parseBool, parseReal, shortForm, textForm } from './values.ts'
+import { isTruthy, parseBool, parseInteger, parseReal, shortForm, textForm } from './values.ts'
 
 /**
  * The table of dynamic settings. The agent's parser (`settings.ts`), `--validate-config`, `edit-config`, the REST API, the
@@ -58,6 +58,16 @@ const HOLD_LIMIT = seconds(
   'number',
   (given) => given >= 0 && given <= HOLD_LIMIT_MAX_S,
 )
+
+/** Eight WAL segments of the usual size. Each member checks the value against its own disk too. */
+const LEAST_WAL_SPACE = 128 * 2 ** 20
+const WAL_SPACE: Kind<number> = {
+  ...whole('a size of at least 128MB, such as 20GB', 'B'),
+  parse: (value) => {
+    const bytes = parseInteger(value, 'B')
+    return bytes !== undefined && bytes >= LEAST_WAL_SPACE ? bytes : undefined
+  },
+}
 
 const SYNC_MODE: Kind<SyncMode> = {
   parse: (value) => {
@@ -126,6 +136,16 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
   member_slots_ttl: setting(whole('a time, such as 30min', 's'), '30min', {
     meaning: 'Slot retention for an absent member; seconds, or with a unit.',
     inFile: { ...atLeast(0), unit: 's' },
+  }),
+  give_up_member_slots: setting(BOOLEAN, true, {
+    meaning: 'Before WAL fills a disk, the agent gives up the slots of members that make no progress.',
+    isOurs: true,
+  }),
+  min_free_wal_space: optional(WAL_SPACE, {
+    meaning:
+      'Room for WAL below which slots are given up and checkpoints forced; from `128MB` to half of the disk. Default: 10 % of the disk, at least 8 WAL segments.',
+    validates: 'empty',
+    isOurs: true,
   }),
   max_timelines_history: setting(NUMBER, 0, { meaning: 'Timeline history entries kept in the DCS; 0: all.' }),
   check_timeline: setting(BOOLEAN, false, { meaning: 'A replica on an older timeline does not become primary.' }),

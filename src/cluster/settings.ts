@@ -57,6 +57,9 @@ export interface ClusterSettings {
   readonly failsOverOnCrash: boolean
   readonly maxTimelinesHistory: number
   readonly memberSlotsTtlMs: number
+  readonly givesUpMemberSlots: boolean
+  /** `null`: it follows from the size of the disk. */
+  readonly minFreeWalBytes: number | null
   readonly standbyCluster: StandbyCluster | null
   readonly clusterSwap: ClusterSwap | null
   readonly useSlots: boolean
@@ -170,6 +173,8 @@ export function clusterSettings(
     failsOverOnCrash: peerLeaseMs(document) !== null && explicitStartTimeout(document) === undefined,
     maxTimelinesHistory: read('max_timelines_history'),
     memberSlotsTtlMs: read('member_slots_ttl') * 1000,
+    givesUpMemberSlots: read('give_up_member_slots'),
+    minFreeWalBytes: SETTINGS.min_free_wal_space.parse(document['min_free_wal_space']) ?? null,
     standbyCluster:
       isTruthy(document['standby_cluster']) && !isObject(document['standby_cluster'])
         ? (previous?.standbyCluster ?? null)

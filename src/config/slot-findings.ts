@@ -36,7 +36,9 @@ function slotFault(name: string, value: Json): Omit<Finding, 'path'> | null {
   if (!isTruthy(value)) return null
   if (!isObject(value))
     return error(`${shortForm(value)} creates no slot; expected: a dictionary with type, database and plugin`)
-  const { type } = value
+  const { type, expendable = null } = value
+  if (expendable !== null && parseBool(expendable) === undefined)
+    return error(`expendable ${shortForm(expendable)} is not usable, the slot is kept; expected: true or false`)
   if (type === 'physical') return null
   if (type !== undefined && type !== 'logical')
     return error(`type ${shortForm(type)} creates no slot; expected: physical or logical`)

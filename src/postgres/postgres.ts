@@ -16,6 +16,7 @@ import { StartGuard } from './rewind/start-guard.ts'
 import { SlotWitness } from './slots/slot-witness.ts'
 import { ServerSlots } from './slots/slots.ts'
 import { SqlSessions } from './sql-sessions.ts'
+import { WalKeeper } from './wal-space/keeper.ts'
 import { WatchedServer } from './watched-server.ts'
 
 /** PostgreSQL beside this agent, and what only the agent does with it. */
@@ -55,6 +56,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
     close() {
       postgres.close()
       sql.close()
+      ports.walKeeper.close()
     },
   }
 }
@@ -72,6 +74,7 @@ function createPorts(context: Context, guard: StartGuard) {
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
   lifecycle.preparePromotion = (signal) => files.preparePromotion(signal)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
+  const walKeeper = new WalKeeper(parts)
   return {
     postgres: server,
     lifecycle,
@@ -82,7 +85,8 @@ function createPorts(context: Context, guard: StartGuard) {
     bootstrap: new ClusterBootstrap(parts),
     copies: new ReplicaCopies(parts),
     recovery: new ServerRecovery(parts),
-    slots: new ServerSlots({ ...parts, slotWitness }),
+    slots: new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper }),
+    walKeeper,
     configuration,
     gate,
   }

@@ -16,7 +16,7 @@ FROM (SELECT 1 AS one) AS always LEFT JOIN (SELECT pid, datname, usename, applic
     1000 * extract(epoch FROM pg_catalog.clock_timestamp() - xact_start) AS transaction_ms,
     pg_catalog.left(query, ${QUERY_LENGTH_MAX}) AS query
   FROM pg_catalog.pg_stat_activity WHERE datid IS NOT NULL AND pid <> pg_catalog.pg_backend_pid()
-    AND application_name NOT IN ('Patroni heartbeat', 'Patroni restapi')
+    AND application_name NOT IN ('Patroni heartbeat', 'Patroni restapi', 'Patroni wal')
   ORDER BY xact_start NULLS LAST, state_change DESC LIMIT 100) AS seen ON true`
 
 export function readSessions(rows: readonly SqlRow[]): SessionList {

@@ -48,6 +48,10 @@ export const CLUSTER_KEYS: readonly Key[] = [
     'slots.<name>.database': ['Database of a logical slot.', { type: 'string' }],
     'slots.<name>.plugin': ['Output plugin of a logical slot.', { type: 'string' }],
     'slots.<name>.cluster_type': ['Only in a cluster of this type: `primary`, `standby`.', { type: 'string' }],
+    'slots.<name>.expendable': [
+      'The agent gives the slot up before its WAL fills the disk, and reports the gap.',
+      { otherwise: 'false', type: 'boolean' },
+    ],
   }),
   ...settingKeys('bootstrap.dcs.routing', ROUTING_SETTINGS),
   ...settingKeys('bootstrap.dcs.backup', BACKUP_SETTINGS),

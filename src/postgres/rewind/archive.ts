@@ -43,8 +43,14 @@ export async function archiveSegment(
 /**
  * Hands over the finished WAL segments that nobody has archived yet, before something may remove them: the new primary
  * may recycle its own copies without having archived them. A failure is logged, the segment stays marked.
+ * @param goesOn asked before each segment
+ * @returns `false`: a segment was refused or left out
  */
-export async function archiveReadySegments(context: ArchiveContext, signal: AbortSignal): Promise<void> {
+export async function archiveReadySegments(
+  context: ArchiveContext,
+  signal: AbortSignal,
+  goesOn: (hasFailed: boolean) => boolean = () => true,
+): Promise<boolean> {
   const { config, log } = context
   const wal = walDirectory(config().postgresql.dataDir)
   const status = join(wal, 'archive_status')
@@ -52,14 +58,17 @@ export async function archiveReadySegments(context: ArchiveContext, signal: Abor
     .map((name) => /^([0-9A-F]{24}(?:\.partial)?)\.ready$/.exec(name)?.[1])
     .filter((name) => name !== undefined)
     .sort()
-  if (ready.length === 0) return
+  if (ready.length === 0) return true
   const command = await archiveCommand(context, signal)
-  if (command === null) return
+  if (command === null) return true
+  let hasFailed = false
   for (const name of ready) {
-    if (signal.aborted || !(await exists(join(wal, name)))) continue
+    if (signal.aborted || !goesOn(hasFailed)) return false
+    if (!(await exists(join(wal, name)))) continue
     const failure = await archiveSegment(context, command, name, signal)
     if (failure !== null) {
       log.warning(failure)
+      hasFailed = true
       continue
     }
     try {
@@ -68,4 +77,5 @@ export async function archiveReadySegments(context: ArchiveContext, signal: Abor
       log.warning(`Failed to mark WAL segment ${name} as archived: ${errorText(error)}`)
     }
   }
+  return !hasFailed
 }

@@ -133,20 +133,22 @@ const CAUSES: Readonly<Record<GapCause, string>> = {
   demoted: 'this cluster became a standby cluster',
   dropped: 'somebody dropped it',
   unmanaged: 'it was unused and is not in slots, so the agent dropped it',
+  expendable: 'it is expendable, and the agent gave it up before the disk was full',
 }
 
 /** For the member's problem; `null`: there is no gap. */
 export function gapText(records: SlotRecords): string | null {
-  const gaps = Object.entries(records).flatMap(([name, { gap, lsn, presumed }]) =>
-    gap ? [{ name, lsn, presumed, ...gap }] : [],
+  const gaps = Object.entries(records).flatMap(([name, { gap, lsn, presumed, plugin }]) =>
+    gap ? [{ name, lsn, presumed, plugin, ...gap }] : [],
   )
   const [first] = gaps
   if (!first) return null
   const position = printLsn(first.lsn)
   const more = gaps.length > 1 ? ` (${gaps.length} slots have gaps)` : ''
   const doubt = first.presumed ? ', and the last primary may have created it just before it failed' : ''
+  const type = first.cause === 'expendable' && first.plugin === '' ? 'Physical' : 'Logical'
   return (
-    `Logical slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}${doubt}. ` +
+    `${type} slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}${doubt}. ` +
     `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`
   )
 }

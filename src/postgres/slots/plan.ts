@@ -154,7 +154,10 @@ function describeWanted(want: WantedSlot): string {
 }
 
 /** Slots that somebody else looks after (spec postgres.md 7.4). */
-export function isIgnored(slot: SlotFact, rules: readonly JsonObject[]): boolean {
+export function isIgnored(
+  slot: Pick<SlotFact, 'name' | 'type' | 'database' | 'plugin'>,
+  rules: readonly JsonObject[],
+): boolean {
   return rules.some(
     (rule) =>
       (rule['name'] === undefined || rule['name'] === slot.name) &&

@@ -20,6 +20,7 @@ import type { Configuration } from '../configuration/configuration.ts'
 import type { Context } from '../context.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
+import { type GivenUpSlots, withCondemned } from '../wal-space/given-up.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { holdsSynchronization } from './failover-slots.ts'
 import { slotRecords } from './gaps.ts'
@@ -38,6 +39,7 @@ export interface SlotParts extends Context {
   readonly lifecycle: Lifecycle
   readonly configuration: Configuration
   readonly slotWitness: SlotWitness
+  readonly givenUp: GivenUpSlots
 }
 
 type Cluster = Pick<SlotSituation, 'view' | 'settings'>
@@ -102,7 +104,9 @@ export class ServerSlots implements ReplicationSlots {
       beforePromotion,
       recreated: this.#recreated,
     }
-    return withExpired(withReported(slotRecords(facts), view.members, facts), this.#unmanaged.expired, settings, seen)
+    const records = withReported(slotRecords(facts), view.members, facts)
+    const expired = withExpired(records, this.#unmanaged.expired, settings, seen)
+    return withCondemned(expired, this.#parts.givenUp, settings, seen)
   }
 
   #situation({ view, settings }: Cluster): SlotSituation {
@@ -155,7 +159,9 @@ export class ServerSlots implements ReplicationSlots {
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))
     await this.#assess(input, dropped, signal)
-    const missing = steps.flatMap((step) => (step.kind === 'copy-logical' ? [step.name] : []))
+    // A copy from before the point where this standby gave it up would fill its disk again.
+    const fits = (name: string): boolean => (wanted.get(name)?.lsn ?? 0) >= (this.#parts.givenUp.dropped.get(name) ?? 0)
+    const missing = steps.flatMap((step) => (step.kind === 'copy-logical' && fits(step.name) ? [step.name] : []))
     return this.#copies.copyable(missing, situation, observation, signal)
   }
 

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseSlotRecords, printSlotRecords, type SlotRecords } from '../../cluster/logical-slots.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import type { SlotFact } from '../../ports/postgres-sql.ts'
+import { gapText, slotRecords } from '../slots/gaps.ts'
+import { withCondemned } from './given-up.ts'
+
+const BASE = {
+  name: 's',
+  active: false,
+  restartLsn: lsn(16),
+  xmin: null,
+  catalogXmin: null,
+  failover: false,
+  synced: false,
+}
+const PHYSICAL: SlotFact = { ...BASE, type: 'physical', database: null, plugin: null, confirmedFlushLsn: null }
+const LOGICAL: SlotFact = { ...BASE, type: 'logical', database: 'd', plugin: 'p', confirmedFlushLsn: lsn(32) }
+
+/** One cycle of the primary, through the DCS. */
+function cycle(
+  known: SlotRecords,
+  slot: SlotFact,
+  more: { condemned?: true; dropped?: true; ack?: string },
+): SlotRecords {
+  const entry = { type: slot.type, database: slot.database, plugin: slot.plugin, expendable: true }
+  const settings = clusterSettings(
+    { slots: { s: entry }, acknowledged_slot_gaps: { s: more.ack ?? null } },
+    DEFAULT_TIMING,
+  )
+  const seen = { inRecovery: false, timeline: timeline(1), primaryLsn: lsn(900), replayedLsn: lsn(0), slots: [slot] }
+  const records = slotRecords({ name: 'n1', known, settings, seen, beforePromotion: null })
+  const givenUp = { condemned: more.condemned ? ['s'] : [], dropped: new Map(more.dropped ? [['s', lsn(950)]] : []) }
+  return parseSlotRecords(printSlotRecords(withCondemned(records, givenUp, settings, seen)))
+}
+
+test('the gap of a logical slot is taken back only if the slot was spared', () => {
+  const opened = cycle({}, LOGICAL, { condemned: true })
+  assert.match(String(gapText(opened)), /^Logical slot s has a gap at 0\/20: it is expendable/)
+  assert.equal(gapText(cycle(opened, LOGICAL, {})), null)
+  assert.deepEqual(cycle(opened, LOGICAL, { dropped: true }), opened)
+  assert.deepEqual(cycle(opened, { ...LOGICAL, restartLsn: lsn(960), confirmedFlushLsn: lsn(970) }, {}), opened)
+})
+
+test('the gap of a physical slot stays until it is acknowledged, and the next one is reported again', () => {
+  const opened = cycle({}, PHYSICAL, { condemned: true })
+  const advanced = { ...PHYSICAL, restartLsn: lsn(512) }
+  assert.match(String(gapText(cycle(opened, advanced, {}))), /^Physical slot s has a gap at 0\/10/)
+  assert.deepEqual(cycle(opened, advanced, { ack: '0/10' }), {})
+  assert.match(String(gapText(cycle({}, advanced, { ack: '0/10', condemned: true }))), /gap at 0\/200/)
+})

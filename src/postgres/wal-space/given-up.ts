@@ -1,0 +1,37 @@
+import { ofSlot, type SlotRecords } from '../../cluster/logical-slots.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { isAcknowledged } from '../slots/gaps.ts'
+
+/** What the keeper of the WAL disk tells the keeper of the slots. */
+export interface GivenUpSlots {
+  /** Expendable slots of a primary. Invariant: none is touched before the DCS has its gap, so no crash can hide the loss. */
+  readonly condemned: readonly string[]
+  /** Logical slots that were dropped here, with the server's position then. */
+  readonly dropped: ReadonlyMap<string, Lsn>
+}
+
+/** Opens a gap for each condemned slot, and takes it back if a logical one was spared after all. */
+export function withCondemned(
+  records: SlotRecords,
+  { condemned, dropped }: GivenUpSlots,
+  settings: Pick<ClusterSettings, 'acknowledgedSlotGaps'>,
+  seen: Pick<Observation, 'inRecovery' | 'slots' | 'timeline' | 'primaryLsn'>,
+): SlotRecords {
+  if (seen.inRecovery) return records
+  const changed = new Map(Object.entries(records))
+  for (const { name, type, database, plugin, failover, restartLsn, confirmedFlushLsn } of seen.slots) {
+    const lsn = confirmedFlushLsn ?? restartLsn
+    if (lsn === null || restartLsn === null) continue
+    const { gap, ...before } = ofSlot(records, name) ?? {}
+    const record = { ...before, lsn, timeline: seen.timeline, database: database ?? '', plugin: plugin ?? '', failover }
+    // The observation may be from before the drop.
+    const isSpared = type === 'logical' && restartLsn >= (dropped.get(name) ?? 0)
+    if (condemned.includes(name)) {
+      if (!gap && !isAcknowledged(settings, name, lsn))
+        changed.set(name, { ...record, gap: { cause: 'expendable', at: seen.primaryLsn } })
+    } else if (gap?.cause === 'expendable' && isSpared && restartLsn < gap.at) changed.set(name, record)
+  }
+  return Object.fromEntries(changed)
+}

@@ -1,0 +1,268 @@
+import { ofSlot } from '../../cluster/logical-slots.ts'
+import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { bytesText, spanText } from '../../cluster/quantities.ts'
+import { type Instant, later } from '../../cluster/time.ts'
+import { lockOwner } from '../../cluster/view.ts'
+import { budgetOf, withBudget } from '../../ports/clock.ts'
+import type { Context } from '../context.ts'
+import { walDirectory } from '../data-directory.ts'
+import { errorText } from '../files.ts'
+import { archiveReadySegments } from '../rewind/archive.ts'
+import { isAcknowledged } from '../slots/gaps.ts'
+import { failureText, type SqlConnection, type SqlOutcome } from '../sql.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
+import type { WatchedServer } from '../watched-server.ts'
+import type { GivenUpSlots } from './given-up.ts'
+import { makeReserve, RESERVE_FILE, RESERVE_SEGMENTS, releaseReserve, reserveBytes } from './reserve.ts'
+import { Growth, Standstills } from './standstill.ts'
+import { type Cluster, judgeWal, type SlotHolder, threshold, type WalFacts, type WalVerdict } from './verdict.ts'
+import { firstUnarchived, least, readWalDisk, type WalDisk } from './wal-disk.ts'
+import { readWalUsers, WAL_USERS } from './wal-users.ts'
+import { givenUpText, holderName, retentionText } from './words.ts'
+
+/** What the keeper needs of the agent. */
+export interface WalWatch {
+  /** As last read. */
+  readonly cluster: () => Cluster
+  /** A rewind, a copy or a restore may be changing the files. */
+  readonly isRepairing: () => boolean
+  /** Runs a cycle, which publishes gaps. */
+  readonly wake: () => void
+  readonly signal: AbortSignal
+}
+
+export interface WalRetention {
+  readonly by: string
+  readonly bytes: number
+  /** `null`: it does not grow. */
+  readonly fullInMs: number | null
+}
+
+type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'> & {
+  readonly server: Pick<WatchedServer, 'state'>
+  readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
+}
+
+/** The next look comes before WAL at this rate could use up the free space. */
+const FASTEST_BYTES_PER_MS = 500_000
+const LOOK_LEAST_MS = 250
+const STATEMENT_LIMIT_MS = 5000
+const REPAIR_LIMIT_MS = 600_000
+const PAUSES_MS = { first: 1000, most: 30_000 }
+
+const EVICT = 'SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1 AND active'
+const DROP = 'SELECT pg_drop_replication_slot($1)'
+/** Unlike a drop, this keeps the slot's `catalog_xmin`, on which the standby's copies of logical slots rely. */
+const ADVANCE = 'SELECT pg_replication_slot_advance($1, $2::pg_lsn)'
+const EVICTION_MS = 100
+
+/**
+ * Keeps WAL from filling its disk. It works beside the HA cycle and on a connection of its own, because a small disk fills
+ * within `loop_wait`, and a disk that hangs must hold up nothing else.
+ */
+export class WalKeeper implements GivenUpSlots {
+  condemned: readonly string[] = []
+  readonly dropped = new Map<string, Lsn>()
+  /** What is filling the disk; `null`: no WAL is. */
+  retention: WalRetention | null = null
+  /** The size of `pg_wal`, and of the reserve in it. */
+  used = { walBytes: 0, reserveBytes: 0 }
+  readonly #parts: Parts
+  readonly #connection: SqlConnection
+  readonly #standstills = new Standstills()
+  readonly #growth = new Growth()
+  /** Physical slots that were given up, and how far, until their users are beyond that. */
+  readonly #advanced = new Map<string, Lsn>()
+  /** Repairs that run, or that changed nothing and rest. */
+  readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly pauseMs: number }>()
+  #last: WalFacts | null = null
+  #isLooking = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#connection = parts.sql.connector.connection(() => ({
+      ...parts.sql.superuserKeywords,
+      application_name: 'Patroni wal',
+      options: `-c statement_timeout=${STATEMENT_LIMIT_MS} -c search_path=pg_catalog`,
+      connect_timeout: '3',
+    }))
+  }
+
+  /** Called after each cycle. On a disk with little room it goes on looking by itself. */
+  async notice(watch: WalWatch): Promise<void> {
+    if (this.#isLooking) return
+    this.#isLooking = true
+    const { clock, log } = this.#parts
+    try {
+      while (!watch.signal.aborted) {
+        const pauseMs = Math.max(LOOK_LEAST_MS, (await this.#look(watch)) / FASTEST_BYTES_PER_MS)
+        if (pauseMs >= watch.cluster().settings.loopWaitMs) break
+        await clock.sleep(pauseMs, watch.signal)
+      }
+    } catch (error) {
+      log.error('The disk of the WAL cannot be watched', error)
+    }
+    this.#isLooking = false
+  }
+
+  close(): void {
+    this.#connection.close()
+  }
+
+  get #directory(): string {
+    return walDirectory(this.#parts.config().postgresql.dataDir)
+  }
+
+  /** @returns the free bytes */
+  async #look(watch: WalWatch): Promise<number> {
+    const { problems, log, server } = this.#parts
+    const disk = await readWalDisk(this.#directory)
+    if (!disk) {
+      this.#rest()
+      return Number.POSITIVE_INFINITY
+    }
+    const walBytes = disk.segments.length * disk.segmentBytes
+    this.used = { walBytes, reserveBytes: await reserveBytes(this.#directory) }
+    const { bytes, refusal } = threshold(watch.cluster().settings.minFreeWalBytes, disk)
+    if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
+    // Where all of the WAL is small beside the free space, no part of it can matter.
+    const mayMatter = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
+    if (!mayMatter) this.#rest()
+    const verdict = mayMatter && server.state === 'running' ? await this.#oppose(disk, watch) : null
+    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch)
+    else if ((mayMatter || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk)
+    if (verdict?.needsCheckpoint) this.#checkpoint(disk, watch.signal)
+    return disk.freeBytes
+  }
+
+  #rest(): void {
+    this.#connection.close()
+    this.#standstills.clear()
+    this.#last = null
+    this.condemned = []
+    this.retention = null
+    for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
+  }
+
+  async #oppose(disk: WalDisk, watch: WalWatch): Promise<WalVerdict | null> {
+    const outcome = await this.#query(WAL_USERS, [], watch.signal)
+    // The cycle reports a server that does not answer.
+    if (outcome.kind !== 'rows' || !outcome.rows[0]) return null
+    const users = readWalUsers(outcome.rows[0])
+    const standstills = this.#standstills.note(users, this.#parts.clock.now())
+    const unarchived = await firstUnarchived(this.#directory, disk)
+    const facts: WalFacts = { ...watch.cluster(), disk, users, unarchived, standstills }
+    this.#last = facts
+    const verdict = judgeWal(facts)
+    const expendable = verdict.giveUp.filter(({ standing }) => standing === 'expendable' && !users.inRecovery)
+    this.condemned = expendable.map(({ slot }) => slot.name)
+    this.#report(facts, verdict)
+    for (const holder of verdict.giveUp) {
+      const { name, position } = holder.slot
+      const isTold = ofSlot(facts.view.status.logicalSlots, name)?.gap || isAcknowledged(facts.settings, name, position)
+      if (isTold || !expendable.includes(holder))
+        await this.#repair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, watch.signal))
+      else watch.wake()
+    }
+    return verdict
+  }
+
+  #report({ users, view }: WalFacts, { holder, heldBytes, roomBytes, isFilling }: WalVerdict): void {
+    const { clock, problems, log, config } = this.#parts
+    const by = holder && holderName(holder)
+    const rate = this.#growth.note(by, heldBytes, clock.now())
+    this.retention = by && isFilling ? { by, bytes: heldBytes, fullInMs: rate && Math.round(roomBytes / rate) } : null
+    const text = holder && isFilling ? retentionText(holder) : null
+    if (problems.report('wal_retained', text)) log.warning(String(text))
+    for (const [name, at] of this.#advanced)
+      if (!users.slots.some((slot) => slot.name === name && slot.position <= at)) this.#advanced.delete(name)
+    // What a standby gave up, the leader may still have.
+    const isLeader = lockOwner(view) === config().name
+    problems.report('slot_given_up', isLeader ? givenUpText([...this.#advanced.keys()]) : null)
+  }
+
+  async #giveUp(holder: SlotHolder, { users, disk }: WalFacts, signal: AbortSignal): Promise<string | null> {
+    const { clock, log } = this.#parts
+    const { name, type, isActive } = holder.slot
+    if (isActive) {
+      await this.#query(EVICT, [name], signal)
+      await clock.sleep(EVICTION_MS, signal)
+    }
+    const outcome = await (type === 'logical'
+      ? this.#query(DROP, [name], signal)
+      : this.#query(ADVANCE, [name, printLsn(users.replayed)], signal))
+    if (outcome.kind !== 'rows') return failureText(outcome)
+    this.#standstills.advanced(name, users.replayed)
+    if (type === 'logical') this.dropped.set(name, users.replayed)
+    if (type === 'physical' && !this.condemned.includes(name)) this.#advanced.set(name, users.replayed)
+    const why = holder.standing === 'expendable' ? 'it is expendable' : 'its member makes no progress'
+    log.warning(
+      `Gave up replication slot '${name}' at ${printLsn(holder.slot.position)}: it retained ${bytesText(users.end - holder.position)} of WAL, ${bytesText(disk.freeBytes)} are free, and ${why}`,
+    )
+    return null
+  }
+
+  #checkpoint(before: WalDisk, signal: AbortSignal): void {
+    void this.#repair('A checkpoint to make room for WAL', async () => {
+      if ((await this.#parts.sql.checkpoint(signal, REPAIR_LIMIT_MS)) === 'failed') return 'it failed'
+      const after = await readWalDisk(this.#directory)
+      if (after && least(after.segments) !== least(before.segments)) return null
+      return `PostgreSQL removed no segment${this.#last?.users.inRecovery ? ": a standby waits for the primary's next checkpoint" : ''}`
+    })
+  }
+
+  #keepReserve({ freeBytes, segmentBytes }: WalDisk): void {
+    const bytes = RESERVE_SEGMENTS * segmentBytes
+    if (this.used.reserveBytes >= bytes || freeBytes < 2 * bytes + segmentBytes) return
+    void this.#repair(`Writing the reserve ${RESERVE_FILE}`, () => makeReserve(this.#directory, bytes).then(() => null))
+  }
+
+  /** The reserve is spent only when that can end the shortage. Clients would else use it up, and leave nothing for a recovery. */
+  async #onFullDisk(disk: WalDisk, verdict: WalVerdict | null, watch: WalWatch): Promise<void> {
+    const { server, log } = this.#parts
+    const cluster = watch.cluster()
+    const unarchived = await firstUnarchived(this.#directory, disk)
+    const holder = (verdict ?? (this.#last && judgeWal({ ...this.#last, ...cluster, disk, unarchived })))?.holder
+    if (server.state !== 'running' && unarchived !== null) {
+      if (cluster.settings.paused || watch.isRepairing()) return
+      const what = 'Archiving the WAL of the stopped server'
+      if (!(await this.#repair(what, () => this.#archive(watch)))) return
+    } else if (holder?.kind === 'archiver' && !verdict?.needsCheckpoint) return
+    const isPermanent = holder?.kind === 'slot' && holder.standing === 'permanent' && this.retention !== null
+    if (this.used.reserveBytes === 0 || (isPermanent && !verdict?.needsCheckpoint)) return
+    await releaseReserve(this.#directory)
+    log.warning(`The disk of the WAL is full: the reserve of ${bytesText(this.used.reserveBytes)} is released`)
+  }
+
+  /** PostgreSQL's archiver runs only in a server that is up. */
+  async #archive({ signal, isRepairing }: WalWatch): Promise<string | null> {
+    const { clock, server } = this.#parts
+    const isIdle = (): boolean => server.state !== 'running' && !isRepairing()
+    const isDone = await withBudget(clock, REPAIR_LIMIT_MS, signal, (budget) =>
+      archiveReadySegments(this.#parts, budget.signal, (hasFailed) => !hasFailed && isIdle()),
+    )
+    return isDone ? null : 'archive_command fails'
+  }
+
+  /**
+   * Runs a repair unless it runs already or rests.
+   * @param attempt returns why it changed nothing
+   * @returns whether it has worked now
+   */
+  async #repair(what: string, attempt: () => Promise<string | null>): Promise<boolean> {
+    const { clock, log } = this.#parts
+    const before = this.#repairs.get(what)
+    if (before && (before.againAt === null || clock.now() < before.againAt)) return false
+    const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSES_MS.most) : PAUSES_MS.first
+    this.#repairs.set(what, { againAt: null, pauseMs })
+    const failure = await attempt().catch(errorText)
+    if (failure === null) return this.#repairs.delete(what)
+    this.#repairs.set(what, { againAt: later(clock.now(), pauseMs), pauseMs })
+    log.warning(`${what} changed nothing: ${failure}. The next attempt waits for ${spanText(pauseMs)}`)
+    return false
+  }
+
+  #query(sql: string, parameters: readonly string[], signal: AbortSignal): Promise<SqlOutcome> {
+    return this.#connection.query(sql, parameters, budgetOf(this.#parts.clock, STATEMENT_LIMIT_MS, signal))
+  }
+}

@@ -1,0 +1,146 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { invalidSettings, invalidSettingText } from '../../cluster/setting-table.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import type { Instant } from '../../cluster/time.ts'
+import { EMPTY_VIEW } from '../../cluster/view.ts'
+import { Growth, Standstills } from './standstill.ts'
+import { judgeWal, threshold, type WalFacts } from './verdict.ts'
+import { type RetainingSlot, readWalUsers } from './wal-users.ts'
+import { holderName } from './words.ts'
+
+const MB = 2 ** 20
+const SEGMENT = 16 * MB
+const END = 100 * SEGMENT
+
+interface Case {
+  readonly dynamic?: JsonObject
+  readonly slot?: Partial<RetainingSlot>
+  readonly voters?: readonly string[]
+  readonly freeMb?: number
+  readonly recycled?: number
+  readonly unarchived?: number
+  readonly still?: { readonly ms: number; readonly bytes: number }
+}
+
+/** A disk of 2 GB with 100 MB free, and 1600 MB of WAL behind the slot of the lost member n3. */
+function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchived, still }: Case = {}): WalFacts {
+  const flags = { isActive: false, isServers: false, isAwaited: false }
+  const held: RetainingSlot = { name: 'n3', type: 'physical', position: lsn(0), ...flags, ...slot }
+  const segments = Array.from({ length: 101 + recycled }, (_, i) => i * SEGMENT)
+  const end = lsn(END)
+  return {
+    view: {
+      ...EMPTY_VIEW,
+      status: { ...EMPTY_VIEW.status, retainSlots: ['n3'] },
+      sync: { ...EMPTY_VIEW.sync, leader: voters ? 'n1' : null, voters: voters ?? [] },
+    },
+    settings: clusterSettings(dynamic, DEFAULT_TIMING),
+    disk: { freeBytes: freeMb * MB, totalBytes: 2000 * MB, segmentBytes: SEGMENT, segments },
+    users: { inRecovery: false, end, replayed: end, redo: end, keepBytes: 0, archives: true, slots: [held] },
+    unarchived: unarchived ?? null,
+    standstills: new Map([[held.name, still ?? { ms: 60_000, bytes: 0 }]]),
+  }
+}
+
+const givenUp = (given: Case): readonly string[] => judgeWal(facts(given)).giveUp.map(({ slot }) => slot.name)
+
+test('the slot of a member without progress is given up when room is short, by time or by the WAL written meanwhile', () => {
+  assert.deepEqual(givenUp({}), ['n3'])
+  assert.deepEqual(givenUp({ still: { ms: 1000, bytes: 100 * MB }, slot: { isActive: true } }), ['n3'])
+  assert.deepEqual(givenUp({ freeMb: 500, dynamic: { min_free_wal_space: '600MB' } }), ['n3'])
+})
+
+const KEPT: Readonly<Record<string, Case>> = {
+  'there is room': { freeMb: 201 },
+  'recycled segments are room': { recycled: 7 },
+  'its member makes progress': { still: { ms: 1000, bytes: SEGMENT } },
+  'the sync key names its lost member': { voters: ['n2', 'N3'] },
+  'the server waits for it': { slot: { isAwaited: true } },
+  'it is expendable and synchronous': { voters: ['n3'], dynamic: { slots: { n3: { expendable: true } } } },
+  'the switch is off': { dynamic: { give_up_member_slots: false } },
+  'the cluster is paused': { dynamic: { pause: true } },
+  'it is expendable in a pause': { dynamic: { pause: true, slots: { n3: { expendable: true } } } },
+  'it is permanent': { dynamic: { slots: { n3: null } } },
+  'expendable is mistyped': { dynamic: { slots: { n3: { expendable: 'ture' } } } },
+  'slots cannot be read': { dynamic: { slots: 'n3' } },
+  'it is ignored': { dynamic: { ignore_slots: [{ name: 'n3' }] } },
+  "it is nobody's": { slot: { name: 'other' } },
+  'it is a logical namesake of a member': { slot: { type: 'logical' } },
+  'it is temporary': { slot: { isServers: true } },
+  'the archiver needs nearly the same WAL': { unarchived: 3 * SEGMENT },
+  'data fill the disk, not the slot': { slot: { position: lsn(END - 4 * SEGMENT) } },
+}
+for (const [why, given] of Object.entries(KEPT))
+  test(`a slot is kept: ${why}`, () => assert.deepEqual(givenUp(given), []))
+
+test('an expendable slot goes even if its consumer makes progress, and with the switch for members off', () => {
+  const dynamic = { give_up_member_slots: false, slots: { cdc: { expendable: true } } }
+  const slot = { name: 'cdc', type: 'logical', isActive: true } as const
+  assert.deepEqual(givenUp({ dynamic, slot, still: { ms: 0, bytes: 0 } }), ['cdc'])
+})
+
+test('the oldest holder is named once it has used a third of the room', () => {
+  const named = (given: Case): string | null => {
+    const { holder, isFilling } = judgeWal(facts(given))
+    return holder && isFilling ? holderName(holder) : null
+  }
+  assert.deepEqual(
+    [named({ freeMb: 3300 }), named({ freeMb: 3200 }), named({ unarchived: 0, slot: { position: lsn(SEGMENT) } })],
+    [null, 'slot n3', 'the archiver'],
+  )
+})
+
+test('a checkpoint is forced only where it can remove WAL', () => {
+  const needs = (given: Case): boolean => judgeWal(facts(given)).needsCheckpoint
+  const slot = { position: lsn(END) }
+  assert.deepEqual(
+    [needs({ slot }), needs({}), needs({ slot, unarchived: 0 }), needs({ slot, freeMb: 500 })],
+    [true, false, false, false],
+  )
+})
+
+test('a threshold that cannot work is refused with the minimum', () => {
+  const { disk } = facts()
+  assert.deepEqual(threshold(null, disk), { bytes: 200 * MB, refusal: null })
+  assert.match(
+    String(threshold(1001 * MB, disk).refusal),
+    /200MB is in force; expected: at least 128MB .* at most 1000MB/,
+  )
+  assert.match(String(threshold(200 * MB, { ...disk, segmentBytes: 64 * MB }).refusal), /at least 512MB/)
+  for (const value of ['127MB', 0, -1, '10%', false])
+    assert.match(invalidSettings({ min_free_wal_space: value }).map(invalidSettingText).join(), /at least 128MB/)
+})
+
+test('a slot that is pulled backwards, or that the agent advances, has made no progress', () => {
+  const standstills = new Standstills()
+  const stillMs = (position: number, at: number): number | undefined =>
+    standstills.note(facts({ slot: { position: lsn(position) } }).users, at as Instant).get('n3')?.ms
+  assert.deepEqual([stillMs(50, 0), stillMs(40, 10)], [0, 10])
+  standstills.advanced('n3', 90)
+  assert.deepEqual([stillMs(90, 20), stillMs(91, 30)], [20, 0])
+})
+
+test('growth is measured for one holder, and begins again when it shrinks', () => {
+  const growth = new Growth()
+  const rate = (holder: string, bytes: number, at: number): number | null => growth.note(holder, bytes, at as Instant)
+  assert.deepEqual(
+    [rate('a', 100, 0), rate('a', 8100, 4000), rate('a', 50, 8000), rate('b', 9000, 12_000)],
+    [null, 2, null, null],
+  )
+})
+
+test('a primary waits for the slots that its parameters name, connected or not', () => {
+  const slots = ['db_2', 'cdc_guard', 'star', 'other'].map((name) => ({
+    slot_name: name,
+    restart_lsn: '0/1',
+    synchronous: name === 'star',
+  }))
+  const users = readWalUsers({ in_recovery: false, standby_names: 'ANY 1 ("DB-2")', standby_slots: 'cdc_guard', slots })
+  assert.deepEqual(
+    users.slots.map(({ isAwaited }) => isAwaited),
+    [true, true, true, false],
+  )
+})

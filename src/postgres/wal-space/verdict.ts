@@ -1,0 +1,141 @@
+import { isObject } from '../../cluster/json.ts'
+import { isUpgradeSlot, ofSlot } from '../../cluster/logical-slots.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { parseBool } from '../../cluster/values.ts'
+import type { ClusterView } from '../../cluster/view.ts'
+import { isIgnored } from '../slots/plan.ts'
+import type { Standstill } from './standstill.ts'
+import { least, type WalDisk } from './wal-disk.ts'
+import type { RetainingSlot, WalUsers } from './wal-users.ts'
+
+/*
+ * What to do about a disk that WAL fills. A slot is given up only if all of this holds: the room for WAL is below the threshold,
+ * the slot is expendable or belongs to a member that makes no progress, nothing waits for it synchronously, and giving it up
+ * at least doubles the room. So a disk that is full of data, or of unarchived WAL, costs no slot.
+ * Only PostgreSQL's own checkpoints remove WAL.
+ */
+
+export interface Cluster {
+  readonly view: ClusterView
+  readonly settings: ClusterSettings
+}
+
+export interface WalFacts extends Cluster {
+  readonly disk: WalDisk
+  readonly users: WalUsers
+  readonly unarchived: number | null
+  readonly standstills: ReadonlyMap<string, Standstill>
+}
+
+/** The first two may be given up. */
+export type SlotStanding =
+  | 'stalled member'
+  | 'expendable'
+  | 'moving member'
+  | 'synchronous'
+  | 'switched off'
+  | 'paused'
+  | 'permanent'
+  | 'foreign'
+
+export type Holder = { readonly position: number } & (
+  | { readonly kind: 'slot'; readonly slot: RetainingSlot; readonly standing: SlotStanding }
+  | { readonly kind: 'archiver' | 'replay' | 'checkpoint' | 'wal_keep_size' }
+)
+export type SlotHolder = Extract<Holder, { kind: 'slot' }>
+
+export interface WalVerdict {
+  /** Free space, and recycled segments. */
+  readonly roomBytes: number
+  /** What retains the most WAL, apart from what every server keeps. When room is short, that too. */
+  readonly holder: Holder | null
+  readonly heldBytes: number
+  /** It has used a third of the room that there was. */
+  readonly isFilling: boolean
+  readonly giveUp: readonly SlotHolder[]
+  readonly needsCheckpoint: boolean
+}
+
+/** A look, a checkpoint and what is written meanwhile must fit in. */
+const LEAST_SEGMENTS = 8
+const DEFAULT_SHARE = 0.1
+
+/** The threshold in force, and why the configured one is not. */
+export function threshold(
+  configured: number | null,
+  { totalBytes, segmentBytes }: WalDisk,
+): { readonly bytes: number; readonly refusal: string | null } {
+  const minimum = LEAST_SEGMENTS * segmentBytes
+  const maximum = Math.max(minimum, totalBytes / 2)
+  if (configured !== null && configured >= minimum && configured <= maximum) return { bytes: configured, refusal: null }
+  const bytes = Math.max(minimum, totalBytes * DEFAULT_SHARE)
+  const mb = (size: number): string => `${Math.floor(size / 2 ** 20)}MB`
+  const refusal =
+    configured === null
+      ? null
+      : `min_free_wal_space: ${mb(configured)} cannot work on this disk, so ${mb(bytes)} is in force; expected: at least ${mb(minimum)} (${LEAST_SEGMENTS} WAL segments) and at most ${mb(maximum)} (half of the disk)`
+  return { bytes, refusal }
+}
+
+export function judgeWal(facts: WalFacts): WalVerdict {
+  const { disk, users, settings } = facts
+  const { segmentBytes, segments } = disk
+  const roomBytes = disk.freeBytes + segments.filter((start) => start > users.end).length * segmentBytes
+  const isShort = roomBytes < threshold(settings.minFreeWalBytes, disk).bytes
+  const oldest = least(segments) ?? 0
+  const all = holders(facts, roomBytes)
+    .map((holder) => ({ ...holder, position: Math.max(holder.position, oldest) }))
+    .sort((one, other) => one.position - other.position)
+  const afterCheckpoint = all.filter(({ kind }) => kind !== 'checkpoint')
+  const needed = afterCheckpoint.find((holder) => !mayGo(holder))?.position ?? users.end
+  const isWorth = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
+  const holder = all.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
+  const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
+  return {
+    roomBytes,
+    holder,
+    heldBytes,
+    isFilling: heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes),
+    giveUp: all.filter(mayGo).filter(({ position }) => isWorth(needed - position, roomBytes)),
+    needsCheckpoint: !settings.paused && isWorth((afterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
+  }
+}
+
+function mayGo(holder: Holder): holder is SlotHolder {
+  return holder.kind === 'slot' && (holder.standing === 'stalled member' || holder.standing === 'expendable')
+}
+
+function holders(facts: WalFacts, roomBytes: number): readonly Holder[] {
+  const { users, unarchived } = facts
+  return [
+    ...(users.archives && unarchived !== null ? [{ kind: 'archiver', position: unarchived } as const] : []),
+    ...users.slots.map(
+      (slot): Holder => ({ kind: 'slot', slot, position: slot.position, standing: standing(slot, facts, roomBytes) }),
+    ),
+    ...(users.inRecovery ? [{ kind: 'replay', position: users.replayed } as const] : []),
+    { kind: 'wal_keep_size', position: users.end - users.keepBytes },
+    { kind: 'checkpoint', position: users.redo },
+  ]
+}
+
+function standing(slot: RetainingSlot, { view, settings, standstills }: WalFacts, roomBytes: number): SlotStanding {
+  const { name } = slot
+  // A lost member counts for as long as the key names it: it may be the only one that can confirm a commit, or take over.
+  const voters = view.sync.leader === null ? [] : view.sync.voters
+  if (slot.isAwaited || voters.some((voter) => slotName(voter) === name)) return 'synchronous'
+  if (slot.isServers || isUpgradeSlot(name) || !settings.useSlots || settings.hasUnreadableSlots) return 'foreign'
+  const entry = ofSlot(settings.permanentSlots, name)
+  if (entry !== undefined) {
+    if (!isObject(entry) || parseBool(entry['expendable']) !== true) return 'permanent'
+    return settings.paused ? 'paused' : 'expendable'
+  }
+  const isOfMember = view.status.retainSlots.includes(name) || view.members.some((one) => slotName(one.name) === name)
+  const physical = { name, type: 'physical', database: null, plugin: null } as const
+  if (!isOfMember || slot.type !== 'physical' || isIgnored(physical, settings.ignoreSlots)) return 'foreign'
+  // Under heavy writes the disk would be full before `ttl` has passed.
+  const still = standstills.get(name)
+  if (!still || (still.ms < settings.ttlMs && still.bytes < roomBytes)) return 'moving member'
+  if (!settings.givesUpMemberSlots) return 'switched off'
+  return settings.paused ? 'paused' : 'stalled member'
+}

@@ -1,0 +1,44 @@
+import { readdir, stat, statfs } from 'node:fs/promises'
+import { join } from 'node:path'
+import { segmentNumber } from '../../cluster/archiving.ts'
+
+/** `pg_wal` and its file system. Needs no running server. */
+export interface WalDisk {
+  readonly freeBytes: number
+  readonly totalBytes: number
+  readonly segmentBytes: number
+  /** The position at which each segment file begins. Recycled files lie beyond the end of the WAL. */
+  readonly segments: readonly number[]
+}
+
+/** @returns `null`: there is no WAL, or it cannot be read */
+export async function readWalDisk(directory: string): Promise<WalDisk | null> {
+  try {
+    const [{ bsize, bavail, blocks }, names] = await Promise.all([statfs(directory), readdir(directory)])
+    const files = names.filter((name) => /^[0-9A-F]{24}$/.test(name)).sort()
+    const segmentBytes = (await stat(join(directory, files.at(-1) ?? 'none'))).size
+    // A copy or a restore may be writing the file.
+    if (blocks === 0 || segmentBytes < 2 ** 20 || !Number.isInteger(Math.log2(segmentBytes))) return null
+    const segments = files.map((name) => startOf(name, segmentBytes))
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, segmentBytes, segments }
+  } catch {
+    return null
+  }
+}
+
+/** Where the oldest segment that waits for the archiver begins. Unlike `pg_stat_archiver`, the files survive a crash. */
+export async function firstUnarchived(directory: string, { segmentBytes, segments }: WalDisk): Promise<number | null> {
+  const names = await readdir(join(directory, 'archive_status')).catch(() => [])
+  const present = new Set(segments)
+  const waiting = names.filter((name) => /^[0-9A-F]{24}\.ready$/.test(name)).map((name) => startOf(name, segmentBytes))
+  return least(waiting.filter((position) => present.has(position)))
+}
+
+function startOf(name: string, segmentBytes: number): number {
+  return (segmentNumber(name, segmentBytes) ?? 0) * segmentBytes
+}
+
+/** `Math.min` cannot take the files of a large `pg_wal` as arguments. */
+export function least(positions: readonly number[]): number | null {
+  return positions.length === 0 ? null : positions.reduce((one, other) => Math.min(one, other))
+}

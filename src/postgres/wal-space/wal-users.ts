@@ -1,0 +1,77 @@
+import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { parseStandbyNames } from '../../cluster/standby-names.ts'
+import { type SqlRow, textColumn } from '../sql.ts'
+
+export interface RetainingSlot {
+  readonly name: string
+  readonly type: 'physical' | 'logical'
+  readonly position: Lsn
+  readonly isActive: boolean
+  /** Temporary, or a copy that PostgreSQL synchronizes: nobody else can change it. */
+  readonly isServers: boolean
+  /** Commits or logical consumers of this server wait for it. */
+  readonly isAwaited: boolean
+}
+
+/** What needs the WAL of a running server. */
+export interface WalUsers {
+  readonly inRecovery: boolean
+  /** Flushed, or received. */
+  readonly end: Lsn
+  /** On a primary the end. */
+  readonly replayed: Lsn
+  /** Of the last checkpoint or restartpoint. */
+  readonly redo: Lsn
+  readonly keepBytes: number
+  readonly archives: boolean
+  readonly slots: readonly RetainingSlot[]
+}
+
+/** For a session whose `search_path` is `pg_catalog`. Columns that older versions lack are read through JSON. */
+export const WAL_USERS = `SELECT r AS in_recovery,
+  (CASE WHEN r THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END)::text AS replayed,
+  pg_last_wal_receive_lsn()::text AS received,
+  (SELECT redo_lsn::text FROM pg_control_checkpoint()) AS redo,
+  coalesce(pg_size_bytes(current_setting('wal_keep_size', true)),
+    current_setting('wal_keep_segments', true)::bigint * pg_size_bytes(current_setting('wal_segment_size')))::text AS keep_bytes,
+  current_setting('archive_mode') AS archive_mode,
+  current_setting('synchronous_standby_names') AS standby_names,
+  current_setting('synchronized_standby_slots', true) AS standby_slots,
+  (SELECT coalesce(json_agg(s), '[]') FROM (
+    SELECT s.*, EXISTS (SELECT FROM pg_stat_replication WHERE pid = s.active_pid AND sync_state <> 'async') AS synchronous
+    FROM pg_replication_slots s) s) AS slots
+FROM pg_is_in_recovery() r`
+
+export function readWalUsers(row: SqlRow): WalUsers {
+  const inRecovery = row['in_recovery'] === true
+  const replayed = parseLsn(row['replayed']) ?? ZERO_LSN
+  const awaited = [
+    ...(parseStandbyNames(textColumn(row, 'standby_names'))?.members ?? []).map(slotName),
+    ...(textColumn(row, 'standby_slots').toLowerCase().match(/\w+/g) ?? []),
+  ]
+  const slots = (Array.isArray(row['slots']) ? (row['slots'] as SqlRow[]) : []).flatMap((slot): RetainingSlot[] => {
+    const name = textColumn(slot, 'slot_name')
+    const position = parseLsn(slot['restart_lsn'])
+    if (position === null || slot['invalidation_reason']) return []
+    return [
+      {
+        name,
+        type: slot['slot_type'] === 'logical' ? 'logical' : 'physical',
+        position,
+        isActive: slot['active'] === true,
+        isServers: slot['temporary'] === true || (inRecovery && slot['synced'] === true),
+        isAwaited: slot['synchronous'] === true || (!inRecovery && awaited.includes(name)),
+      },
+    ]
+  })
+  return {
+    inRecovery,
+    end: inRecovery ? maxLsn(replayed, parseLsn(row['received'])) : replayed,
+    replayed,
+    redo: parseLsn(row['redo']) ?? ZERO_LSN,
+    keepBytes: Number(row['keep_bytes']) || 0,
+    archives: row['archive_mode'] === 'always' || (row['archive_mode'] === 'on' && !inRecovery),
+    slots,
+  }
+}
