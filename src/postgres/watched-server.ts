@@ -3,6 +3,7 @@ import { realpathSync } from 'node:fs'
 import { basename } from 'node:path'
 import { isStarting } from '../cluster/instance.ts'
 import { ServerStatus } from '../cluster/server-status.ts'
+import type { Instant } from '../cluster/time.ts'
 import type { LocalServer } from '../ports/postgres.ts'
 import type { Context } from './context.ts'
 import { isFenced, KilledProcesses } from './killed-processes.ts'
@@ -60,6 +61,8 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   readonly #life = new AbortController()
   readonly #endListeners = new Set<() => void>()
   readonly killed: KilledProcesses
+  /** When the agent last made the server read its configuration. */
+  reloadedAt: Instant | null = null
   #resolved: { readonly dataDir: string; readonly real: string } | null = null
   #known: Known | null = null
   #readyFile: { readonly of: Known; readonly file: PostmasterFile } | null = null
@@ -129,6 +132,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   /** Has it read its configuration files again, as pg_ctl does. @returns false: there is none */
   reload(): boolean {
     const running = this.current()
+    this.reloadedAt = this.#context.clock.now()
     return running !== null && !running.singleUser && signalProcess(running.pid, 'SIGHUP') === 'sent'
   }
 

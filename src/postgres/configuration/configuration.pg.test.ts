@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
+import { later } from '../../cluster/time.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -201,6 +202,26 @@ test('14.4 a change that passes us by and needs a restart is seen when the serve
   assert.equal(asked.mock.callCount(), questions + 1, 'only the observation itself')
   asked.mock.restore()
   assert.deepEqual(first.configuration.pendingRestart, pending)
+})
+
+test("the agent's own reload of a standby is examined later, not by the next step of a failover", async () => {
+  const standby = await herd.replicaOf(await herd.primary('node-1'), 'node-2')
+  const pending = async () => {
+    standby.sql.forgetObservation()
+    await standby.sql.observe(never)
+    return Object.keys(standby.configuration.pendingRestart)
+  }
+  await standby.ask(`ALTER SYSTEM SET shared_buffers = '9MB'`)
+  standby.postgres.reload()
+  const { reloadedAt } = standby.postgres
+  assert.ok(reloadedAt !== null)
+  // The reload stays recent, however slow this machine is.
+  standby.postgres.reloadedAt = later(reloadedAt, 600_000)
+  const isRead = `SELECT count(*)::int FROM pg_settings WHERE pending_restart`
+  await until(async () => (await standby.sql.rows(isRead, [], never))?.[0]?.['count'] === 1, 'it was read')
+  assert.deepEqual(await pending(), [])
+  standby.postgres.reloadedAt = reloadedAt
+  await until(async () => (await pending()).includes('shared_buffers'), 'it is noticed')
 })
 
 test('synchronous_standby_names of ALTER SYSTEM is removed by a new agent and before a start, in synchronous mode only', async () => {

@@ -2,6 +2,7 @@ import { realpath } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import { DERIVED_PARAMETERS, ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { PendingRestart, RecoveryDifference, ServerConfiguration } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -25,6 +26,7 @@ import { candidateNames, type SettingRow, settingChanges, WAL_BUFFER_FACTS } fro
 import { STANDBY_SLOTS } from './standby-slots.ts'
 
 const MAIN_FILE = 'config_file'
+const RELOAD_SERIES_MS = 300
 
 const SETTINGS =
   'SELECT name, setting, unit, vartype, context FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) = ANY($1)'
@@ -128,10 +130,17 @@ export class Configuration implements ServerConfiguration {
     } catch (error) {
       log.error(`The configuration of the running server could not be taken over: ${errorText(error)}`)
     }
-    sql.onObserved = async ({ configurationLoadedAt: loadedAt = null }, until) => {
+    sql.onObserved = async ({ configurationLoadedAt: loadedAt = null, inRecovery }, until) => {
+      if (inRecovery && this.#hasJustReloaded()) return
       await this.#overrides.check(loadedAt, until)
       await this.#noticeReload(loadedAt, until)
     }
+  }
+
+  /** For a standby, a failover is a series of reloads. Examining each would delay the next step, so a later cycle does it. */
+  #hasJustReloaded(): boolean {
+    const { clock, server } = this.#parts
+    return server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_SERIES_MS
   }
 
   async #joinRunning(signal: AbortSignal): Promise<void> {
