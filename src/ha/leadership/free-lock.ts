@@ -9,6 +9,7 @@ const NOBODY_LEADS = { since: null, startSeenAt: null, aheadSeenAt: null, suspec
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
   win: null,
+  isOldPrimaryEnded: false,
   promisesAskedAt: null,
   primarySeen: null,
   promotionFailedAt: null,
@@ -46,7 +47,11 @@ export function noteStandbyAhead(memory: Known, isAhead: boolean, now: Instant):
 }
 
 export function noteWin(memory: Known, win: Win): void {
-  change(memory, { win, promisesAskedAt: null })
+  change(memory, { win, isOldPrimaryEnded: false, promisesAskedAt: null })
+}
+
+export function noteOldPrimaryEnded(memory: Known): void {
+  change(memory, { isOldPrimaryEnded: true })
 }
 
 /** @returns when the wait began */

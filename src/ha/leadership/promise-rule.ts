@@ -16,6 +16,8 @@ export interface PromiseFacts {
   readonly sync: SyncState
   readonly position: WalPosition
   readonly answers: readonly PeerStatus[]
+  /** The old primary was known to have ended before the voters were asked. An earlier answer may lack its last commits. */
+  readonly hasEnded: boolean
 }
 
 export type PromiseVerdict =
@@ -32,9 +34,8 @@ export function hasOldPrimaryEnded(sync: SyncState, answers: readonly PeerStatus
   return answers.some((peer) => isSyncLeader(sync, peer.name) && !mayRunWithoutStore(peer))
 }
 
-export function judgePromises({ name, sync, position, answers }: PromiseFacts): PromiseVerdict {
+export function judgePromises({ name, sync, position, answers, hasEnded }: PromiseFacts): PromiseVerdict {
   const voters = answers.filter((peer) => peer.kind === 'reachable').filter((peer) => isSyncMember(sync, peer.name))
-  const hasEnded = hasOldPrimaryEnded(sync, answers)
   const behind = voters.filter((peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, position))
   // Patroni and older releases do not say whom they follow.
   const promised = behind.filter(({ follows }) => hasEnded || follows === undefined || follows === name)

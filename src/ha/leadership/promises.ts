@@ -7,10 +7,10 @@ import { isQuorumActive } from '../sync/active.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { askMembersUntil } from './ask-members.ts'
-import { beginPromiseWait, endPromiseWait } from './free-lock.ts'
+import { beginPromiseWait, endPromiseWait, noteOldPrimaryEnded } from './free-lock.ts'
 import { otherMembers } from './known-members.ts'
 import { ownPosition, type PositionSources } from './own-position.ts'
-import { judgePromises, type PromiseVerdict, votesNeeded } from './promise-rule.ts'
+import { hasOldPrimaryEnded, judgePromises, type PromiseVerdict, votesNeeded } from './promise-rule.ts'
 
 type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journal' | 'peers' | 'alarm'>
 
@@ -25,7 +25,7 @@ export async function collectPromises(c: Scope): Promise<PromiseVerdict> {
   const wonBy = memory.lease.taken ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
   if (memory.wal.doubt !== null) return { kind: 'give up', because: doubtText(memory.wal.doubt) }
-  if (wonBy === 'final votes' || !isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
+  if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = beginPromiseWait(memory, clock.now())
   const until = later(clock.now(), insideCycleMs(c, IN_CYCLE_MS))
   let verdict = await askVoters(c, since)
@@ -44,19 +44,23 @@ export async function collectPromises(c: Scope): Promise<PromiseVerdict> {
 async function askVoters(c: Scope, since: Instant): Promise<PromiseVerdict> {
   const { memory, view, name, settings } = c
   const { sync } = view
+  const hasEnded = memory.lease.taken && memory.freeLock.isOldPrimaryEnded
   c.sql.forgetObservation()
   const position = await ownPosition(c)
   if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
   const voters = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
     .filter((member) => isSyncMember(sync, member.name))
     .flatMap(({ address }) => address ?? [])
-  const judge = (answers: readonly PeerStatus[]): PromiseVerdict => judgePromises({ name, sync, position, answers })
+  const judge = (answers: readonly PeerStatus[]): PromiseVerdict =>
+    judgePromises({ name, sync, position, answers, hasEnded })
   const isEnough = (answers: readonly PeerStatus[]): boolean =>
     judge(answers).kind === 'promote' ||
     voters.every((voter) => isSyncLeader(sync, voter.name) || answers.some((peer) => peer.name === voter.name))
   // A silent voter must not hold up the next question to the others. A slow one gets more time with each round.
   const limitMs = Math.max(FIRST_ANSWER_MS, elapsedMs(since, c.clock.now()))
-  return judge(
-    await withBudget(c.clock, limitMs, c.signal, ({ signal }) => askMembersUntil({ ...c, signal }, voters, isEnough)),
+  const answers = await withBudget(c.clock, limitMs, c.signal, ({ signal }) =>
+    askMembersUntil({ ...c, signal }, voters, isEnough),
   )
+  if (hasOldPrimaryEnded(sync, answers)) noteOldPrimaryEnded(memory)
+  return judge(answers)
 }

@@ -72,6 +72,18 @@ test('no promise is awaited from an older release, after an order, or when the o
     assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
+test('a commit that the old primary acknowledged between a vote and its own end is not lost', async () => {
+  const s = quorum().peer('c', { follows: null })
+  s.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
+  const { statuses } = s.ha.peers
+  s.ha.peers.statuses = async (members, budget) => {
+    const answers = await statuses(members, budget)
+    if (members.some(({ name }) => name === 'c')) s.peer('c', { follows: null, lsn: lsn(1001) })
+    return answers
+  }
+  assert.equal((await s.cycle()).rule, 'lock-released-votes')
+})
+
 test('a voter that cascades from the old primary does not return to it', async () => {
   const s = new Scene().leader('b').member('c', { role: 'primary' })
   s.tags = { replicatefrom: 'c' }

@@ -1,6 +1,6 @@
 import { type Cycle, considered, decided } from '../world.ts'
 import { contestOf, elect } from './contests.ts'
-import { noteCatchUp, noteWin } from './free-lock.ts'
+import { noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { cleanRequest } from './operator-request.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
@@ -33,8 +33,8 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   const verdict = elect(facts)
   // A revoked leader has not answered itself, and its lease proves nothing if its machine was paused.
   const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
-  const votes = hasOldPrimaryEnded(own.view.sync, heard) ? 'final votes' : 'votes'
-  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : votes)
+  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes')
+  if (hasOldPrimaryEnded(own.view.sync, heard)) noteOldPrimaryEnded(c.memory)
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)
   await carryOut(c, verdict)

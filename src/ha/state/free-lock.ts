@@ -12,6 +12,8 @@ export interface FreeLock {
   readonly aheadSeenAt: Instant | null
   /** How this member last won the race; `null`: it has not. */
   readonly win: Win | null
+  /** In that race or since, the old primary's agent has said that it has ended. Voters then have nothing to promise. */
+  readonly isOldPrimaryEnded: boolean
   /** Since when this member has held the lock and waited for voters to follow it. */
   readonly promisesAskedAt: Instant | null
   /** A server that may be a primary without an agent. */
@@ -26,8 +28,7 @@ export interface FreeLock {
   readonly fenceFailedAt: Instant | null
 }
 
-/** `final votes`: the old primary's agent said that it has ended, so the voters have nothing to promise. */
-export type Win = 'order' | 'final votes' | 'votes'
+export type Win = 'order' | 'votes'
 
 export interface Suspect {
   readonly name: string

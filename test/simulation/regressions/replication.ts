@@ -17,10 +17,9 @@ function electable(view: ClusterView, name: string): ClusterView {
 }
 
 export const electionOfYesterday: Scenario = {
-  name: 'quorum: members elect by an old copy of the store, and what decided it has changed since',
-  config: { synchronous_mode: 'quorum', failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
-  // The old primary is known to have ended, so the winner does not count its votes a second time.
-  filters: mishearing((answer) => (answer.kind === 'unreachable' ? { ...answer, stopped: true } : answer)),
+  name: 'members elect by an old copy of the store, and what decided it has changed since',
+  // In quorum mode the winner's second count of its votes would catch it too.
+  config: { synchronous_mode: true, failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
   guard: ELECTION_AS_READ,
   async play(stage) {
     const { world, leader, standbys } = stage
