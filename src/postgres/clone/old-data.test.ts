@@ -63,6 +63,22 @@ test('kept data are never deleted, nor is what a data directory that was copied 
   assert.deepEqual(await contents(data), ['old', 'old', 'old'])
 })
 
+test('old data are not deleted for a copy of another cluster', async (t) => {
+  const control = (data: string, text: string) => writeFile(join(data, 'global', 'pg_control'), text)
+  const { root, data } = await layout(t)
+  await mkdir(join(data, 'global'))
+  await control(data, 'system 1, old')
+  const aside = await setDataAside(data, 'replaced', 0, recordedLog())
+  await fill(root, 'new')
+  await mkdir(join(data, 'global'))
+  await control(data, 'system 2, new')
+  await deleteReplacedData(data, recordedLog())
+  assert.deepEqual(await contents(aside), ['old', 'old', 'old'])
+  await control(data, 'system 1, new')
+  await deleteReplacedData(data, recordedLog())
+  assert.deepEqual(await entries(root), ['data', 'space', 'wal'])
+})
+
 test('a mount point cannot be kept, nor can data on a disk without room for the copy', async (t) => {
   const { data } = await layout(t)
   assert.equal(await whyNotKept(data, 0, never), null)

@@ -1,4 +1,16 @@
-import { access, constants, mkdir, readdir, realpath, rename, rm, stat, statfs, symlink } from 'node:fs/promises'
+import {
+  access,
+  constants,
+  mkdir,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  statfs,
+  symlink,
+} from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { bytesText } from '../../cluster/quantities.ts'
 import { directorySize } from '../../pg-tools/directory-size.ts'
@@ -19,6 +31,7 @@ import { noteWalLink } from './wal-link.ts'
 const SUFFIX = /^\.(replaced|kept)-\d{8}T\d{9}Z$/
 /** For the WAL that is written during the copy. */
 const HEADROOM = 1.1
+const IDENTIFIER_BYTES = 8
 
 interface OldDirectory {
   readonly path: string
@@ -130,12 +143,26 @@ export async function deleteReplacedData(dataDir: string, log: Log): Promise<voi
   const inService = await Promise.all((await linkedPlaces(dataDir)).map(({ target }) => resolved(target)))
   for (const { path, suffix } of await oldDirectories(dataDir)) {
     if (!suffix.startsWith('.replaced') || (await isWorkedIn(path))) continue
+    if (await areOfDifferentSystems(path, dataDir)) {
+      log.warning(
+        `The old data in ${path} have another system identifier than the new copy: they stay until you delete them`,
+      )
+      continue
+    }
     log.info(`The new copy streams: removing the old data in ${path}`)
     await rm(join(path, 'global', 'pg_control'), { force: true })
     for (const { target } of await outsidePlaces(path))
       if (target.endsWith(suffix) && !inService.includes(target)) await rm(target, { recursive: true, force: true })
     await rm(path, { recursive: true, force: true })
   }
+}
+
+/** The cluster may have been created anew while this member looked empty. `pg_control` begins with the system identifier. */
+async function areOfDifferentSystems(...directories: readonly [string, string]): Promise<boolean> {
+  const [one, other] = await Promise.all(
+    directories.map((directory) => readFile(join(directory, 'global', 'pg_control')).catch(() => null)),
+  )
+  return !!one && !!other && !one.subarray(0, IDENTIFIER_BYTES).equals(other.subarray(0, IDENTIFIER_BYTES))
 }
 
 /** Somebody may have started a server there to rescue rows. */
