@@ -14,6 +14,8 @@ export interface RepairFacts {
   readonly leaderTimeline: Timeline | null
   /** The server cannot be started with its data as they are. */
   readonly startFailed: boolean
+  /** Valid WAL follows a missing or damaged part. */
+  readonly hasWalGap: boolean
 }
 
 /** The means that there are. */
@@ -37,13 +39,14 @@ export function isRepairDue(facts: RepairFacts): boolean {
 }
 
 /** How the data are taken back into the history of the leader (spec ha.md 5.2): the mildest means that works. */
-export function planRepair({ divergence, isStandbyCluster }: RepairFacts, means: RepairMeans): Repair {
+export function planRepair({ divergence, isStandbyCluster, hasWalGap }: RepairFacts, means: RepairMeans): Repair {
   const { rewindObstacle, needsCrashRecovery, removesDivergedData } = means
   const verdict = divergence.judged?.verdict
   if (verdict === 'other-system') return { kind: 'none', because: 'the leader is another database system' }
-  if (rewindObstacle === null && !divergence.numberUsedTwice)
+  // pg_rewind would undo only the changes before the gap, and delete the WAL after it together with the note of the doubt.
+  if (rewindObstacle === null && !hasWalGap && !divergence.numberUsedTwice)
     return { kind: needsCrashRecovery ? 'crash recovery' : 'pg_rewind' }
-  if (staysOut(verdict)) return { kind: 'none', because: 'pg_waldump cannot read all of its WAL' }
+  if (hasWalGap || staysOut(verdict)) return { kind: 'none', because: 'pg_waldump cannot read all of its WAL' }
   // Old leader A and new leader B both call their history timeline 5: pg_rewind compares numbers, and would see nothing to do on A.
   // An operator who lets pg_rewind throw away what B never had wants the same of a copy.
   if ((removesDivergedData || rewindObstacle === null) && !isStandbyCluster) return { kind: 'new copy' }

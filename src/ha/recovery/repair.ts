@@ -2,6 +2,7 @@ import { longAction } from '../../cluster/long-action.ts'
 import { printLsn } from '../../cluster/lsn.ts'
 import { isVersionBelow, type Member } from '../../cluster/member.ts'
 import { leaderMember } from '../../cluster/view.ts'
+import { isWalUnreadable } from '../../cluster/wal-end.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -73,6 +74,7 @@ function repairFacts(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'c
     holdsLock: holdsLock(c),
     leaderTimeline: leaderMember(view)?.data.timeline ?? null,
     startFailed: memory.start.failed,
+    hasWalGap: isWalUnreadable(memory.wal.doubt),
   }
 }
 
