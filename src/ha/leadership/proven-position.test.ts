@@ -169,6 +169,21 @@ test('a primary whose WAL ends before the position that it published stays out, 
   assert.match(s.problems.list[0]?.text ?? '', /its WAL ends at 0\/3E8, but it had flushed 0\/4B0/)
 })
 
+test('a standby whose WAL ends before the position of its slot stays out, unless a crash may have torn that record', async () => {
+  for (const [slot, doubt] of [
+    [1200, 'lost'],
+    [1000, undefined],
+    [0x2000, undefined],
+    [0x1000000, undefined],
+  ] as const) {
+    const s = quorum().stopped('in archive recovery').peer('c', { follows: 'a' })
+    s.keys.set('status', printJson({ optime: 1200, slots: { a: slot, c: 1200 } }))
+    for (let i = 0; i < 3; i++) await s.cycle()
+    assert.equal(s.server.doubt?.kind, doubt)
+    assert.equal(s.did('acquire'), doubt === undefined)
+  }
+})
+
 test('with unreadable WAL a member stays out in any mode and deletes nothing, until an operator orders it to lead', async () => {
   const s = crashedPrimary(new Scene())
   s.server.wal = { damage: 'pg_wal cannot be read after 0/3E8, but goes on at 0/1000028' }

@@ -1,5 +1,6 @@
 import { clusterTimeline } from '../../cluster/history.ts'
-import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { slotName } from '../../cluster/slot-name.ts'
 import { isSyncMember } from '../../cluster/sync-state.ts'
 import { isLocked, lockOwner } from '../../cluster/view.ts'
 import type { WalDoubt } from '../../cluster/wal-end.ts'
@@ -29,7 +30,7 @@ export interface WalCheck {
   readonly doubt: WalDoubt | null
 }
 
-/** A primary flushes whole pages, so a position at a page boundary may lie inside a record that the crash has torn. */
+/** WAL is flushed and sent in whole pages, so a position at a page boundary may lie inside a record that the crash has torn. */
 const PAGE_BYTES = 8192
 
 /** Whether other members count on this one for commits. */
@@ -43,12 +44,18 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
   const kind = facts.start === 'standby' ? 'unreadable' : 'unreadable primary'
   if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
+  const isLost = (position: Lsn): boolean =>
+    isReliedOn(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.segmentsEnd)
   const published = publishedByItself(facts)
   if (published !== null && published > wal.lsn) {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
-    const mayBeTorn = published % PAGE_BYTES === 0 && published < wal.segmentsEnd
-    const isLost = !mayBeTorn && isReliedOn(facts, name)
-    return { objection: evidence, doubt: isLost ? { kind: 'lost', evidence } : null }
+    return { objection: evidence, doubt: isLost(published) ? { kind: 'lost', evidence } : null }
+  }
+  // A physical slot stands where its standby last reported a flush.
+  const confirmed = facts.view.status.slots?.[slotName(name)] ?? ZERO_LSN
+  if (confirmed > wal.lsn && isLost(confirmed)) {
+    const evidence = `${ownEnd}, but its replication slot had reached ${printLsn(confirmed)}`
+    return { objection: evidence, doubt: { kind: 'lost', evidence } }
   }
   const more = moreElsewhere(facts) ?? unknownVoter(facts)
   return { objection: more === null ? null : `${ownEnd}, but ${more}`, doubt: null }
