@@ -75,7 +75,7 @@ test('no promise is awaited from an older release, after an order, or when the o
 test('a commit that the old primary acknowledged between a vote and its own end is not lost', async () => {
   const s = quorum().peer('c', { follows: null })
   s.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
-  const { statuses } = s.ha.peers
+  const statuses = s.ha.peers.statuses.bind(s.ha.peers)
   s.ha.peers.statuses = async (members, budget) => {
     const answers = await statuses(members, budget)
     if (members.some(({ name }) => name === 'c')) s.peer('c', { follows: null, lsn: lsn(1001) })
