@@ -97,6 +97,43 @@ test('5.3 a primary that crashed and recovered alone: what fills its segment is 
   assert.ok(last && last.begin < switchpoint, `${last?.begin} is before ${switchpoint}`)
 })
 
+test('6.5 a primary that crashed before its first checkpoint, and was restarted as a standby, is rewound', async () => {
+  const first = await herd.primary('node-1')
+  const old = await herd.replicaOf(first, 'node-2')
+  const current = await herd.replicaOf(old, 'node-3')
+  await first.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
+  await old.ask('ALTER SYSTEM SET restart_after_crash = off')
+  await old.ask('SELECT pg_reload_conf()')
+  const checkpointer = Number(await old.ask(`SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'`))
+  process.kill(checkpointer, 'SIGSTOP')
+  try {
+    assert.equal(await old.lifecycle.promote(30_000, never), 'promoted')
+    await old.ask('CREATE TABLE public.shared AS SELECT 1 AS i')
+    // The last common checkpoint then lies several segments back, where a later checkpoint could recycle it.
+    for (let i = 0; i < 3; i++) await old.ask(`SELECT pg_logical_emit_message(true, 'ballast', 'x'), pg_switch_wal()`)
+    const end = await old.ask('SELECT pg_current_wal_flush_lsn()::text')
+    const hasReplayed = async (): Promise<boolean> =>
+      (await current.ask(`SELECT pg_last_wal_replay_lsn() >= '${String(end)}'`)) === true
+    await until(hasReplayed, 'the successor is on the second timeline', 60_000)
+    assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
+    await old.ask(`SELECT pg_drop_replication_slot('node_3')`)
+    await old.ask('UPDATE public.shared SET i = 2')
+    await old.ask('CREATE TABLE public.lost (i int)')
+  } finally {
+    process.kill(checkpointer, 'SIGKILL')
+  }
+  await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  await current.sql.checkpoint(never)
+  await current.ask('CREATE TABLE public.kept (i int)')
+  await follow(old, current)
+  assert.equal((await old.dataDirectory.controlData(never))?.checkpointTimeline, 1)
+
+  assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' }, old.log.lines.join('\n'))
+  await follow(old, current)
+  await hasNewHistory(old)
+  assert.equal(await old.ask('SELECT i FROM public.shared'), 1)
+})
+
 test('5.3 two promotions to one number: pg_rewind sees nothing to do, the history files tell them apart', async () => {
   const first = await herd.primary('node-1')
   const early = await herd.replicaOf(first, 'node-2')

@@ -155,10 +155,28 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
         reason: `its system identifier, ${found.systemIdentifier}, is not that of these data`,
       }
     await archiveReadySegments(this.#parts, signal)
+    if ((await this.#lacksCheckpointOnItsTimeline(signal)) && (await this.recoverAlone(signal)) === 'failed') {
+      await files.configureAsStandby(upstream, signal)
+      const reason = 'the crash recovery that has to precede pg_rewind failed'
+      return signal.aborted ? { kind: 'postponed', reason } : { kind: 'failed', reason, sourceHealthy: true }
+    }
     // A former primary's files name no restore_command.
     await files.configureAsStandby(upstream, signal)
     await this.#parts.dataDirectory.beforeSlotsAreLost()
     return this.#execute(upstream, source, found.timeline, signal)
+  }
+
+  /**
+   * Before PostgreSQL 16, pg_rewind takes the timeline of the last checkpoint for the server's. A standby writes no checkpoint, so
+   * one that was a primary and crashed before its first, or followed such a primary, is searched on the timeline before.
+   */
+  async #lacksCheckpointOnItsTimeline(signal: AbortSignal): Promise<boolean> {
+    const { dataDirectory, files, note } = this.#parts
+    // After an earlier pg_rewind the control file describes the source.
+    if (files.majorVersion >= 160000 || (await note().read()) || (await dataDirectory.hasBackupLabel())) return false
+    const control = await dataDirectory.controlData(signal)
+    const timeline = stoppedPosition(control)?.timeline ?? 0
+    return timeline > (control?.checkpointTimeline ?? timeline)
   }
 
   async #execute(
