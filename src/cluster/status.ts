@@ -24,6 +24,8 @@ export interface Status {
   readonly timeline?: Timeline
   /** When a stalled primary last gave up the lock, in seconds since 1970. Each leader carries it along; Patroni drops it. */
   readonly stallFailoverAt?: number
+  /** The same for a crashed primary that gave it up rather than recover. */
+  readonly crashFailoverAt?: number
   /** Ours alone too, and written before each promotion. */
   readonly leader?: LastLeader
 }
@@ -71,6 +73,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     ...withSlotRecords(parseSlotRecords(parsed['logical_slots'])),
     ...(timeline === null ? {} : { timeline }),
     ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
+    ...(typeof parsed['crash_failover_at'] === 'number' ? { crashFailoverAt: parsed['crash_failover_at'] } : {}),
     ...(leader === null ? {} : { leader }),
   }
 }
@@ -141,6 +144,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.logicalSlots === undefined ? {} : { logical_slots: printSlotRecords(status.logicalSlots) }),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
     ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
+    ...(status.crashFailoverAt === undefined ? {} : { crash_failover_at: status.crashFailoverAt }),
     ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),
   }
 }

@@ -41,7 +41,7 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...withSlotRecords(currentSlotRecords(c, seen)),
     ...usedTimelines(c, c.view.status, seen.timeline),
-    ...lastStallFailover(c.view.status),
+    ...lastFailovers(c.view.status),
     // Who fails before its promotion ends has not moved the cluster to its site.
     ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
     ...lastLeader(c, !seen.inRecovery || c.postgres.role === 'promoted'),
@@ -121,7 +121,7 @@ export async function writeLastLsn(
     retainSlots: known?.retainSlots ?? [],
     ...withSlotRecords(known?.logicalSlots),
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
-    ...lastStallFailover(known ?? NO_STATUS),
+    ...lastFailovers(known ?? NO_STATUS),
     ...currentSite(known?.currentSite),
     ...(known?.leader ? { leader: known.leader } : {}),
   }
@@ -134,14 +134,19 @@ function currentSite(site: string | undefined): Pick<Status, 'currentSite'> {
   return site === undefined ? {} : { currentSite: site }
 }
 
-function lastStallFailover({ stallFailoverAt }: Status): Pick<Status, 'stallFailoverAt'> {
-  return stallFailoverAt === undefined ? {} : { stallFailoverAt }
+type LastFailovers = Pick<Status, 'stallFailoverAt' | 'crashFailoverAt'>
+
+function lastFailovers({ stallFailoverAt, crashFailoverAt }: Status): LastFailovers {
+  return {
+    ...(stallFailoverAt === undefined ? {} : { stallFailoverAt }),
+    ...(crashFailoverAt === undefined ? {} : { crashFailoverAt }),
+  }
 }
 
-/** Tells later leaders that a stalled primary fails over now. @param at seconds since 1970 @returns whether the DCS has it */
-export async function recordStallFailover(c: StatusScope, at: number): Promise<boolean> {
+/** Tells later leaders that a stalled or crashed primary fails over now. @returns whether the DCS has it */
+export async function recordFailover(c: StatusScope, failover: LastFailovers): Promise<boolean> {
   const current = c.postgres.state === 'running' ? await currentStatus(c) : null
-  const status = { ...(current ?? c.view.status), stallFailoverAt: at }
+  const status = { ...(current ?? c.view.status), ...failover }
   const outcome = await inStore(c, (budget) => c.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done')
     c.log.warning(`The failover is postponed: the DCS has not recorded it: ${outcome.reason}`)

@@ -10,6 +10,16 @@ import type { Cycle } from './world.ts'
  */
 export const STALL_STEP_DOWN_INTERVAL_MS = 600_000
 
+/**
+ * The record has the wall clock of another host. One from the far future must not bar failovers for ever.
+ * @param lastAt the last failover of its kind as the DCS has it, in seconds since 1970
+ */
+export function failoverBarredForMs(lastAt: number | undefined, wallMs: number): number {
+  if (lastAt === undefined) return 0
+  const ageMs = wallMs - lastAt * 1000
+  return Math.abs(ageMs) < STALL_STEP_DOWN_INTERVAL_MS ? STALL_STEP_DOWN_INTERVAL_MS - ageMs : 0
+}
+
 interface StepDown {
   /** `immediate` gives the lock to the others; in the other modes it is lost or out of reach already. */
   readonly mode: Exclude<DemotionMode, 'graceful'>

@@ -115,6 +115,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
         'logical_slots',
         'timeline',
         'stall_failover_at',
+        'crash_failover_at',
         'last_leader',
       ])
     case KEYS.failover:
@@ -150,6 +151,7 @@ function statusText(annotations: Annotations): string | undefined {
     retain_slots: retained,
     logical_slots: logical,
     stall_failover_at: stalledAt,
+    crash_failover_at: crashedAt,
     current_site: site,
     timeline,
     last_leader: leader,
@@ -165,6 +167,7 @@ function statusText(annotations: Annotations): string | undefined {
     ...(logical === undefined ? {} : { logical_slots: parseJson(logical) ?? logical }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
     ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
+    ...(crashedAt === undefined ? {} : { crash_failover_at: parseInteger(crashedAt) ?? crashedAt }),
     ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),
   }
   return printJson(parts)

@@ -4,9 +4,16 @@ import { askMembers } from '../leadership/ask-members.ts'
 import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
 import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { stepDown } from '../step-down.ts'
+import { recordFailover } from '../status.ts'
+import { failoverBarredForMs, stepDown } from '../step-down.ts'
 import type { Cycle } from '../world.ts'
-import { CRASH_RECOVERY_MS, type CrashFacts, prefersFailover, whyPromotionIsFaster } from './crash-plan.ts'
+import {
+  CRASH_RECOVERY_MS,
+  type CrashFacts,
+  prefersFailover,
+  whyFailoverIsHeldBack,
+  whyPromotionIsFaster,
+} from './crash-plan.ts'
 
 /** A silent standby delays crash recovery by so much. */
 const ANSWER_MS = 250
@@ -20,6 +27,11 @@ const LOOK_AGAIN_MS = 1000
 export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise<CycleResult | null> {
   const { postgres, clock } = c
   if (postgres.role !== 'primary' || !prefersFailover(c) || postgres.isShuttingDown) return null
+  const objection = whyFailoverIsHeldBack(c, failoverBarredForMs(c.view.status.crashFailoverAt, clock.wallMs()) > 0)
+  if (objection !== null) {
+    c.log.info(`Fast failover: PostgreSQL recovers in place, because ${objection}`)
+    return null
+  }
   const [control, successors, rewindObstacle] = await Promise.all([
     c.dataDirectory.controlData(c.signal),
     fitSuccessors(c),
@@ -34,6 +46,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
     c.alarm.set(later(clock.now(), leftMs > 0 ? Math.ceil(leftMs) : LOOK_AGAIN_MS))
     return null
   }
+  if (!(await recordFailover(c, { crashFailoverAt: Math.floor(clock.wallMs() / 1000) }))) return null
   c.log.warning(`Fast failover: ${because}, failing over to a synchronous standby`)
   await stepDown(c, 'failover is faster than crash recovery')
   return result('crashed-fail-over')

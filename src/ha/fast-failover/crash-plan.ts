@@ -27,6 +27,24 @@ export function prefersFailover(facts: ClusterFacts & { readonly name: string })
   return !settings.synchronousModeStrict || standbys.length > 1
 }
 
+/**
+ * A query that crashes one server crashes its successor too, and each failover leaves a member to be rewound. The record is
+ * separate from that of stalls, because a crashed primary recovers by itself and a stalled one does not.
+ * @returns why this crash is recovered in place, although the cluster prefers a failover; `null`: nothing speaks against one
+ */
+export function whyFailoverIsHeldBack(
+  { view, name }: Pick<ClusterFacts, 'view'> & { readonly name: string },
+  isRateLimited: boolean,
+): string | null {
+  if (isRateLimited) return 'a crashed primary has already failed over in the last 10 minutes'
+  const newest = Math.max(...view.members.map(({ data }) => data.timeline ?? 0))
+  // The member key does not name a rewind. Before it a member is on an older timeline, and during it on none.
+  const rejoining = view.members.find(
+    (member) => member.name !== name && (member.data.state !== 'running' || (member.data.timeline ?? 0) < newest),
+  )
+  return rejoining ? `${rejoining.name} is being rewound, or has not rejoined for another reason` : null
+}
+
 export interface CrashFacts {
   readonly control: Pick<ControlData, 'clusterState' | 'redoLsn'>
   /** How long crash recovery has been running. */

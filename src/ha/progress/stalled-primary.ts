@@ -7,8 +7,8 @@ import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
 import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { FailoverPlan } from '../state/progress.ts'
-import { recordStallFailover } from '../status.ts'
-import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from '../step-down.ts'
+import { recordFailover } from '../status.ts'
+import { failoverBarredForMs, stepDown } from '../step-down.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs } from './stalls.ts'
 import { isDiskStalled, noteFailoverPlan, STALL_CYCLE_MS, watchProgress } from './watch.ts'
@@ -48,7 +48,7 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   if (!isDue || hasJustRecovered(c, deadline.stall)) return null
   const recordedAt = Math.floor(clock.wallMs() / 1000)
   noteFailoverPlan(memory, { ...plan, recordedAt })
-  if (!(await recordStallFailover(c, recordedAt))) return null
+  if (!(await recordFailover(c, { stallFailoverAt: recordedAt }))) return null
   const forMs = Math.round(elapsedMs(beganAt, clock.now()))
   log.warning(`Failing over: PostgreSQL has made no progress for ${Math.round(forMs / 1000)} s: ${detail}`)
   decided(c, 'fail over stalled primary', { cause, forMs, detail })
@@ -81,12 +81,8 @@ async function planFailover(
   return { ...waiting, at, isDue: candidates !== 'pending' && deadline.hasEnoughSamples && clock.now() >= at }
 }
 
-/** The record has the wall clock of another host. One from the far future must not bar failovers for ever. */
 function rateLimitLeftMs({ view, settings, clock }: Pick<Cycle, 'view' | 'settings' | 'clock'>): number {
-  const { stallFailoverAt } = view.status
-  if (stallFailoverAt === undefined || !settings.limitsStallFailovers) return 0
-  const ageMs = clock.wallMs() - stallFailoverAt * 1000
-  return Math.abs(ageMs) < STALL_STEP_DOWN_INTERVAL_MS ? STALL_STEP_DOWN_INTERVAL_MS - ageMs : 0
+  return settings.limitsStallFailovers ? failoverBarredForMs(view.status.stallFailoverAt, clock.wallMs()) : 0
 }
 
 /** `unchecked`: the candidates cannot test their disks (Patroni, an older agent), and may share the storage that hangs. */

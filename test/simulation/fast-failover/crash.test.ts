@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { KEYS } from '../../../src/cluster/view.ts'
 import { USUAL_TEMPO } from '../pg/surroundings.ts'
 import type { Stage } from '../scenario.ts'
 import { cutFrom, type Incident, playArmed, replicaNames } from './incidents.ts'
@@ -48,6 +49,35 @@ test('a crashed primary with much WAL fails over within 1 s, in synchronous and 
 test('a crashed primary with little WAL fails over within 1 s if its recovery is slow after all', () =>
   assertAfterCrash('fails over', { walMb: 1 }))
 
+test('crashes that follow the primary fail over once in 10 minutes, whichever member leads', async () => {
+  const tempo = { ...USUAL_TEMPO, crashRecovery: [5000, 5000] } as const
+  const violations = await playArmed({
+    config: { synchronous_mode: 'quorum' },
+    options: { tempo },
+    async play(stage) {
+      const moved: boolean[] = []
+      for (const pauseMs of [30_000, 60_000, 300_000, 300_000]) {
+        await stage.run(pauseMs)
+        const old = stage.leader
+        old.server.kill()
+        await stage.until('a member takes writes', () => stage.world.singleWriter.writers().length > 0)
+        moved.push(!old.server.isWritable)
+        await stage.settled()
+      }
+      stage.expect(moved.join() === 'true,false,false,true', `the first and the last fail over: ${moved.join()}`)
+    },
+  })
+  assert.deepEqual(violations, [])
+})
+
+/** A third replica that only exists as a member key. */
+const withMember =
+  (data: object) =>
+  ({ world, leader }: Stage): void => {
+    world.store.tree.put(`${KEYS.members}rewound`, JSON.stringify({ fast_failover: {}, ...data }), null, null)
+    leader.agent?.wake()
+  }
+
 const RECOVERS: Readonly<Record<string, Crash>> = {
   'with little WAL': { walMb: 1, recoveryMs: 100 },
   'in asynchronous mode': { config: { synchronous_mode: false } },
@@ -56,6 +86,8 @@ const RECOVERS: Readonly<Record<string, Crash>> = {
   'in strict mode with one standby': { members: ['a', 'b'], config: { synchronous_mode_strict: true } },
   'without pg_rewind': { options: { rewind: false } },
   'without a synchronous standby': { tags: { a: { nosync: true }, b: { nosync: true }, c: { nosync: true } } },
+  'while a member is being rewound': { before: withMember({ state: 'stopped', role: 'demoted' }) },
+  'while a member waits for its rewind': { before: withMember({ state: 'running', role: 'replica' }) },
   'whose standbys do not answer': {
     before: (stage) => stage.world.scheduler.after(25_000, cutFrom(stage, stage.leader, replicaNames(stage))),
   },
