@@ -11,6 +11,9 @@ import { INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from
 /** Content by relative path. */
 type Files = ReadonlyMap<string, string>
 
+/** Without them a client waits for a suspended or lost primary, and never tries the next host. */
+export const CLIENT_TIMEOUTS = 'connect_timeout=3 keepalives_idle=5 keepalives_interval=2 tcp_user_timeout=15000'
+
 const DAY_MS = 86_400_000
 /** Nothing renews these certificates, and an expired one stops the DCS. */
 const VALID_DAYS = 3650
@@ -125,5 +128,8 @@ function summary(cluster: NewCluster, out: string, { untilMs }: Validity): strin
 Copy each directory to its host. There, as root:
   install -o postgres -g postgres -m 600 DIRECTORY/* ${cluster.configDir}
   systemctl enable --now matriarch
+
+Clients connect with these parameters, and need a deadline of their own for each statement:
+  host=${cluster.hosts.map(({ address }) => address).join(',')} target_session_attrs=read-write sslmode=verify-full sslrootcert=${TLS_FILES.ca} ${CLIENT_TIMEOUTS}
 `
 }
