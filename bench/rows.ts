@@ -25,6 +25,7 @@ export const EVENT_TITLES: Readonly<Record<string, string>> = {
   crash: 'crash',
   'crash-failover': 'crash, primary_start_timeout 0',
   'crash-sync': 'crash, synchronous mode',
+  'replicas-upgraded': 'both replicas upgraded at once',
   'standby-lost': 'synchronous standby killed',
   'standby-silent': 'synchronous standby silent',
 }

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import type { Cluster } from '../test/harness/cluster.ts'
+import { replaceAgent } from '../test/harness/fast-failover.ts'
 import type { ConfigDocument, Member } from '../test/harness/member.ts'
 import { processTitle, processTree, resourceUse } from '../test/harness/processes.ts'
 import type { StoreKind } from '../test/harness/store.ts'
@@ -39,6 +40,7 @@ export const EVENTS: readonly Scenario[] = [
   { name: 'crash', repeats: true, run: crash },
   { name: 'crash-failover', repeats: true, settings: { primary_start_timeout: 0 }, run: crash },
   { name: 'crash-sync', repeats: true, ...SYNCHRONOUS, run: crash },
+  { name: 'replicas-upgraded', repeats: true, ...QUORUM, run: upgradeReplicas },
   { name: 'standby-lost', repeats: true, ...SYNCHRONOUS, run: (bench) => loseStandby(bench, 'killed') },
   { name: 'standby-silent', repeats: true, ...SYNCHRONOUS, run: (bench) => loseStandby(bench, 'silent') },
 ]
@@ -105,6 +107,20 @@ function switchover(bench: Bench): Promise<Figures> {
 
 function crash(bench: Bench): Promise<Figures> {
   return probe(bench, { waitsForLease: true, act: async (old) => old.killPostmaster(), inPlace: true })
+}
+
+/** The steps of a package upgrade, on both at once. With `--dcs raft` the DCS loses its majority too. */
+function upgradeReplicas(bench: Bench): Promise<Figures> {
+  const restartSecMs = 2000
+  return probe(bench, {
+    act: async (primary) => {
+      const replicas = bench.cluster.members.filter((member) => member !== primary)
+      await Promise.all(replicas.map((replica) => replaceAgent(replica, restartSecMs)))
+      await bench.cluster.healthy(HEAL_MS)
+    },
+    inPlace: true,
+    watchMs: 3000,
+  })
 }
 
 function losePrimary(bench: Bench, loss: Loss): Promise<Figures> {

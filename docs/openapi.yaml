@@ -2749,7 +2749,7 @@ paths:
               type: object
               required: [kind]
               properties:
-                kind: {type: string, enum: [enroll, heartbeat, release, consent, revoked]}
+                kind: {type: string, enum: [enroll, heartbeat, release, consent, revoked, leaving]}
       security:
       - {}
       - basicAuth: []

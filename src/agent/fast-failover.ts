@@ -21,6 +21,8 @@ export function peerLeasePorts(
     guard: address ? withAddress(parts.peerGuard, address) : parts.peerGuard,
     newTicket: randomUUID,
     localObstacle: () => localObstacle(settings.config, isGuarded),
+    // The embedded Raft is part of the agents, and a vote does not outlive its agent.
+    isDcsRestorable: settings.config.store.kind !== 'raft',
     onSessionLost: (listener) => parts.server.ports.sql.heartbeat.onLost(listener),
     async send(apiUrl, request, budget) {
       const body = JSON.stringify(request)

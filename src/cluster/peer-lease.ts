@@ -22,10 +22,14 @@ export type Heartbeat = {
   readonly voters: readonly Voter[]
 }
 
-export type PeerLeaseRequest =
+/** What a voter is asked. */
+export type VoterRequest =
   | { readonly kind: 'enroll'; readonly leader: string; readonly timeout_ms: number }
   | Heartbeat
   | { readonly kind: 'release' | 'consent' | 'revoked'; readonly ticket: string }
+
+/** `leaving`: a voter tells the primary that its agent is about to end. Granted once no epoch counts on that ticket. */
+export type PeerLeaseRequest = VoterRequest | { readonly kind: 'leaving'; readonly ticket: string }
 
 export type PeerLeaseAnswer =
   | { readonly kind: 'granted'; readonly ticket: string }
@@ -45,8 +49,8 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
       return wrong('timeout_ms', `a number from ${TIMEOUT_MS.min} to ${TIMEOUT_MS.max}`)
     return { kind, leader, timeout_ms: timeoutMs }
   }
-  if (kind !== 'heartbeat' && kind !== 'release' && kind !== 'consent' && kind !== 'revoked')
-    return wrong('kind', 'enroll, heartbeat, release, consent or revoked')
+  if (kind !== 'heartbeat' && kind !== 'release' && kind !== 'consent' && kind !== 'revoked' && kind !== 'leaving')
+    return wrong('kind', 'enroll, heartbeat, release, consent, revoked or leaving')
   if (!isText(ticket)) return wrong('ticket', 'a string')
   if (kind !== 'heartbeat') return { kind, ticket }
   if (typeof sequence !== 'number' || !Number.isSafeInteger(sequence)) return wrong('sequence', 'a whole number')

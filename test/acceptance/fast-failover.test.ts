@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before } from 'node:test'
+import { CLIENT_TIMEOUTS } from '../../src/agent/init/init.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
-import { armedPrimary } from '../harness/fast-failover.ts'
+import { armedPrimary, isArmed } from '../harness/fast-failover.ts'
 import { dualWriteMs } from '../harness/ledger.ts'
-import type { Member } from '../harness/member.ts'
+import { type Member, SUPERUSER } from '../harness/member.ts'
 import { signalAll } from '../harness/processes.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { assertNoBug, assertNothingLost } from '../support/looks.ts'
+import { postgresBinDir } from '../support/postgres.ts'
 import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
 import { backElsewhere, whileWriting } from '../support/writing.ts'
@@ -20,6 +23,7 @@ const LIMIT_MS = 60_000
 /** Twice the default, for a machine that runs other tests too. */
 const TIMEOUT_MS = 3000
 
+const binDir = await postgresBinDir()
 let cluster: Cluster
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
 
@@ -27,6 +31,15 @@ const armed = (): Promise<Member> => armedPrimary(cluster, LIMIT_MS)
 const replicasOf = (primary: Member): readonly Member[] => cluster.members.filter((member) => member !== primary)
 const isSuspended = (pid: number | null): boolean => readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') T ')
 const said = async (command: string): Promise<string> => (await ctl(cluster, [command])).stdout.replace(/\s+/g, ' ')
+
+/** With libpq, and the timeouts that `matriarch init` recommends. */
+function connects(members: readonly Member[]): boolean {
+  const servers = members.map(({ server }) => server)
+  const list = (key: 'host' | 'port'): string => `${key}=${servers.map((server) => server[key]).join()}`
+  const conninfo = `${list('host')} ${list('port')} user=postgres target_session_attrs=read-write ${CLIENT_TIMEOUTS}`
+  const env = { ...process.env, PGPASSWORD: SUPERUSER.password }
+  return spawnSync(join(binDir, 'psql'), ['-Xc', 'SELECT', conninfo], { env, timeout: LIMIT_MS }).status === 0
+}
 
 async function assertReplaced(
   lose: (primary: Member) => void | Promise<void>,
@@ -98,6 +111,10 @@ told(
       async (old) => {
         const postmaster = old.postmasterPid()
         assert.ok(isSuspended(postmaster))
+        assert.ok(readFileSync('docs/quick-start.md', 'utf8').includes(CLIENT_TIMEOUTS))
+        await until('a client that tries it first reaches the new primary', LIMIT_MS, () =>
+          connects([old, ...replicasOf(old)]),
+        )
         old.signalAgent('SIGCONT')
         assert.notEqual(await armed(), old)
         assert.notEqual(old.postmasterPid(), postmaster)
@@ -156,17 +173,36 @@ told('a killed agent whose key was not revoked: the next agent resumes the suspe
 
 told('after SIGURG, as in a package upgrade, the agent can be killed without a failover', async () => {
   const primary = await armed()
-  const isBound = (): boolean =>
-    spawnSync('find', [`/proc/${primary.agentPid}/fd`, '-lname', '*.lease.peer*']).stdout.length > 0
-  assert.ok(isBound())
+  assert.ok(isArmed(primary))
   primary.signalAgent('SIGURG')
-  await until('it is disarmed', LIMIT_MS, () => !isBound())
+  await until('it is disarmed', LIMIT_MS, () => !isArmed(primary))
   primary.signalAgent('SIGKILL')
   await sleep(TIMEOUT_MS + 500)
   await primary.sql('CREATE TABLE between_two_agents ()')
   await primary.start()
   assert.equal(await armed(), primary)
 })
+
+told(
+  'replicas release their votes before an upgrade, so the primary takes writes without them and the DCS',
+  async () => {
+    const primary = await armed()
+    const replicas = replicasOf(primary)
+    cluster.store.freeze()
+    try {
+      for (const replica of replicas) replica.signalAgent('SIGURG')
+      await until('it is disarmed', LIMIT_MS, () => !isArmed(primary))
+      for (const replica of replicas) replica.signalAgent('SIGKILL')
+      await sleep(TIMEOUT_MS + 500)
+      assert.ok(!isSuspended(primary.postmasterPid()))
+      await primary.sql('CREATE TABLE without_voters ()')
+    } finally {
+      cluster.store.thaw()
+    }
+    await cluster.revive()
+    assert.equal(await armed(), primary)
+  },
+)
 
 told('in pause the agent can stop, and its server keeps taking writes', async () => {
   const primary = await armed()

@@ -36,11 +36,11 @@ export function isArmed({ agentPid }: Member): boolean {
 }
 
 /** What packaging/after-upgrade and systemd do. Like the script, it leaves an agent running that does not disarm in 15 s. */
-export async function replaceAgent(member: Member): Promise<void> {
+export async function replaceAgent(member: Member, restartMs = 1000): Promise<void> {
   member.signalAgent('SIGURG')
   for (let tries = 1; await sleep(1000).then(() => isArmed(member)); tries++) if (tries === 15) return
   member.signalAgent('SIGKILL')
   await member.agentEnd()
-  await sleep(1000)
+  await sleep(restartMs)
   await member.start()
 }

@@ -10,6 +10,8 @@ export interface PeerLeasePorts {
   readonly newTicket: () => string
   /** Why this member cannot arm with its local configuration; `null`: it can. */
   readonly localObstacle: () => string | null
+  /** Whether the DCS can be restored from a snapshot while this agent runs. */
+  readonly isDcsRestorable: boolean
   /** Reports that the agent's session to its PostgreSQL has broken. */
   readonly onSessionLost?: (listener: () => void) => void
 }

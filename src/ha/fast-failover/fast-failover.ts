@@ -59,7 +59,7 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   receive(request: PeerLeaseRequest): PeerLeaseAnswer {
-    return this.#replica.receive(request)
+    return request.kind === 'leaving' ? this.#primary.voterLeaves(request.ticket) : this.#replica.receive(request)
   }
 
   state(): FastFailoverState | null {
@@ -86,10 +86,12 @@ export class FastFailover implements FastFailoverHooks {
 
   expectReplacement(): void {
     this.#primary.expectReplacement()
+    void this.#replica.leave()
   }
 
   /** Before the agent's shutdown. */
   async end(): Promise<void> {
+    await this.#replica.leave()
     if (!(await this.#primary.end(this.#deadline()))) {
       this.#c.log.error('Fast failover could not be disarmed: killing PostgreSQL, which would stay suspended')
       await this.#c.guard.kill()

@@ -1,5 +1,5 @@
 import type { Member } from '../../cluster/member.ts'
-import type { FastFailoverState, Voter } from '../../cluster/peer-lease.ts'
+import type { FastFailoverState, PeerLeaseAnswer, Voter } from '../../cluster/peer-lease.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { forgetLease, isLeader } from '../lease.ts'
 import { inStore, saw } from '../world.ts'
@@ -8,11 +8,11 @@ import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { enroll } from './enrollment.ts'
 import { Epoch } from './epoch.ts'
 import { mayHaveSuccessor } from './successor.ts'
+import { REPLACEMENT_MS } from './timing.ts'
 
 /** Between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
 const RETRY_MAX_MS = 8000
-const REPLACEMENT_MS = 30_000
 
 /** The primary's part: it arms one epoch after another, and ends each before the next begins. */
 export class PrimarySide {
@@ -88,6 +88,16 @@ export class PrimarySide {
   expectReplacement(): void {
     this.#unarmedUntil = later(this.#c.clock.now(), REPLACEMENT_MS)
     this.#tick.wake()
+  }
+
+  /** Only a reason to disarm, which takes a release or a rewrite as ever. An attempt to arm may have the ticket too, and ends. */
+  voterLeaves(ticket: string): PeerLeaseAnswer {
+    const voter = this.#epoch?.voters.find((one) => one.ticket === ticket)
+    if (!this.#epoch) this.#endsBecause ??= "a replica's agent is stopping"
+    if (!voter) return { kind: 'granted', ticket }
+    this.#endsBecause ??= `the agent of ${voter.name} is stopping`
+    this.#tick.wake()
+    return { kind: 'refused', reason: 'the primary has not disarmed yet' }
   }
 
   end(deadline: Instant): Promise<boolean> {

@@ -1,11 +1,11 @@
-import type { Heartbeat, PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import type { Heartbeat, PeerLeaseAnswer, VoterRequest } from '../../cluster/peer-lease.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { did } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
-import { DCS_REPEAT_MS, peerTiming, RESTORE_MS } from './timing.ts'
+import { DCS_REPEAT_MS, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
 import { judgeRequest, newVote, type Vote } from './vote.ts'
 
 /** Consents are used for so long. A DCS that is restored later may show the old version of the leader key again. */
@@ -14,6 +14,7 @@ const REVOKE_WITHIN_MS = RESTORE_MS
 const PROBE_MS = 100
 /** The watch may report the deleted key before the voter that deleted it does. */
 const NOTICE_MS = 250
+const LEAVING_REPEAT_MS = 50
 
 /** A replica's part: it votes, and revokes the leader key when no voter hears the primary any more. */
 export class ReplicaSide {
@@ -25,6 +26,11 @@ export class ReplicaSide {
   #revoked: string | null = null
   #revocation: Revocation | null = null
   #consentedAt: Instant = LONG_AGO
+  /** The last round of an unbroken series in which this voter tried to revoke, where the DCS lets it go on trying. */
+  #triedAt: Instant = LONG_AGO
+  #absentUntil: Instant = LONG_AGO
+  /** The ticket of the last epoch whose primary has asked for its release. */
+  #releaseAsked: string | null = null
 
   constructor(context: PeerLeaseContext) {
     this.#c = context
@@ -34,7 +40,7 @@ export class ReplicaSide {
   readonly revokedLeader = (): string | null =>
     fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
 
-  receive(request: PeerLeaseRequest): PeerLeaseAnswer {
+  receive(request: VoterRequest): PeerLeaseAnswer {
     const { clock, log } = this.#c
     const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
     if (typeof vote === 'string') return { kind: 'refused', reason: vote }
@@ -42,6 +48,7 @@ export class ReplicaSide {
     this.#vote = vote
     if (isArmedNow) this.#watch(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
     if (request.kind === 'consent') this.#consentedAt = clock.now()
+    if (request.kind === 'release') this.#releaseAsked = vote.ticket
     if (request.kind === 'revoked') this.#noteRevoked(vote)
     return { kind: 'granted', ticket: vote.ticket }
   }
@@ -53,9 +60,37 @@ export class ReplicaSide {
     if (elapsedMs(this.#consentedAt, this.#c.clock.now()) < REVOKE_WITHIN_MS) await this.#notice.sleep(NOTICE_MS)
   }
 
-  #enroll({ leader, timeout_ms: timeoutMs }: Extract<PeerLeaseRequest, { kind: 'enroll' }>): Vote | string {
+  /**
+   * Before this agent ends: a restarted one could release nothing, and where the voters are the DCS, the primary could not disarm.
+   * Invariant: the vote is released by the rule for a primary's request, so never after a consent, and no consent follows.
+   * Returns when the primary no longer counts on this voter, or would have noticed its silence.
+   */
+  async leave(): Promise<void> {
+    const { clock, signal, memory, send, log } = this.#c
+    this.#absentUntil = later(clock.now(), REPLACEMENT_MS)
+    const vote = this.#vote && judgeRequest(this.#vote, { kind: 'release', ticket: this.#vote.ticket }, clock.now())
+    if (vote === null || typeof vote === 'string') return
+    this.#vote = vote
+    const { leader, ticket, timeoutMs, promisedUntil } = vote
+    const { heartbeatMs, silenceMs } = peerTiming(timeoutMs)
+    const url = memory.store.lockedView && memberNamed(memory.store.lockedView, leader)?.data.apiUrl
+    const deadline = later(promisedUntil, silenceMs)
+    if (clock.now() >= deadline) return
+    // A primary of an earlier release does not know the message. It asks for the release when it misses the acknowledgements.
+    while (!signal.aborted && this.#releaseAsked !== ticket) {
+      if (clock.now() >= deadline) return log.warning(`Fast failover: ${leader} has not taken the release of this vote`)
+      const answer = url
+        ? await withBudget(clock, heartbeatMs, signal, (budget) => send(url, { kind: 'leaving', ticket }, budget))
+        : null
+      if (answer?.kind === 'granted') return
+      await clock.sleep(LEAVING_REPEAT_MS, signal)
+    }
+  }
+
+  #enroll({ leader, timeout_ms: timeoutMs }: Extract<VoterRequest, { kind: 'enroll' }>): Vote | string {
     const { memory, clock, newTicket, name } = this.#c
     if (memory.settings.peerLeaseMs === null) return 'fast_failover is off'
+    if (clock.now() < this.#absentUntil) return 'its agent is about to stop'
     if (leader === name || leader !== memory.store.owner) return 'the sender is not the leader that this member follows'
     return newVote(newTicket(), leader, timeoutMs, clock.now())
   }
@@ -69,14 +104,26 @@ export class ReplicaSide {
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
       if (overdueMs < 0) await clock.sleep(Math.ceil(-overdueMs), signal)
       else {
-        if (overdueMs < REVOKE_WITHIN_MS && !memory.settings.paused) await this.#tryToRevoke(vote, vote.heartbeat)
+        if (this.#leftToRevokeMs(vote) > 0 && !memory.settings.paused) await this.#tryToRevoke(vote, vote.heartbeat)
         await clock.sleep(DCS_REPEAT_MS, signal)
       }
     }
   }
 
+  #leftToRevokeMs({ promisedUntil }: Vote): number {
+    return REVOKE_WITHIN_MS - elapsedMs(Math.max(promisedUntil, this.#triedAt) as Instant, this.#c.clock.now())
+  }
+
+  /** Without restores an old version never returns, so the voters outlast a slow election in the DCS. A stalled one does not. */
+  #keepTrying(vote: Vote): void {
+    const { clock, memory, isDcsRestorable } = this.#c
+    const mayKeyLive = elapsedMs(vote.promisedUntil, clock.now()) < memory.settings.ttlMs
+    if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#triedAt = clock.now()
+  }
+
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
     if (await this.#takesWrites(vote.leader)) return
+    this.#keepTrying(vote)
     const answers = await this.#askOthers(vote, heartbeat, 'consent')
     if (!answers.every(({ kind }) => kind === 'granted')) return
     // Last, because it is final: a voter that alone lost the primary for a moment can go on acknowledging.
@@ -98,7 +145,7 @@ export class ReplicaSide {
   async #revoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
     const c = this.#c
     const { leader, ticket, timeoutMs, promisedUntil } = vote
-    const leftMs = elapsedMs(c.clock.now(), later(promisedUntil, REVOKE_WITHIN_MS))
+    const leftMs = this.#leftToRevokeMs(vote)
     if (leftMs <= 0 || this.#revoked === ticket) return
     const outcome = await withBudget(c.clock, leftMs, c.signal, (budget) =>
       c.lock.revokeLock(leader, heartbeat.lock, budget),
@@ -119,10 +166,10 @@ export class ReplicaSide {
   }
 
   #noteRevoked(vote: Vote): void {
-    const { ticket, promisedUntil } = vote
+    const { ticket } = vote
     const { memory, clock, wake } = this.#c
     // News that reaches a stalled agent late says nothing about the present.
-    if (this.#revoked === ticket || elapsedMs(promisedUntil, clock.now()) > REVOKE_WITHIN_MS) return
+    if (this.#revoked === ticket || this.#leftToRevokeMs(vote) < 0) return
     this.#revoked = ticket
     this.#revocation = revocationOf(vote, memory.store.lockedView?.leader ?? null, clock.now())
     this.#notice.wake()

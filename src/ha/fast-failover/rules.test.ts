@@ -36,7 +36,7 @@ test('a voter consents a whole timeout after the last heartbeat arrived, and the
 test('a voter that has released the primary says so again, and never consents', () => {
   const released = granted(judgeRequest(ARMED, { kind: 'release', ticket }, at(1100)))
   assert.deepEqual(judgeRequest(released, { kind: 'release', ticket }, at(1200)), released)
-  assert.match(refusal(judgeRequest(released, { kind: 'consent', ticket }, at(9000))), /has disarmed/)
+  assert.match(refusal(judgeRequest(released, { kind: 'consent', ticket }, at(9000))), /has released/)
 })
 
 test('a repeated heartbeat, one of an earlier epoch and one from before a restart are refused', () => {

@@ -20,3 +20,6 @@ export const DCS_REPEAT_MS = 500
  * and the timeout together.
  */
 export const RESTORE_MS = 5000
+
+/** An agent that expects to be replaced neither arms nor votes for so long. */
+export const REPLACEMENT_MS = 30_000

@@ -1,4 +1,4 @@
-import type { Heartbeat, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import type { Heartbeat, VoterRequest } from '../../cluster/peer-lease.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 
 /** What a voter knows of one epoch. It is kept in memory only: after a restart no ticket is valid, so nothing is granted. */
@@ -19,12 +19,12 @@ export function newVote(ticket: string, leader: string, timeoutMs: number, now: 
 }
 
 const CONSENTED = 'this member has consented to revoke the lease'
-const RELEASED = 'the primary has disarmed this epoch'
+const RELEASED = 'this member has released the primary from this epoch'
 
 /** The voter's rules. @returns the vote after the request is granted, or why it is refused */
 export function judgeRequest(
   vote: Vote | null,
-  request: Exclude<PeerLeaseRequest, { kind: 'enroll' }>,
+  request: Exclude<VoterRequest, { kind: 'enroll' }>,
   now: Instant,
 ): Vote | string {
   if (vote?.ticket !== request.ticket) return 'the ticket is of an earlier epoch, or from before this agent started'

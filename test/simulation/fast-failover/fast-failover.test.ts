@@ -106,6 +106,86 @@ for (const [name, happen] of Object.entries(HARMLESS)) {
     }))
 }
 
+/** The steps of packaging/after-upgrade, and those of `systemctl stop`. */
+const LEAVINGS: Readonly<Record<string, (stage: Stage, host: Host) => void>> = {
+  upgraded({ world }, { agent }) {
+    agent?.fastFailover.expectReplacement()
+    world.scheduler.after(1000, () => agent?.kill())
+  },
+  stopped: (_, { agent }) => agent?.terminate(),
+}
+
+for (const [name, leave] of Object.entries(LEAVINGS)) {
+  test(`replicas that are ${name}, together or in turn, do not suspend a primary without a DCS`, async () => {
+    for (const timeout of [1, 1.5, 10])
+      for (const apartMs of [0, 20, 400, 2500])
+        await assertClean(
+          {
+            config: { fast_failover_timeout: timeout, ttl: 60, retry_timeout: 20 },
+            async play(stage) {
+              const { leader, standbys, world } = stage
+              const { postmaster } = leader.server
+              // With the embedded Raft the second replica takes the majority along. Here it is gone even earlier.
+              let endOutage = (): void => {}
+              for (const host of standbys) {
+                if (host === standbys.at(-1)) endOutage = cutFrom(stage, leader, [STORE])
+                leave(stage, host)
+                await stage.run(apartMs)
+              }
+              await during(stage, 12_000, endOutage)
+              for (const host of standbys) world.startAgent(host)
+              await stage.until('it arms again', () => votersOf(stage).length === 2)
+              stage.expect(stage.primary?.server.postmaster === postmaster, 'the same postmaster is the primary')
+              stage.expect(leader.peerGuard.suspensions === 0, 'it was never suspended')
+            },
+          },
+          `timeout ${timeout}, ${apartMs} ms apart`,
+        )
+  })
+}
+
+test('a stopping replica waits for a primary that does not know the message "leaving"', () =>
+  assertClean({
+    async play(stage) {
+      const { leader, standbys } = stage
+      if (leader.agent) leader.agent.fastFailover.receive = () => ({ kind: 'refused', reason: 'HTTP 400' })
+      const endOutage = cutFrom(stage, leader, [STORE])
+      for (const { agent } of standbys) agent?.terminate()
+      await during(stage, 8000, endOutage)
+      stage.expect(leader.peerGuard.suspensions === 0, 'it was never suspended')
+    },
+  }))
+
+test('a replica that expected an upgrade in vain votes again', () =>
+  assertClean({
+    async play(stage) {
+      stage.standbys[0]?.agent?.fastFailover.expectReplacement()
+      await stage.run(25_000)
+      stage.expect(votersOf(stage).length === 1, 'the primary is armed with the other one')
+      await stage.until('it votes again', () => votersOf(stage).length === 2, 15_000)
+    },
+  }))
+
+test('embedded Raft: a lost host is replaced within 3 s of the end of a slow election', async () => {
+  const store = { ...REAL_STORES.raft, isEmbedded: true, tellsAll: true, watchDelayMs: 5 }
+  for (const electionMs of [7000, 14_000])
+    await assertClean({
+      config: { synchronous_mode: 'quorum' },
+      options: { store },
+      async play(stage) {
+        await stage.run(20_000)
+        const { leader: old, world } = stage
+        crashHost(world, old)
+        await during(
+          stage,
+          electionMs,
+          world.store.trouble('*', { kind: 'error', reason: 'no leader', applies: false }),
+        )
+        await replaced(stage, old)
+      },
+    })
+})
+
 test('a cycle that runs while the guard starts does not disarm the new epoch', () =>
   assertClean({
     async play(stage) {

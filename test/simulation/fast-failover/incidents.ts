@@ -80,6 +80,10 @@ export const INCIDENTS = {
   isolated: slow(async (stage) => void isolate(stage.world, stage.leader.name)),
   returns: { ...returns(() => {}), members: ['a', 'b'] },
   returnsToRestartedVoter: { ...returns(restartAgent), members: ['a', 'b'] },
+  returnsToLeavingVoter: {
+    ...returns((_, { agent }) => agent?.fastFailover.expectReplacement()),
+    members: ['a', 'b'],
+  },
   oneVoterLeft: oneVoterLeft(() => {}),
   lastVoterRestarts: oneVoterLeft(restartAgent),
   lateAnswers: slow(async (stage) => {

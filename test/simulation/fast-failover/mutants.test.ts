@@ -17,6 +17,15 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     'returns',
     [`${HERE}/vote.js`, "vote.state === 'consented' ? CONSENTED", 'false ? CONSENTED'],
   ],
+  [
+    'a voter that leaves releases after its consent',
+    'returnsToLeavingVoter',
+    [
+      `${HERE}/replica-side.js`,
+      'const vote = this.#vote && judgeRequest(',
+      "const vote = this.#vote && { ...this.#vote, state: 'released' } || judgeRequest(",
+    ],
+  ],
   ['the lease counts from the answer', 'lateAnswers', [`${HERE}/epoch.js`, 'later(sentAt,', 'later(clock.now(),']],
   ['a restart forgets the promise', 'lastVoterRestarts', grantsAfterRestart('consent')],
   ['a restart forgets the consent', 'returnsToRestartedVoter', grantsAfterRestart('release')],

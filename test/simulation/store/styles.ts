@@ -17,6 +17,8 @@ export interface StoreStyle {
   readonly losesSessions?: boolean
   /** For how much of the ttl nobody gets the keys of a session that has ended; a key that was given back is free at once. */
   readonly lockDelayShare?: number
+  /** It is part of the agents: it is not restored from a snapshot while one of them runs. */
+  readonly isEmbedded?: boolean
   /** Whether members hear of changes of keys other than leader, config, status and sync. */
   readonly tellsAll: boolean
   /** How long after a change members hear of it. */

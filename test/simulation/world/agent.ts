@@ -115,6 +115,7 @@ export class Agent {
       guard: startingSlowly(host.peerGuard, clock),
       send: peers.sendPeerLease,
       newTicket: () => `${incarnation}/${++tickets}`,
+      isDcsRestorable: world.store.style.isEmbedded !== true,
       localObstacle: () => (world.options.fence ? null : 'there is no lease guard'),
     })
     this.ha = this.fastFailover.ha
