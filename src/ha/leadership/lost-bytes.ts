@@ -1,7 +1,9 @@
 import { sharedWalEnd } from '../../cluster/history.ts'
-import type { Lsn } from '../../cluster/lsn.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { slotName } from '../../cluster/slot-name.ts'
 import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
 import type { WalEnd } from '../../cluster/wal-end.ts'
+import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts } from './facts.ts'
 
 /** Where a member is in the WAL. */
@@ -22,8 +24,27 @@ export interface WalPosition {
  *
  * In a standby cluster nothing is lost: the remote primary has it all.
  */
-export function lostBytesIfPromoted({ view, settings }: ClusterFacts, at: WalPosition): number {
-  return settings.standbyCluster ? 0 : bytesShortOf(view, at, view.status.lastLsn)
+export function lostBytesIfPromoted(
+  { view, settings }: ClusterFacts,
+  at: WalPosition,
+  end: Lsn = view.status.lastLsn,
+): number {
+  return settings.standbyCluster ? 0 : bytesShortOf(view, at, end)
+}
+
+/**
+ * How far the last leader is known to have acknowledged commits. With synchronous standbys that is not its own position, which a
+ * bulk load takes far ahead of them, but what enough of them had confirmed: their slots show it. The `sync` key and the votes prove
+ * that the winner has every commit, so this position only exposes a standby that has lost WAL since.
+ *
+ * Example: `ANY 2 (b, c, d)`, the leader at 900, the slots at 500, 300 and 100. Commits up to 300 were acknowledged.
+ */
+export function acknowledgedEnd(facts: ClusterFacts): Lsn {
+  const { sync, status } = facts.view
+  if (!isSyncActive(facts) || sync.voters.length === 0 || facts.settings.checkUnconfirmedLag) return status.lastLsn
+  const lowestFirst = sync.voters.map((name) => status.slots?.[slotName(name)] ?? ZERO_LSN).sort((a, b) => a - b)
+  const confirmed = lowestFirst[sync.quorum] ?? status.lastLsn
+  return confirmed < status.lastLsn ? confirmed : status.lastLsn
 }
 
 /** How much of the cluster's WAL up to `end` a member lacks; negative where it has more. */

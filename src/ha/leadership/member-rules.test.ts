@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { printJson } from '../../cluster/json.ts'
+import { type JsonObject, printJson } from '../../cluster/json.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { timeline } from '../../cluster/timeline.ts'
@@ -51,4 +51,36 @@ for (const [name, [against, fit]] of Object.entries(CASES)) {
 
 test('each rule about one member has a test with its name', () => {
   assert.deepEqual([...ABILITY_RULES, ...DATA_RULES].map(({ name }) => name).sort(), Object.keys(CASES).sort())
+})
+
+/** The leader a is at 9000 after a bulk load; 100 bytes may be lost. */
+function lagVerdict(config: JsonObject, sync: JsonObject, slots: JsonObject, at: number, isRequested = false): string {
+  const keys = Object.entries({ sync: { leader: 'a', ...sync }, status: { optime: 9000, slots } }).map(
+    ([key, value]) => [key, { text: printJson(value), version: version('1'), session: null }] as const,
+  )
+  const settings = clusterSettings({ maximum_lag_on_failover: 100, ...config }, DEFAULT_TIMING)
+  const position = { lsn: walEnd(at), timeline: null, cameBy: null }
+  return dataObjection({ view: viewFromKeys(new Map(keys)), settings, position, isRequested })?.rule ?? 'fit'
+}
+
+const ON = { synchronous_mode: true }
+const ONLY_B = { sync_standby: 'b' }
+
+test('WAL that no synchronous standby has confirmed does not prevent a failover', () => {
+  assert.equal(lagVerdict(ON, ONLY_B, { b: 500 }, 500), 'fit')
+  assert.equal(lagVerdict(ON, ONLY_B, {}, 500), 'fit')
+})
+
+test('a standby that has lost more than the limit of what was confirmed is too far behind', () => {
+  assert.equal(lagVerdict(ON, ONLY_B, { b: 601 }, 500), 'too-far-behind')
+  const anyTwo = (at: number): string =>
+    lagVerdict({ synchronous_mode: 'quorum' }, { sync_standby: 'b,c,d', quorum: 1 }, { b: 5000, c: 3000, d: 1000 }, at)
+  assert.deepEqual([anyTwo(2900), anyTwo(2899)], ['fit', 'too-far-behind'])
+})
+
+test('all WAL counts without synchronous standbys, for a request, and with check_unconfirmed_lag', () => {
+  assert.equal(lagVerdict({}, ONLY_B, { b: 500 }, 500), 'too-far-behind')
+  assert.equal(lagVerdict(ON, { sync_standby: null }, { b: 500 }, 500), 'too-far-behind')
+  assert.equal(lagVerdict(ON, ONLY_B, { b: 500 }, 500, true), 'too-far-behind')
+  assert.equal(lagVerdict({ ...ON, check_unconfirmed_lag: true }, ONLY_B, { b: 500 }, 500), 'too-far-behind')
 })

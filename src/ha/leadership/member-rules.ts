@@ -4,7 +4,7 @@ import { isNofailover } from '../../cluster/tags.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { ClusterFacts } from './facts.ts'
-import { lostBytesIfPromoted, type WalPosition } from './lost-bytes.ts'
+import { acknowledgedEnd, lostBytesIfPromoted, type WalPosition } from './lost-bytes.ts'
 import { bytesShortOfShutdown } from './shutdown-wal.ts'
 
 /** What speaks against a member by itself, whoever else there is. The names are those of the journal. */
@@ -25,6 +25,8 @@ interface MemberRule<Facts> {
 /** How much of the cluster's WAL a member has, and what the cluster asks for. */
 export interface DataFacts extends ClusterFacts {
   readonly position: WalPosition
+  /** An operator has asked for the change of leader, so all WAL counts, acknowledged or not. */
+  readonly isRequested?: boolean
 }
 
 /** By its own word (spec ha.md 6.4). An operator's request does not go past these; the first that applies counts. */
@@ -49,11 +51,12 @@ export const ABILITY_RULES: readonly MemberRule<PeerStatus>[] = [
 export const tooFarBehind: MemberRule<DataFacts> = {
   name: 'too-far-behind',
   prevents: 'More than maximum_lag_on_failover of acknowledged commits is lost with a failover.',
-  objection({ position, view, settings }) {
+  objection({ position, view, settings, isRequested }) {
     const shortBytes = bytesShortOfShutdown({ view, settings }, position)
-    const lostBytes = shortBytes || lostBytesIfPromoted({ view, settings }, position)
+    const neededLsn = isRequested ? view.status.lastLsn : acknowledgedEnd({ view, settings })
+    const lostBytes = shortBytes || lostBytesIfPromoted({ view, settings }, position, neededLsn)
     if (shortBytes === 0 && lostBytes <= settings.maximumLagOnFailover) return null
-    return { rule: 'too-far-behind', lostBytes, neededLsn: view.status.lastLsn }
+    return { rule: 'too-far-behind', lostBytes, neededLsn }
   },
 }
 

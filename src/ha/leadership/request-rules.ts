@@ -33,7 +33,7 @@ export const candidateHasLastWal: RaceRule = {
   // The candidate was near enough when the old leader began to stop, and was cut off before it got the rest.
   prevents: 'WAL is lost that the stopped old leader has, more than maximum_lag_on_failover.',
   judge({ position, view, settings }) {
-    const objection = position && tooFarBehind.objection({ view, settings, position })
+    const objection = position && tooFarBehind.objection({ view, settings, position, isRequested: true })
     if (position !== null && objection?.rule !== 'too-far-behind') return null
     const because =
       objection?.rule === 'too-far-behind'

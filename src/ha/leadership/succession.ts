@@ -98,7 +98,12 @@ function objectionToSuccessor({ view, settings, requiredLsn }: SuccessionQuestio
     const lostBytes = bytesShortOf(view, positionOf(member), requiredLsn)
     if (lostBytes > 0) return { rule: 'too-far-behind', lostBytes, neededLsn: requiredLsn } as const
   }
-  return dataObjection({ view, settings: { ...settings, maximumLagOnFailover: limit }, position: positionOf(member) })
+  return dataObjection({
+    view,
+    settings: { ...settings, maximumLagOnFailover: limit },
+    position: positionOf(member),
+    isRequested: pending(view.failover) !== null,
+  })
 }
 
 function objectionText(member: string, objection: MemberObjection): string {
