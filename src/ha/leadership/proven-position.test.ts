@@ -152,12 +152,28 @@ test('a published position at a segment boundary shows lost WAL too', async () =
 })
 
 test('streaming does not end the doubt of a crashed primary whose WAL was unreadable', async () => {
-  const s = crashedPrimary(new Scene().leader('b'))
-  s.server.wal = { damage: 'pg_wal cannot be read' }
-  for (let i = 0; i < 4; i++) await s.cycle()
-  assert.ok(s.server.alive)
-  assert.equal(s.server.doubt?.kind, 'unreadable primary')
-  assert.match(s.keys.get('members/a') ?? '', /"nosync": ?true/)
+  for (const canRewind of [true, false]) {
+    const s = crashedPrimary(new Scene().leader('b'))
+    Object.assign(s.server, { canRewind, wal: { damage: 'pg_wal cannot be read' } })
+    for (let i = 0; i < 4; i++) await s.cycle()
+    assert.ok(s.server.alive)
+    assert.equal(s.server.doubt?.kind, 'unreadable primary')
+    assert.match(s.keys.get('members/a') ?? '', /"nosync": ?true/)
+  }
+})
+
+test('a primary whose disk is from before its promotion stays out, but not one that only failed to promote', async () => {
+  for (const [history, doubt] of [
+    [[[1, 1100, 'no recovery target specified']], 'lost'],
+    [[], undefined],
+  ] as const) {
+    const s = quorum('a', 'b,c').stopped('in archive recovery')
+    s.keys.set('status', printJson({ optime: 1200, timeline: 2, last_leader: { ...LAST_LEADER, name: 'a' } }))
+    s.keys.set('history', JSON.stringify(history))
+    for (let i = 0; i < 3; i++) await s.cycle()
+    assert.equal(s.server.doubt?.kind, doubt)
+    assert.equal(s.did('acquire'), doubt === undefined)
+  }
 })
 
 test('a primary whose WAL ends before the position that it published stays out, also while the others are down', async () => {

@@ -18,6 +18,8 @@ export interface WalCheckFacts extends ClusterFacts {
   readonly name: string
   readonly wal: MeasuredWal
   readonly start: PlannedStart
+  /** By its control file it ended as a primary, without a clean shutdown. Asked only where the WAL is damaged. */
+  readonly hasCrashed: boolean
   readonly answers: readonly PeerStatus[]
 }
 
@@ -41,7 +43,7 @@ export function isReliedOn(facts: ClusterFacts, name: string): boolean {
 
 export function checkWal(facts: WalCheckFacts): WalCheck {
   const { wal, name } = facts
-  const kind = facts.start === 'standby' ? 'unreadable' : 'unreadable primary'
+  const kind = facts.start === 'standby' && !facts.hasCrashed ? 'unreadable' : 'unreadable primary'
   if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
   const isLost = (position: Lsn): boolean =>
@@ -63,8 +65,9 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
 
 /** Until a new primary has written the history, the published position may still be that of its predecessor. */
 function publishedByItself({ view: { status, history }, name, wal }: WalCheckFacts): Lsn | null {
-  const isOwn = status.leader?.name === name && (status.timeline ?? 1) === wal.timeline
-  return isOwn && Math.max(clusterTimeline(history), 1) === wal.timeline ? status.lastLsn : null
+  const current = Math.max(clusterTimeline(history), 1)
+  const isOwn = status.leader?.name === name && (status.timeline ?? 1) === current
+  return isOwn && wal.timeline <= current ? status.lastLsn : null
 }
 
 function moreElsewhere({ view, wal, answers }: WalCheckFacts): string | null {

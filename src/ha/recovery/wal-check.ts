@@ -2,6 +2,7 @@ import { withBudget } from '../../ports/clock.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { otherMembers } from '../leadership/known-members.ts'
 import type { Cycle } from '../world.ts'
+import { hasCrashed } from './recovery-plan.ts'
 import { noteWalOnDisk } from './start.ts'
 import { checkWal, isReliedOn, type PlannedStart } from './wal-check-plan.ts'
 import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
@@ -36,7 +37,8 @@ export async function checkWalBeforeStart(
   const asksMembers = start === 'crash recovery' || (start === 'in place' && !memory.lease.taken)
   const addresses = asksMembers ? others.flatMap(({ address }) => address ?? []) : []
   const answers = await askMembers({ ...c, signal }, addresses)
-  const { objection, doubt } = checkWal({ view, settings, name, wal, start, answers })
+  const crashed = wal.damage !== null && hasCrashed(await c.dataDirectory.controlData(signal))
+  const { objection, doubt } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
   const before = memory.wal.doubt?.kind
   if (before !== 'unreadable primary' && (doubt !== null || before === 'unreadable')) await setDoubt(c, doubt)
   if (objection === null || start === 'standby') return true
