@@ -78,7 +78,7 @@ export class LocalProbes implements ServerProbes {
     if (!url?.hostname) return null
     const { clock, config } = this.#context
     const { replication, database } = config().postgresql
-    const address = { host: url.hostname.replace(/^\[|\]$/g, ''), port: url.port || '5432' }
+    const address = { host: url.hostname.replace(/^\[|\]$/g, ''), port: url.port || '5432', prefersTls: true } as const
     return (await askReadiness(address, replication.username ?? 'postgres', database, budget, clock)) !== 'no-response'
   }
 }

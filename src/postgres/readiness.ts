@@ -1,4 +1,5 @@
 import { Socket } from 'node:net'
+import { connect } from 'node:tls'
 import { type InstanceState, isStarting } from '../cluster/instance.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { PostmasterFile } from './postmaster-file.ts'
@@ -24,10 +25,10 @@ const CANNOT_CONNECT_NOW = '57P03'
 /**
  * Asks a server whether it accepts connections, as pg_isready does: opens a connection and looks at the first answer,
  * without logging in. Every answer but "cannot connect now" means that it does, a refusal of this user included.
- * @param host a name, an address or a socket directory
+ * @param address `host` is a name, an address or a socket directory. With `prefersTls`, a server that has only `hostssl` rules logs no FATAL for the question
  */
 export function askReadiness(
-  address: { readonly host: string; readonly port: string },
+  address: { readonly host: string; readonly port: string; readonly prefersTls?: true },
   user: string,
   database: string,
   budget: Budget,
@@ -45,17 +46,34 @@ export function askReadiness(
     signal.addEventListener('abort', () => decide('no-response'), { once: true })
     socket.on('error', () => decide('no-response'))
     socket.on('close', () => decide('no-response'))
-    socket.on('data', (chunk) => {
-      answer = Buffer.concat([answer, chunk])
-      const readiness = readFirstMessage(answer)
-      if (readiness !== null) decide(readiness)
-    })
-    socket.on('connect', () => socket.write(startupMessage(user, database)))
+    const ask = (stream: Socket): void => {
+      stream.on('data', (chunk: Buffer) => {
+        answer = Buffer.concat([answer, chunk])
+        const readiness = readFirstMessage(answer)
+        if (readiness !== null) decide(readiness)
+      })
+      stream.write(startupMessage(user, database))
+    }
+    const negotiate = (): void => {
+      socket.write(SSL_REQUEST)
+      socket.once('data', (reply: Buffer) => {
+        const kind = reply.toString('latin1', 0, 1)
+        if (kind === 'N') return ask(socket)
+        if (kind !== 'S') return decide(kind === 'E' ? 'accepting' : 'no-response')
+        // No secret is sent, so the certificate does not matter. A server that refuses the handshake has responded.
+
+        const secure = connect({ socket, rejectUnauthorized: false }, () => ask(secure))
+        secure.on('error', () => decide('accepting')).on('close', () => decide('accepting'))
+      })
+    }
+    socket.on('connect', address.prefersTls ? negotiate : () => ask(socket))
     if (signal.aborted) decide('no-response')
     else if (address.host.startsWith('/')) socket.connect(`${address.host}/.s.PGSQL.${address.port}`)
     else socket.connect(Number(address.port), address.host)
   })
 }
+
+const SSL_REQUEST = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f])
 
 function startupMessage(user: string, database: string): Buffer {
   const parameters = Buffer.from(`user\0${user}\0database\0${database}\0application_name\0Patroni readiness\0\0`)

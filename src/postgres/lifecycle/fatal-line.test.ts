@@ -18,3 +18,18 @@ test('a password in the line is hidden', () => {
   for (const quoted of ["host=a password='very secret'", 'postgres://app:secret@db/x'])
     assert.match(fatalLine(`FATAL:  invalid value "${quoted}"`) ?? '', /^FATAL: invalid value (?!.*secret)/)
 })
+
+test('a port that is in use is named, and no other failure to listen is taken for that', () => {
+  const failed = (reason: string): string =>
+    fatalLine(`LOG:  could not bind IPv4 address "0.0.0.0": ${reason}\nFATAL:  could not create any TCP/IP sockets`) ??
+    ''
+  assert.match(
+    failed('Address already in use'),
+    /sockets\. Its port is in use.*postgresql\.service, stop and disable that$/,
+  )
+  assert.equal(failed('Cannot assign requested address'), 'FATAL: could not create any TCP/IP sockets')
+  assert.match(
+    fatalLine('FATAL:  lock file "/run/postgresql/.s.PGSQL.5432.lock" already exists') ?? '',
+    /port is in use/,
+  )
+})

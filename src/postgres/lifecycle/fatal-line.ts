@@ -13,6 +13,15 @@ const FORMATS = [
 const HARMLESS =
   /the database system is |terminating |connect to the primary|WAL stream|authentication failed|no pg_hba.conf entry|too many clients/
 
+const PORT_IN_USE =
+  "Its port is in use: ss -ltnp shows by whom. If it is the distribution's postgresql.service, stop and disable that"
+
+/** The FATAL line itself does not say why the sockets could not be made. */
+function isPortInUse(message: string, log: string): boolean {
+  if (/^lock file .*\.s\.PGSQL\.\d+\.lock.* already exists/.test(message)) return true
+  return message.startsWith('could not create any TCP/IP sockets') && log.includes('Address already in use')
+}
+
 /** The last FATAL or PANIC message in a piece of PostgreSQL's log that can have ended the server. */
 export function fatalLine(log: string): string | null {
   for (const line of log.split('\n').toReversed()) {
@@ -20,7 +29,8 @@ export function fatalLine(log: string): string | null {
     if (message === undefined || HARMLESS.test(message)) continue
     // It is published in the DCS, and may quote a connection string or a restore_command.
     const open = message.replace(/(password\w*\s*=).*/i, '$1***').replace(/:\/\/[^/@\s]*@/g, '://***@')
-    return inOneLine(`${severity}: ${open.replace(/["\\]"/g, '"')}`, LINE_MAX)
+    const advice = isPortInUse(message, log) ? `. ${PORT_IN_USE}` : ''
+    return inOneLine(`${severity}: ${open.replace(/["\\]"/g, '"')}${advice}`, LINE_MAX)
   }
   return null
 }
