@@ -13,8 +13,15 @@ import type { HandoverReason } from './routing.ts'
 
 /** What the agent noticed. `null` instead of details: the name says it all. */
 export type Seen = {
-  /** The leader key changed hands, as this member saw it. `null`: nobody has it. */
-  readonly leader: { readonly from: string | null; readonly to: string | null; readonly ttlMs: number }
+  /** The leader key changed hands, as this member saw it. `null`: nobody has it. `wasShutDown`: `from` stopped PostgreSQL cleanly. */
+  readonly leader: {
+    readonly from: string | null
+    readonly to: string | null
+    readonly ttlMs: number
+    readonly wasShutDown?: true
+  }
+  /** Of a primary in a synchronous mode, whenever it has changed. `doWait`: by every setting that the agent can see. */
+  readonly 'commits wait for a standby': { readonly timeline: number; readonly doWait: boolean }
   /** `stalledMs` counts from the first cycle that saw it, up to `loop_wait` after the fault. */
   readonly 'synchronous standby stalled': {
     readonly member: string
@@ -50,7 +57,7 @@ export type Seen = {
     readonly for?: RestartPurpose
   }
   /** What a person has to mend at this member, whenever that has changed; empty: nothing any more. */
-  readonly problems: { readonly texts: readonly string[] }
+  readonly problems: { readonly texts: readonly string[]; readonly codes?: readonly string[] }
   /** `forMs`: how long the stall had lasted when the agent recognized it. */
   readonly 'stall began': StallDetail
   /** `forMs`: how long it lasted in total. */
@@ -72,8 +79,9 @@ export type Asked = {
   readonly 'renew lock': StoreAnswer
 }
 
+/** `asSynchronous`: the `sync` key named this member, and nobody had asked for a failover. */
 type StoreAnswer =
-  | { readonly answer: 'done'; readonly tookMs: number }
+  | { readonly answer: 'done'; readonly tookMs: number; readonly asSynchronous?: true }
   | { readonly answer: 'refused' | 'unknown'; readonly reason: string }
 
 /** What the agent decided, apart from the rule that ended its cycle. */

@@ -1,6 +1,9 @@
+import { pending } from '../cluster/failover-request.ts'
 import type { Asked } from '../cluster/journal-event.ts'
 import type { Lsn } from '../cluster/lsn.ts'
+import { syncMode } from '../cluster/settings.ts'
 import type { Status } from '../cluster/status.ts'
+import { isSyncMember } from '../cluster/sync-state.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { Lease, StoreOutcome } from '../ports/dcs.ts'
@@ -20,6 +23,7 @@ function remember(
   ha: Pick<Ha, 'memory' | 'clock' | 'journal'>,
   what: keyof Asked,
   outcome: StoreOutcome<Lease>,
+  election: { readonly asSynchronous?: true } = {},
 ): StoreOutcome<Lease>['kind'] {
   if (outcome.kind === 'done') {
     const { sentAt, lastsMs, termMs = lastsMs } = outcome.value
@@ -32,7 +36,7 @@ function remember(
     what,
     detail:
       outcome.kind === 'done'
-        ? { answer: 'done', tookMs: Math.round(elapsedMs(outcome.value.sentAt, ha.clock.now())) }
+        ? { answer: 'done', tookMs: Math.round(elapsedMs(outcome.value.sentAt, ha.clock.now())), ...election }
         : { answer: outcome.kind, reason: outcome.reason },
   })
   return outcome.kind
@@ -51,7 +55,10 @@ function createKey(
  * one than was read is the word of a leader that we have not heard of.
  */
 export async function acquireLock(
-  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'>,
+  c: Pick<
+    Cycle,
+    'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'
+  >,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const { sync, status, failsafe } = c.view
   const basis = {
@@ -59,7 +66,9 @@ export async function acquireLock(
     status: status.version,
     ...(c.settings.failsafeMode ? { failsafe: failsafe?.version ?? null } : {}),
   }
-  const answer = remember(c, 'acquire lock', await createKey(c, (budget) => c.dcs.acquire(budget, basis)))
+  const isSynchronous = syncMode(c.settings) !== 'off' && isSyncMember(sync, c.name) && !pending(c.view.failover)
+  const outcome = await createKey(c, (budget) => c.dcs.acquire(budget, basis))
+  const answer = remember(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
   if (answer === 'done') {
     noteLockTaken(c.memory)
     restartRetention(c)

@@ -68,9 +68,22 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   })
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)
-    saw(ha, 'leader', { from: before.owner, to: owner, ttlMs: memory.settings.ttlMs })
+    saw(ha, 'leader', {
+      from: before.owner,
+      to: owner,
+      ttlMs: memory.settings.ttlMs,
+      ...(isShutDown(view, before.lockedView, before.owner) ? { wasShutDown: true } : {}),
+    })
   learnSettings(ha, view)
   return view
+}
+
+/** The last word of this leader in the DCS is its shutdown checkpoint. One that was not promoted yet only passed that on. */
+function isShutDown({ status }: ClusterView, earlier: ClusterView | null, leader: string | null): boolean {
+  const role = earlier && memberNamed(earlier, leader)?.data.role
+  return (
+    status.shutdownLsn !== undefined && status.leader?.name === leader && (role === 'primary' || role === 'demoted')
+  )
 }
 
 /** A leader's key without an address does not replace the one before: its server has to be asked when the lock ends. */

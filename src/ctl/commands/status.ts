@@ -2,6 +2,7 @@ import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { storyDocument } from '../../diagnostics/incidents/print.ts'
 import { findStories, lastThatMatters } from '../../diagnostics/incidents/stories.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
+import { isAboutDivergedCommits, withUnacknowledged } from '../../diagnostics/status/diverged-commits.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict.ts'
 import { defineCommand } from '../cli/command.ts'
@@ -34,28 +35,31 @@ export default defineCommand({
   async run(session, args, options) {
     const name = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
-    let story: { readonly of: string; readonly last: Story | null } | null = null
+    let past: { readonly of: string; readonly stories: readonly Story[] } | null = null
     const render = async (): Promise<string> => {
-      const { state, failed } = await askAgents(session, name, group)
-      session.exitWith(exitCode(state))
-      if (state === null) {
+      const { state: told, failed } = await askAgents(session, name, group)
+      if (told === null) {
+        session.exitWith(EXIT.unknown)
         // An agent serves no REST API while it waits for its Raft group.
         const raft = await votersText(session)
         return unknownText(name, raft === null ? failed : [...failed, raft], options.json)
       }
       // Read again when something has changed, not every two seconds.
-      const of = `${state.verdict.code} ${state.lockOwner} ${state.problems.length}`
-      if (story?.of !== of) story = { of, last: await lastStory(session, state) }
-      if (!options.json) return statusScreen(state, story.last, session.terminal.width)
-      return `${JSON.stringify({ ...state, last: story.last && storyDocument(story.last) }, null, 2)}\n`
+      const of = `${told.verdict.code} ${told.lockOwner} ${told.problems.length}`
+      if (past?.of !== of) past = { of, stories: await storiesOf(session, told) }
+      const state = { ...told, problems: withUnacknowledged(told.problems, past.stories) }
+      const last = lastThatMatters(past.stories.filter(({ until }) => until >= state.at - STORY_SINCE_MS))
+      session.exitWith(exitCode(state))
+      if (!options.json) return statusScreen(state, last, session.terminal.width)
+      return `${JSON.stringify({ ...state, last: last && storyDocument(last) }, null, 2)}\n`
     }
     await watched(session, options, render, { clears: true })
   },
 })
 
-function exitCode(state: ClusterState | null): number {
-  const canWrite = state && VERDICTS[state.verdict.code].canWrite
-  if (!state || (canWrite === null && state.verdict.code !== 'two-primaries')) return EXIT.unknown
+function exitCode(state: ClusterState): number {
+  const { canWrite } = VERDICTS[state.verdict.code]
+  if (canWrite === null && state.verdict.code !== 'two-primaries') return EXIT.unknown
   // A standby cluster is read-only by design.
   if (!canWrite && state.verdict.code !== 'follows') return EXIT.notWritable
   return state.problems.some(({ severity }) => severity !== 'note') ? EXIT.problems : EXIT.well
@@ -70,8 +74,10 @@ To ask another member, run this on its host, or name its configuration file with
 `
 }
 
-async function lastStory(session: Session, { members, at }: ClusterState): Promise<Story | null> {
+async function storiesOf(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {
+  // The settings under which diverged commits were made may have been written down long ago.
+  const sinceMs = problems.some(isAboutDivergedCommits) ? null : at - STORY_SINCE_MS
   const answering = members.filter(({ answers }) => answers)
-  const { journals } = await readJournals(session, answering, at - STORY_SINCE_MS, STORY_LIMIT_MS)
-  return lastThatMatters(findStories(mergedEvents(journals)))
+  const { journals } = await readJournals(session, answering, sinceMs, STORY_LIMIT_MS)
+  return findStories(mergedEvents(journals))
 }

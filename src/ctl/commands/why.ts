@@ -3,12 +3,14 @@ import type { MemberProblem } from '../../cluster/member-problem.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { storyDocument, storyText, storyTitle } from '../../diagnostics/incidents/print.ts'
 import { findStories, lastThatMatters } from '../../diagnostics/incidents/stories.ts'
+import type { Story } from '../../diagnostics/incidents/story.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
 import { CtlError } from '../errors.ts'
 import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { allTargets, type Snapshot } from '../snapshot.ts'
+import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, readJournals } from '../why/journals.ts'
 import { presentTrouble } from '../why/present-trouble.ts'
 import { StoreAway } from '../without-store.ts'
@@ -35,11 +37,15 @@ export default defineCommand({
       readJournals(session, now.members, sinceMs),
       json ? '' : presentTrouble(session, now.members),
     ])
-    const found = findStories(mergedEvents(journals))
+    const heard = findStories(mergedEvents(journals))
+    const isMissing = formerLeaders(heard).some((member) => !now.members.some((one) => one.name === member))
+    const outside = isMissing ? await membersOutsideStore(session, name, groupOrConfigured(session, group), now) : []
+    const more = outside.length > 0 ? (await readJournals(session, outside, sinceMs)).journals : []
+    const found = more.length > 0 ? findStories(mergedEvents([...journals, ...more])) : heard
     const main = lastThatMatters(found)
     const stories = sinceMs === null ? (main ? [main] : []) : found.filter(({ until }) => until >= sinceMs)
-    const gone = [...new Set(stories.flatMap(({ leaders }) => leaders?.before ?? []))]
-      .filter((member) => !now.members.some((one) => one.name === member))
+    const gone = formerLeaders(stories)
+      .filter((member) => !now.members.some((one) => one.name === member) && !more.some((one) => one.member === member))
       .map((member) => ({
         member,
         reason: 'it is not in the DCS now, so its agent does not run or does not reach the DCS',
@@ -63,7 +69,9 @@ export default defineCommand({
       )
     if (stories.length === 0) terminal.write(sinceMs === null ? NOTHING : `Nothing has happened since ${since}.\n`)
     terminal.write(stories.map(storyText).join('\n'))
-    const others = sinceMs === null ? found.filter((one) => one !== main).slice(-OTHERS_MAX) : []
+    const rest = sinceMs === null ? found.filter((one) => one !== main) : []
+    // Each reboot starts an agent: those lines must not push a failover out of the list.
+    const others = (rest.length > OTHERS_MAX ? rest.filter(({ kind }) => kind !== 'start') : rest).slice(-OTHERS_MAX)
     if (others.length > 0)
       terminal.write(
         `\nAlso (--since shows more):\n${others
@@ -73,6 +81,25 @@ export default defineCommand({
       )
   },
 })
+
+function formerLeaders(stories: readonly Story[]): readonly string[] {
+  return [
+    ...new Set(
+      stories.flatMap(({ leaders, kind, subject }) => leaders?.before ?? (kind === 'leaderless' ? subject : [])),
+    ),
+  ]
+}
+
+/** A member that cannot reach the DCS has no key there, but may answer the other agents, and only its journal has the reason. */
+async function membersOutsideStore(
+  session: Session,
+  name: string,
+  group: number | null,
+  now: PresentState,
+): Promise<readonly MemberAddress[]> {
+  const { state } = await askAgents(session, name, group)
+  return state?.members.filter((one) => one.answers && !now.members.some((known) => known.name === one.name)) ?? []
+}
 
 const NOTHING = 'The journals hold no failover, switchover, demotion, refusal or restart.\n'
 

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CycleRecord, JournalEntry } from '../../ports/journal.ts'
+import { divergedCommits, withUnacknowledged } from '../status/diverged-commits.ts'
+import { readReport } from '../status/report.ts'
 import { lostCommitLines } from './diverged-commits.ts'
 import { mergedEvents } from './events.ts'
 import { findStories } from './stories.ts'
@@ -20,11 +22,11 @@ function cycle(at: number, ...steps: readonly JournalEntry[]): CycleRecord {
   }
 }
 
-function takesOver(at: number, from: string): CycleRecord {
+function takesOver(at: number, from: string, election: { asSynchronous?: true } = {}): CycleRecord {
   return cycle(
     at,
     { kind: 'saw', what: 'leader', detail: { from, to: null } },
-    { kind: 'asked', what: 'acquire lock', detail: { answer: 'done' } },
+    { kind: 'asked', what: 'acquire lock', detail: { answer: 'done', ...election } },
   )
 }
 
@@ -51,4 +53,48 @@ test('commits found a day and another failover later belong to the failover that
     ],
     [],
   ])
+})
+
+test('commits are called unacknowledged only where the settings at the time and every election since give that', () => {
+  const detail = {
+    found_at: 3 * HOUR,
+    commits: 1,
+    timeline: 4,
+    first_commit_at: 5000,
+    last_commit_at: 5000,
+    saved_bytes: 1,
+  }
+  const waits = (at: number, doWait: boolean, timeline = 4): CycleRecord =>
+    cycle(at, { kind: 'saw', what: 'commits wait for a standby', detail: { timeline, doWait } })
+  const elected = takesOver(HOUR, 'n1', { asSynchronous: true })
+  const said = (settings: readonly CycleRecord[], n2 = elected, n3: readonly CycleRecord[] = []): string => {
+    const saved = cycle(3 * HOUR, { kind: 'did', what: 'save diverged WAL', detail })
+    const stories = findStories(
+      mergedEvents([
+        { member: 'n1', records: [...settings, saved] },
+        { member: 'n2', records: [n2] },
+        { member: 'n3', records: n3 },
+      ]),
+    )
+    const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
+    const found = divergedCommits(
+      { name: 'n1', apiUrl: null, report, silentBecause: null, silentForMs: null },
+      { at: 3 * HOUR },
+    )
+    const [problem] = withUnacknowledged(
+      found.map((one) => ({ ...one, member: 'n1', command: null })),
+      stories,
+    )
+    return `${stories.flatMap(lostCommitLines).join().split(':')[0]?.trim()}, ${problem?.severity}, repeat: ${problem?.todo.includes('repeat')}`
+  }
+  assert.equal(said([waits(10, false), waits(1000, true)]), 'Not acknowledged on n1, note, repeat: false')
+  const doubts = {
+    'nothing was written down': said([]),
+    'commits waited only later': said([waits(10, false), waits(6000, true)]),
+    'commits stopped waiting': said([waits(1000, true), waits(4000, false)]),
+    'another timeline': said([waits(1000, true, 3)]),
+    'a manual failover': said([waits(1000, true)], takesOver(HOUR, 'n1')),
+    'a manual failover later': said([waits(1000, true)], elected, [takesOver(2 * HOUR, 'n2')]),
+  }
+  for (const [doubt, words] of Object.entries(doubts)) assert.equal(words, 'Lost on n1, warning, repeat: true', doubt)
 })

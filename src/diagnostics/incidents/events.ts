@@ -43,6 +43,8 @@ export type JournalEvent = (Step<'saw'> | Step<'asked'> | Step<'decided'> | Step
   readonly member: string
   /** The number of the member's record: tells what was one cycle. */
   readonly cycle: number
+  /** How the member's cycle before ended, and when at the earliest: repetitions are written down only once a minute. */
+  readonly previous?: Pick<CycleRecord, 'rule' | 'until'> | undefined
 }
 
 type StepOf<K extends keyof JournalSteps, W extends keyof JournalSteps[K]> = Extract<
@@ -65,17 +67,23 @@ export function mergedEvents(journals: readonly MemberJournal[]): readonly Journ
 }
 
 function eventsOf({ member, records }: MemberJournal): JournalEvent[] {
-  let rule = ''
-  return records.flatMap((record) => {
-    const cycle = record.number
+  return records.flatMap((record, i) => {
+    const [cycle, previous] = [record.number, records[i - 1]]
     const steps = record.entries.map(({ at, kind, what, detail: given }) => {
       const detail = isObject(given) ? given : {}
       // What was found out later is told where it belongs.
-      return { at: numberOf(detail['at']) ?? at, member, cycle, kind, what, detail } as JournalEvent
+      return { at: numberOf(detail['at']) ?? at, member, cycle, previous, kind, what, detail } as JournalEvent
     })
-    const isNews = record.rule !== rule
-    rule = record.rule
-    const result = { at: record.at, member, cycle, kind: 'result', what: rule, detail: { text: record.text } } as const
+    const isNews = record.rule !== previous?.rule || record.entries.some(({ what }) => what === 'start agent')
+    const result = {
+      at: record.at,
+      member,
+      cycle,
+      previous,
+      kind: 'result',
+      what: record.rule,
+      detail: { text: record.text },
+    } as const
     return isNews ? [...steps, result] : steps
   })
 }

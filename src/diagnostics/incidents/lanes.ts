@@ -1,6 +1,6 @@
-import type { CycleRecord } from '../../ports/journal.ts'
 import { isStep, type JournalEvent, type MemberJournal, textOf } from './events.ts'
 import { isTaking } from './leader-changes.ts'
+import { partOf } from './notable.ts'
 
 /** What a member was for a while. `busy`: neither leader nor a healthy follower. `down`: its agent ran no cycle, or does not answer. */
 export interface Stretch extends Span {
@@ -15,19 +15,6 @@ export interface Span {
 
 /** Cycles are ten seconds apart; a member that was silent for longer had no agent, or no time. */
 const GAP_MS = 45_000
-
-const LEADS = [
-  'leader-with-lock',
-  'standby-leader-with-lock',
-  'acquired-lock',
-  'promote-by-acquiring',
-  'promote-with-lock',
-  'standby-leader-by-acquiring',
-  'standby-leader-had-lock',
-  'failsafe-primary',
-  'paused-primary-without-lock',
-]
-const FOLLOWS = ['following-leader', 'following-standby-leader', 'no-action', 'old-standby-leader']
 
 /**
  * How a member spent the time, by its own journal, oldest first.
@@ -56,10 +43,6 @@ function append(lane: Stretch[], next: Stretch): void {
   const last = lane.at(-1)
   if (last?.part === next.part && next.from <= last.until) lane[lane.length - 1] = { ...last, until: next.until }
   else lane.push(next)
-}
-
-function partOf({ rule }: CycleRecord): Stretch['part'] {
-  return LEADS.includes(rule) ? 'leads' : FOLLOWS.includes(rule) ? 'follows' : 'busy'
 }
 
 /** What the other members know of one whose journal cannot be read. */

@@ -1,12 +1,14 @@
 import { askerIn } from './asker.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isNotable, isWell } from './notable.ts'
+import { isNotable, isWell, wasFollowing } from './notable.ts'
 import type { Request, Story } from './story.ts'
 
 /** After the lock was taken: promotion, and how the others came to follow. */
 const CONSEQUENCE_MS = 60_000
 /** Looks at candidates so long before a request belong to it. */
 const LOOK_MS = 3000
+/** A release is written down when the DCS has answered, and by then a successor may have the lock. */
+const RELEASE_MS = 5000
 /** A request is carried out at once, or not at all. */
 const REQUEST_MS = 180_000
 
@@ -37,6 +39,23 @@ export function isStoreSilent(event: JournalEvent): boolean {
   return (
     isStep(event, 'saw', 'store unreachable') ||
     (isStep(event, 'asked', 'renew lock') && event.detail.answer === 'unknown')
+  )
+}
+
+/** A member gave the lock back, or its agent ended and did so. */
+export function isRelease(event: JournalEvent): boolean {
+  if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return event.detail.releasedEarly === true
+  return isStep(event, 'did', 'delete leader key') && event.detail.outcome === 'done'
+}
+
+/** What can have led to a story. What the former leader did when it came back is no reason; the cycle of its release is. */
+export function causesOf({ events, leaders, anchor }: Story): readonly JournalEvent[] {
+  if (!leaders) return events
+  const release = events.find(
+    (one) => one.member === leaders.before && isRelease(one) && one.at <= anchor.at + RELEASE_MS,
+  )
+  return events.filter(
+    ({ at, member, cycle }) => at <= anchor.at || (member === release?.member && cycle === release.cycle),
   )
 }
 
@@ -147,8 +166,9 @@ function switchoverAsker(before: readonly JournalEvent[], at: number): string | 
 /** While the others are still joining the new leader, something else has happened. */
 function isAnotherMatter(event: JournalEvent, leader: string, former: string | null): boolean {
   if (loserOf(event) === leader) return true
+  if (isStep(event, 'did', 'demote') && wasFollowing(event)) return true
   if (event.member === leader && (isStoreSilent(event) || isStep(event, 'did', 'demote'))) return true
-  if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return true
+  if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return event.member !== former || !isRelease(event)
   if (isStep(event, 'did', 'restart') || isStep(event, 'did', 'accept request')) return true
   if (isStep(event, 'decided', 'refuse request')) return true
   if (isStep(event, 'did', 'dismiss request')) return event.detail.because !== null
@@ -177,6 +197,7 @@ function isCause(event: JournalEvent, former: string | null): boolean {
     isStep(event, 'did', 'demote') ||
     isStep(event, 'did', 'stop PostgreSQL for shutdown') ||
     isStep(event, 'saw', 'lease guard struck') ||
+    isRelease(event) ||
     isStoreSilent(event)
   )
 }

@@ -557,3 +557,127 @@ test('planned work replaces the failover that it looks like, and hides no real o
   assert.deepEqual(kinds('n1', restore(50_000)), ['start', 'restore', 'failover'])
   assert.deepEqual(kinds('n2', restore(70_000)), ['start', 'failover', 'restore'])
 })
+
+const headline = (...journals: MemberJournal[]): string => storyText(lastThatMatters(told(...journals)) as Story)
+const stopped = (at: number, holdsLock = false): TimedEntry =>
+  step(at, 'saw', 'PostgreSQL is not running', { role: 'primary', state: 'stopped', holdsLock })
+const leading = (at: number): CycleRecord => cycle(at, 'leader-with-lock', 'no action')
+const following = (at: number): CycleRecord => cycle(at, 'following-leader', 'no action')
+const booted = (at: number, holdsLock = false): CycleRecord =>
+  cycle(at + 2000, 'start-secondary', 'starting', step(at, 'did', 'start agent'), stopped(at + 1000, holdsLock))
+
+test('a power cut of all members is the last incident, with the time without a primary', () => {
+  const n1 = { member: 'n1', records: [leading(100_000), booted(140_000, true), leading(150_000)] }
+  const n2 = { member: 'n2', records: [following(99_000), booted(141_000), following(151_000)] }
+  assert.deepEqual(
+    told(n1, n2).map(({ kind }) => kind),
+    ['outage'],
+  )
+  assert.match(
+    headline(n1, n2),
+    /^Outage at .*: n1 and n2\n {2}Why: No agent ran on n1 or n2 until .* n1 was not shut down/,
+  )
+  assert.match(headline(n1, n2), /Up to 50.0 s: without a primary/)
+
+  const promoted = cycle(
+    165_000,
+    'promote-by-acquiring',
+    'promoted',
+    step(164_000, 'saw', 'leader', LOST('n1')),
+    step(164_100, 'asked', 'acquire lock', GOT),
+  )
+  const late = { member: 'n1', records: [leading(100_000), booted(300_000)] }
+  assert.match(
+    headline(late, { member: 'n2', records: [...n2.records, promoted, leading(166_000)] }),
+    /^Outage and failover at .*: n1 -> n2/,
+  )
+})
+
+test('a reset of the primary alone is a crash, and agents that are restarted beside running servers are no outage', () => {
+  const n1 = { member: 'n1', records: [leading(100_000), booted(110_000, true), leading(115_000)] }
+  assert.match(
+    headline(n1, { member: 'n2', records: [booted(0), following(5000)] }),
+    /Why: The agent of n1 was started and found its primary stopped/,
+  )
+  const again = cycle(111_000, 'leader-with-lock', 'no action', step(110_000, 'did', 'start agent'))
+  assert.deepEqual(
+    told({ member: 'n1', records: [leading(100_000), again] }).map(({ kind }) => kind),
+    ['start'],
+  )
+})
+
+test('a rewind that ends minutes after the failover is no new crash, and a later crash is one', () => {
+  const rewound = cycle(400_000, 'start-secondary', 'starting', stopped(399_000))
+  for (const bootAt of [110_000, 200_000]) {
+    const records = [booted(bootAt), rewound, following(405_000)]
+    assert.match(headline(N2, { member: 'n1', records }), /^Failover at/)
+    const crashed = cycle(500_000, 'start-secondary', 'starting', stopped(499_000))
+    assert.match(headline(N2, { member: 'n1', records: [...records, crashed] }), /^PostgreSQL had ended/)
+  }
+})
+
+test('a release is the reason also where the successor took the lock before it was written down', () => {
+  const released = step(60_050, 'did', 'delete leader key', { outcome: 'done' })
+  const text = headline(N2, {
+    member: 'n1',
+    records: [cycle(60_090, 'lock-released-directory-empty', 'data dir empty', released)],
+  })
+  assert.match(text, /Why: n1 released the leader lock: data dir empty \[rule lock-released-directory-empty\]/)
+  assert.doesNotMatch(text, /Up to/)
+  const failed = cycle(60_090, 'lock-removed-start-failed', 'failed to start', released)
+  const down = cycle(58_000, 'start-in-place', 'starting', stopped(57_000, true))
+  assert.match(
+    headline(N2, { member: 'n1', records: [down, failed] }),
+    /Why: .* n1 released the leader lock: failed to start/,
+  )
+})
+
+test('a clean shutdown of the primary is no failover, whether its journal can be read or not', () => {
+  const steps = [
+    step(60_050, 'did', 'delete leader key', { outcome: 'done' }),
+    step(61_000, 'did', 'stop PostgreSQL for shutdown', { outcome: 'stopped', releasedEarly: true }),
+  ]
+  const own = headline(N2, { member: 'n1', records: [cycle(61_100, 'shutdown', '', ...steps)] })
+  assert.match(own, /^Handover after a clean shutdown at .*\n {2}Why: The agent of n1 received a stop signal/)
+  const seen = [
+    step(60_000, 'saw', 'leader', { ...LOST('n1'), wasShutDown: true }),
+    step(60_020, 'asked', 'acquire lock', GOT),
+  ]
+  const hearsay = headline({ member: 'n2', records: [cycle(60_100, 'promote-by-acquiring', 'promoted', ...seen)] })
+  assert.match(hearsay, /^Handover after a clean shutdown at .*\n {2}Why: PostgreSQL of n1 was shut down cleanly/)
+  assert.doesNotMatch(own + hearsay, /Up to/)
+})
+
+test('a manual promotion is named, also right after a failover; any other demotion has at least its rule', () => {
+  const demoted = (): CycleRecord =>
+    cycle(
+      90_100,
+      'demote-no-lock',
+      'I do not have the lock',
+      step(90_000, 'did', 'demote', { mode: 'immediate-nolock' }),
+    )
+  assert.match(
+    headline(N2, { member: 'n3', records: [following(70_000), demoted()] }),
+    /Why: n3 had become a primary .* pg_ctl promote/,
+  )
+  assert.match(
+    headline({ member: 'n3', records: [leading(70_000), demoted()] }),
+    /Why: n3 logged: I do not have the lock\./,
+  )
+})
+
+test('a full Raft disk is named as the reason, and a problem that costs no role is not', () => {
+  const problems = { codes: ['backup_fails', 'raft_storage'], texts: ['a backup failed', 'no space for the Raft log'] }
+  const silent = [
+    step(45_000, 'saw', 'store unreachable', { reason: 'raft: the leader changes' }),
+    step(45_100, 'did', 'demote', { mode: 'offline' }),
+  ]
+  const records = [
+    cycle(30_000, 'leader-with-lock', 'no action', step(30_000, 'saw', 'problems', problems)),
+    cycle(46_000, 'demoted-store-inaccessible', 'demoted', ...silent),
+  ]
+  assert.match(
+    headline(N2, { member: 'n1', records }),
+    /Why: n1 got no answer from the DCS.*\)\. n1 reported: no space for the Raft log\.$/m,
+  )
+})

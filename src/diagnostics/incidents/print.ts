@@ -1,9 +1,10 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import { namesText } from '../../cluster/quantities.ts'
 import { printSeconds } from '../../cluster/timestamp.ts'
 import { consideredIn } from './considered.ts'
 import { divergedWalIn, lostCommitLines } from './diverged-commits.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { decidingRule, isTakenOverRunning, reasonWords, storyTimes } from './reasons.ts'
+import { decidingRule, isCleanHandover, isTakenOverRunning, reasonWords, storyTimes } from './reasons.ts'
 import { duration, stepWords } from './step-words.ts'
 import type { Story } from './story.ts'
 
@@ -21,16 +22,25 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
   restore: 'Restore',
   stall: 'Stall',
   leaderless: 'Leader lost, no failover',
+  outage: 'Outage',
 }
 
 export function storyTitle(story: Story): string {
-  const { kind, from, leaders, subject } = story
+  const { from, leaders, subject, outage } = story
+  if (outage && (!leaders || leaders.after === subject))
+    return `Outage at ${printSeconds(from)}: ${namesText(outage.members)}`
   const who = leaders
     ? leaders.before === null
       ? leaders.after
       : `${leaders.before} -> ${leaders.after}${leaders.before === leaders.after ? ' again' : ''}`
     : subject
-  return `${isTakenOverRunning(story) ? 'Leader key taken by a running primary' : TITLES[kind]} at ${printSeconds(from)}: ${who}`
+  return `${titleOf(story)} at ${printSeconds(from)}: ${who}`
+}
+
+function titleOf(story: Story): string {
+  if (story.outage) return 'Outage and failover'
+  if (isCleanHandover(story)) return 'Handover after a clean shutdown'
+  return isTakenOverRunning(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]
 }
 
 interface Step {

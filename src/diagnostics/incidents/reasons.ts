@@ -1,18 +1,21 @@
 import type { Json } from '../../cluster/json.ts'
+import { namesText } from '../../cluster/quantities.ts'
+import { printSeconds } from '../../cluster/timestamp.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
-import { isLoss, isStoreSilent, isTaking } from './leader-changes.ts'
-import { isNotable } from './notable.ts'
+import { causesOf, isLoss, isRelease, isStoreSilent, isTaking } from './leader-changes.ts'
+import { isNotable, wasFollowing } from './notable.ts'
 import { planOf } from './planned.ts'
+import { problemWords } from './problems.ts'
 import { revocationWords } from './revocation.ts'
 import { stallReason } from './stalls.ts'
 import { actionText, aimed, stepWords } from './step-words.ts'
-import type { Story } from './story.ts'
+import type { Outage, Story } from './story.ts'
 
 /** Why it happened, and what held it up. */
 export function reasonWords(story: Story): string {
   const stall = stallReason(story)
   const cause = stall !== null && !story.request ? [stall] : [firstSign(story), ...(stall === null ? [] : [stall])]
-  return [...new Set([...cause, ...obstacles(story)])].join(' ')
+  return [...new Set([...cause, ...problemWords(story), ...obstacles(story)])].join(' ')
 }
 
 /** What blocked a stop or a promotion. A shutdown reports each thing that it waits for: the last one held it up. */
@@ -37,11 +40,11 @@ function firstSign(story: Story): string {
   const { leaders, subject, request, anchor } = story
   const plan = planOf(anchor)
   if (plan) return plan.reason
+  if (story.outage) return outageWords(story, story.outage)
   if (request && leaders) {
     return `A ${request.action}${aimed(leaders.before ?? undefined, request.candidate ?? undefined)} was asked for.`
   }
-  // What the former leader did when it came back is no reason.
-  const events = story.events.filter(({ at }) => !leaders || at <= anchor.at)
+  const events = causesOf(story)
   if (story.kind === 'bootstrap') return 'There was no cluster yet.'
   if (isTakenOverRunning(story)) return `${subject} ran as a primary already, and no member had the leader key.`
   if (story.kind === 'refusal') return `${anchor.member} ${stepWords(anchor) ?? ''}.`
@@ -49,14 +52,40 @@ function firstSign(story: Story): string {
     revocationWords(story.events) ??
     ofMember(leaders ? leaders.before : subject, events, story) ??
     lossWords(story, events) ??
-    (leaders ? 'No member had the leader key.' : 'The journal does not say.')
+    (leaders ? 'No member had the leader key.' : ruleWords(story))
   )
+}
+
+function ruleWords(story: Story): string {
+  const rule = decidingRule(story)
+  return rule?.text ? `${rule.member} logged: ${rule.text}.` : 'The journal does not say.'
+}
+
+function outageWords({ from, subject, request, leaders }: Story, { members, startedAt, backAt }: Outage): string {
+  const down = `No agent ran on ${namesText(members, 'or')} until ${printSeconds(startedAt)}; the last sign of life is from ${printSeconds(from)}.`
+  const cause = `The leader ${subject} was not shut down: its host lost power or was reset, or its agent was killed.`
+  const manual = request ? ` A ${request.action} to ${leaders?.after} was asked for.` : ''
+  return `${down} ${cause}${manual}${backAt === null ? ' No journal shows a primary since then.' : ''}`
+}
+
+/** The leader was shut down and gave its lock back, as in a reboot: nothing has failed. */
+export function isCleanHandover(story: Story): boolean {
+  const { kind, leaders, request, outage } = story
+  if (kind !== 'failover' || !leaders || request || outage) return false
+  const events = causesOf(story)
+  const own = events.filter(({ member }) => member === leaders.before)
+  if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown'))) return own.some(isRelease)
+  return story.isFormerSilent && events.some(isLossAfterShutdown)
+}
+
+function isLossAfterShutdown(event: JournalEvent): boolean {
+  return isStep(event, 'saw', 'leader') && event.detail.wasShutDown === true
 }
 
 /** A server that was adopted, or whose agent was exchanged or moved to another store: nothing has failed. */
 export function isTakenOverRunning(story: Story): boolean {
   const { kind, leaders, events } = story
-  if (kind !== 'failover' || !leaders || decidingRule(story)?.rule !== 'acquired-lock') return false
+  if (kind !== 'failover' || !leaders || story.outage || decidingRule(story)?.rule !== 'acquired-lock') return false
   return (
     leaders.before === null || (leaders.before === leaders.after && ofMember(leaders.after, events, story) === null)
   )
@@ -82,10 +111,20 @@ function ofMember(member: string | null, events: readonly JournalEvent[], story:
   const stopped = own.find((event) => isStep(event, 'saw', 'PostgreSQL is not running'))
   if (stopped && isStep(stopped, 'saw', 'PostgreSQL is not running')) {
     const wasPrimary = stopped.detail.holdsLock === true
-    if (wasPrimary) return `PostgreSQL of ${member} had ended although it was the primary.`
+    const isWithAgent = own.some((event) => isStep(event, 'did', 'start agent') && event.cycle === stopped.cycle)
+    if (wasPrimary && isWithAgent)
+      return `The agent of ${member} was started and found its primary stopped, as after a reset of the host.`
+    if (wasPrimary)
+      return `PostgreSQL of ${member} had ended although it was the primary. ${releaseWords(own, story) ?? ''}`.trim()
     if (kind === 'crash') return `PostgreSQL of ${member} had ended.`
   }
+  if (own.some(isUnaskedPromotion))
+    return `${member} had become a primary without the leader lock, and not by its agent: pg_ctl promote, pg_promote() or a trigger file does that. So the agent demoted it.`
   return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own, story)
+}
+
+function isUnaskedPromotion(event: JournalEvent): boolean {
+  return event.kind === 'result' && event.what === 'demote-no-lock' && wasFollowing(event)
 }
 
 /** The agent itself set out to stop its primary. If the stop then outlasted the lease, that is not the cause. */
@@ -103,7 +142,7 @@ function onPurpose(own: readonly JournalEvent[]): string | null {
 
 /** A lock that was released did not expire: the rule of that cycle says why. */
 function releaseWords(own: readonly JournalEvent[], { events }: Story): string | null {
-  const released = own.find((event) => isStep(event, 'did', 'delete leader key'))
+  const released = own.find(isRelease)
   if (!released) return null
   // That cycle may end after the successor has taken the lock.
   const result = events.find(
@@ -118,6 +157,8 @@ function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): 
   const gone = events.find(isLoss)
   if (!gone || !isStep(gone, 'saw', 'leader')) return null
   const leader = textOf(gone.detail.from) ?? 'The leader'
+  if (events.some(isLossAfterShutdown))
+    return `PostgreSQL of ${leader} was shut down cleanly, as when its agent is stopped or its host reboots.`
   const ttl = numberOf(gone.detail.ttlMs)
   const lease = ttl === null ? 'its lease' : `its lease of ${ttl / 1000} s`
   return isFormerSilent
@@ -168,18 +209,25 @@ export interface StoryTime {
   readonly isLimit?: true
 }
 
-export function storyTimes({ kind, events, leaders, from, request, anchor }: Story): readonly StoryTime[] {
+export function storyTimes(story: Story): readonly StoryTime[] {
+  const { kind, events, leaders, from, request, anchor, outage } = story
   const times: StoryTime[] = []
+  if (outage?.backAt)
+    times.push(
+      { what: 'without a primary', ms: outage.backAt - from, isLimit: true },
+      { what: 'from the first start of an agent to a primary', ms: outage.backAt - outage.startedAt },
+    )
+  const wasReleased = causesOf(story).some((event) => isRelease(event) || isLossAfterShutdown(event))
   const gone = events.find(isLoss)
   const ttlMs = gone && isStep(gone, 'saw', 'leader') ? numberOf(gone.detail.ttlMs) : null
   // A key that was given back in good order made nobody wait.
-  if (leaders && !request && gone?.at === from && ttlMs !== null && revocationWords(events) === null)
+  if (leaders && !request && !wasReleased && gone?.at === from && ttlMs !== null && revocationWords(events) === null)
     times.push({
       what: `before that, waiting for the lease of ${leaders.before ?? 'the leader'} to end`,
       ms: ttlMs,
       isLimit: true,
     })
-  if (leaders && isTaking(anchor)) {
+  if (leaders && !outage && isTaking(anchor)) {
     times.push({ what: 'from the first sign to the new lock', ms: anchor.at - from })
     const promoted = endOfPromotion(events)
     if (promoted && promoted.at >= anchor.at)

@@ -13,9 +13,10 @@ type StepWords = {
 
 const WORDS: StepWords = {
   saw: {
-    leader: ({ from, to, ttlMs }) => {
+    leader: ({ from, to, ttlMs, wasShutDown }) => {
       const before = textOf(from)
       if (textOf(to) !== null) return `saw that ${textOf(to)} has the leader key${before ? `, after ${before}` : ''}`
+      if (wasShutDown === true) return `saw that the leader key of ${before} is gone, after a clean shutdown`
       const ttl = numberOf(ttlMs)
       return `saw that the leader key of ${before ?? 'an unknown member'} is gone${ttl === null ? '' : ` (leases last ${ttl / 1000} s)`}`
     },
@@ -29,6 +30,8 @@ const WORDS: StepWords = {
     'standby caught up': ({ member }) => `saw that standby ${plain(member)} has caught up after its stall`,
     'promotion stalled': ({ pendingBytes }) =>
       `its promotion is stuck: WAL replay stands still with ${plain(pendingBytes)} bytes left`,
+    'commits wait for a standby': ({ doWait }) =>
+      `its commits ${doWait === true ? 'wait' : 'may not wait'} for a standby`,
     'promotion finished': () => 'finished its promotion',
     'peer lease expired': ({ because: reason, lost }) =>
       `the lease guard had suspended PostgreSQL (${plain(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,

@@ -3,8 +3,10 @@ import { askerIn } from './asker.ts'
 import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'
 import { isLoss, isStoreSilent, leaderChanges, loserOf } from './leader-changes.ts'
-import { isNotable } from './notable.ts'
+import { isNotable, isWell } from './notable.ts'
+import { withOutages } from './outages.ts'
 import { withPlannedWork } from './planned.ts'
+import { withStandingProblems } from './problems.ts'
 import { isPromotion } from './reasons.ts'
 import { withStalls } from './stalls.ts'
 import type { Story, StoryKind } from './story.ts'
@@ -19,11 +21,30 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
   const rest = smallStories(
     events.filter((event) => !isTold(event)),
     changes,
+    expectedStops(events),
   )
-  const stories = withStalls(withPlannedWork([...changes, ...rest], events), events).toSorted(
-    (one, other) => one.from - other.from,
-  )
-  return withDivergedCommits(stories, events)
+  const all = withOutages(withStalls(withPlannedWork([...changes, ...rest], events), events), events)
+  const stories = all.toSorted((one, other) => one.from - other.from)
+  return withDivergedCommits(withStandingProblems(stories, events), events)
+}
+
+/**
+ * A server that has not run since its agent was started, or demoted it, has not crashed, however long its recovery or rewind takes.
+ * It is news only where the member has the lock, because then the cluster has no primary.
+ */
+function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEvent> {
+  const down = new Set<string>()
+  const expected = new Set<JournalEvent>()
+  for (const event of events) {
+    const { member } = event
+    if (isStep(event, 'did', 'start agent') || isStep(event, 'did', 'demote')) down.add(member)
+    else if (isWell(event) || isPromotion(event)) down.delete(member)
+    else if (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.holdsLock !== true) {
+      if (down.has(member) && event.detail.state !== 'running') expected.add(event)
+      down.add(member)
+    }
+  }
+  return expected
 }
 
 /** What the operator wants to know: the last story, but not that an agent ended or was started, as after an outage. */
@@ -79,7 +100,11 @@ interface Group {
   readonly anchors: JournalEvent[]
 }
 
-function smallStories(events: readonly JournalEvent[], changes: readonly Story[]): Story[] {
+function smallStories(
+  events: readonly JournalEvent[],
+  changes: readonly Story[],
+  expected: ReadonlySet<JournalEvent>,
+): Story[] {
   const groups: Group[] = []
   for (const anchor of events) {
     if (smallKind(anchor) === null) continue
@@ -90,13 +115,16 @@ function smallStories(events: readonly JournalEvent[], changes: readonly Story[]
         !changes.some(({ from }) => from > (one.anchors.at(-1)?.at ?? 0) && from < anchor.at),
     )
     if (group) group.anchors.push(anchor)
-    else groups.push({ subject: loserOf(anchor) ?? anchor.member, anchors: [anchor] })
+    else if (!expected.has(anchor)) groups.push({ subject: loserOf(anchor) ?? anchor.member, anchors: [anchor] })
   }
   return groups.map(({ subject, anchors }): Story => {
     const first = anchors[0] as JournalEvent
     // A server that a new agent finds stopped went down with the agent before, or was not to run.
     const isOfAgent = isStep(first, 'did', 'start agent') || isStep(first, 'did', 'stop PostgreSQL for shutdown')
-    const telling = isOfAgent ? anchors.filter((one) => smallKind(one) !== 'crash') : anchors
+    const isNoCrash = (one: JournalEvent): boolean =>
+      expected.has(one) ||
+      (isOfAgent && isStep(one, 'saw', 'PostgreSQL is not running') && one.detail.holdsLock !== true)
+    const telling = anchors.filter((one) => !isNoCrash(one))
     const anchor = telling.reduce((one, other) => (weight(other) > weight(one) ? other : one))
     const kind = smallKind(anchor) ?? 'restart'
     const last = anchors.at(-1) ?? anchor

@@ -18,6 +18,8 @@ export type StoryKind =
   | 'stall'
   /** The leader was lost, and nobody took over. */
   | 'leaderless'
+  /** All members were down, and the leader came back as the leader. */
+  | 'outage'
 
 /** Something that happened to the cluster, with everything that belongs to it. */
 export interface Story {
@@ -38,6 +40,19 @@ export interface Story {
   /** The journal of the leader before cannot be read, so what happened to it is a guess. */
   readonly isFormerSilent: boolean
   readonly events: readonly JournalEvent[]
+  /** It began with all members down. */
+  readonly outage?: Outage
+  /** Its steps that saved commits which were still waiting for a synchronous standby. */
+  readonly unacknowledged?: readonly JournalEvent[]
+}
+
+export interface Outage {
+  /** Those whose journals can be read. */
+  readonly members: readonly string[]
+  /** The first of their agents ran again. */
+  readonly startedAt: number
+  /** `null`: no journal shows a primary since. */
+  readonly backAt: number | null
 }
 
 export interface Request {

@@ -2,6 +2,7 @@ import { isVersionBelow } from '../../cluster/member.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { parseStandbyNames } from '../../cluster/standby-names.ts'
 import { isVoter } from '../../cluster/sync-state.ts'
+import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
 
 /** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
@@ -24,8 +25,16 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
     : 'no commit is lost'
 }
 
+/** With these settings of a primary, no commit is acknowledged before a standby has it that an election would find. */
+export function doCommitsWait({ fsync, standbyNames, localCommitSources }: CommitSettings, cluster: Cluster): boolean {
+  const hasStandbys = Boolean(parseStandbyNames(standbyNames)?.count)
+  return fsync && hasStandbys && localCommitSources.length === 0 && olderVoters(cluster).length === 0
+}
+
+type Cluster = Pick<ClusterFacts, 'view' | 'settings'>
+
 /** They report a replay position, and go on confirming the old primary's WAL after their vote. */
-function olderVoters({ view, settings }: ClusterFacts): readonly string[] {
+function olderVoters({ view, settings }: Cluster): readonly string[] {
   if (syncMode(settings) !== 'quorum' || view.sync.quorum === 0) return []
   const older = view.members.filter(
     ({ name, data }) => isVoter(view.sync, name) && isVersionBelow(data.agentVersion, [5, 1]),

@@ -1,0 +1,85 @@
+import { isStep, type JournalEvent, textOf } from './events.ts'
+import { isStoreSilent, isTaking } from './leader-changes.ts'
+import { isNotable, isWell, partOf } from './notable.ts'
+import { isPromotion } from './reasons.ts'
+import type { Story, StoryKind } from './story.ts'
+
+/** How the members look while they come back one by one. */
+const COMING_BACK: readonly StoryKind[] = ['start', 'crash', 'leaderless', 'refusal']
+/** Replicas follow so soon after the primary is back. */
+const FOLLOW_MS = 30_000
+
+/**
+ * The starts that ended a time in which no agent wrote its journal; none if `first` is not the earliest of such starts. The leader
+ * must be among them: else it may have served its clients all the time.
+ */
+function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent): readonly JournalEvent[] {
+  const members = new Set(events.filter(({ at }) => at < first.at).map(({ member }) => member))
+  const starts = [...members].flatMap((member) => {
+    const start = events.find((one) => one.member === member && one.at >= first.at && isStep(one, 'did', 'start agent'))
+    return start?.previous && start.previous.until < first.at ? [start] : []
+  })
+  const leader = starts.find(({ previous }) => previous && partOf(previous) === 'leads')
+  if (starts.length < members.size || !starts.includes(first) || !leader) return []
+  // PostgreSQL outlives its agent in a pause, and for as long as the lease lasts.
+  const found = events.find(
+    (one) =>
+      one.member === leader.member &&
+      one.at >= leader.at &&
+      (isStep(one, 'saw', 'PostgreSQL is not running') || isWell(one) || isTaking(one)),
+  )
+  return found && isStep(found, 'saw', 'PostgreSQL is not running') ? starts : []
+}
+
+/** Tells a power cut of all members as one story, which includes the failover that may have ended it. */
+export function withOutages(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+  let all = stories
+  for (const first of events.filter((event) => isStep(event, 'did', 'start agent'))) {
+    const starts = startsAfterSilence(events, first)
+    if (starts.length === 0) continue
+    const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
+    const back = events.find(
+      (one) => one.at >= first.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
+    )
+    const backAt = back?.at ?? Number.POSITIVE_INFINITY
+    const change = all.find(({ leaders, anchor }) => leaders && anchor.at >= first.at && anchor.at <= backAt)
+    // A start or a crash after the primary was back is a part of it only for a member that was down as well.
+    const parts = all.filter(
+      (one) =>
+        one === change ||
+        ((COMING_BACK.includes(one.kind) || isStoreSilent(one.anchor)) && one.from >= first.at && one.from <= backAt) ||
+        (one.kind === 'start' && starts.includes(one.anchor) && one.from <= backAt + FOLLOW_MS),
+    )
+    const meanwhile = events.filter(({ at }) => at >= first.at && at <= backAt)
+    const told = [...new Set([...meanwhile, ...parts.flatMap((part) => part.events)])]
+      .filter(({ at }) => at >= first.at)
+      .sort((one, other) => one.at - other.at)
+    const leader = starts.find(({ previous }) => previous && partOf(previous) === 'leads') ?? first
+    const story: Story = {
+      kind: 'outage',
+      subject: leader.member,
+      leaders: null,
+      anchor: leader,
+      request: null,
+      askedBy: null,
+      isFormerSilent: false,
+      ...change,
+      from,
+      until: told.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? first.at,
+      events: told,
+      outage: { members: starts.map(({ member }) => member).sort(), startedAt: first.at, backAt: back?.at ?? null },
+    }
+    all = [...all.filter((one) => !parts.includes(one)), story]
+  }
+  return all
+}
+
+/** A member whose journal cannot be read has taken over. */
+function isLedByOther(event: JournalEvent, starts: readonly JournalEvent[]): boolean {
+  const leader = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
+  return leader !== null && !starts.some(({ member }) => member === leader)
+}
+
+function isLeading({ kind, what }: JournalEvent): boolean {
+  return kind === 'result' && ['leader-with-lock', 'standby-leader-with-lock'].includes(what)
+}

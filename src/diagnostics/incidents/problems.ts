@@ -1,0 +1,43 @@
+import type { ProblemCode } from '../../cluster/member-problem.ts'
+import { isStep, type JournalEvent, textOf } from './events.ts'
+import { causesOf } from './leader-changes.ts'
+import type { Story, StoryKind } from './story.ts'
+
+/** A member can lose its role or its server by these. */
+const DISABLING: readonly string[] = [
+  'raft_storage',
+  'disk_full',
+  'data_unusable',
+  'cannot_start',
+] satisfies ProblemCode[]
+const EXPLAINED: readonly StoryKind[] = ['failover', 'demotion', 'leaderless', 'crash']
+
+function disablingTexts(event: JournalEvent | undefined): readonly string[] {
+  if (!event || !isStep(event, 'saw', 'problems')) return []
+  const { codes, texts } = event.detail
+  if (!Array.isArray(codes) || !Array.isArray(texts)) return []
+  return texts.flatMap((text, i) => (DISABLING.includes(textOf(codes[i]) ?? '') ? (textOf(text) ?? []) : []))
+}
+
+/** A problem is written down when it begins, which may be long before it costs the member its role. */
+export function withStandingProblems(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+  return stories.map((story) => {
+    if (!EXPLAINED.includes(story.kind)) return story
+    const last = events.findLast(
+      (one) =>
+        one.member === story.subject &&
+        one.at < story.from &&
+        (isStep(one, 'saw', 'problems') || isStep(one, 'did', 'start agent')),
+    )
+    const isNew = last && disablingTexts(last).length > 0 && !story.events.includes(last)
+    return isNew ? { ...story, events: [last, ...story.events] } : story
+  })
+}
+
+/** What the member whose part changed said was wrong with it, as sentences. */
+export function problemWords(story: Story): readonly string[] {
+  if (!EXPLAINED.includes(story.kind) || story.request) return []
+  const own = causesOf(story).filter(({ member }) => member === story.subject)
+  const texts = own.map(disablingTexts).findLast((found) => found.length > 0) ?? []
+  return texts.map((text) => `${story.subject} reported: ${text}.`)
+}
