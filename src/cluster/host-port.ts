@@ -32,3 +32,11 @@ export const ONE_HOST = 'the address of one host is expected, such as db1:5432'
 export function isOneHost(text: string): boolean {
   return /^(\[[\da-f:.]+\]|[^\s,/@]+)$/i.test(splitHostPort(text, null).host)
 }
+
+/** `conn_url` and `proxy_url` use this host where no address is configured for clients. */
+export function tcpHost(listenAddresses: string): string {
+  const addresses = listenAddresses.split(',').map((one) => one.trim())
+  const everywhere = ['*', 'localhost', '0.0.0.0', '127.0.0.1']
+  if (addresses.some((one) => everywhere.includes(one.toLowerCase()))) return 'localhost'
+  return addresses[0] || 'localhost'
+}

@@ -1,5 +1,6 @@
 import type { JsonObject } from '../cluster/json.ts'
 import { isObject } from '../cluster/json.ts'
+import { certificateUses, judgeCertificates, readCertificateFiles } from './certificates.ts'
 import { bootstrapWarnings, effectiveConfig, localWarnings } from './effective.ts'
 import { readEnvironment } from './environment.ts'
 import { type ConfigFiles, realFiles } from './files.ts'
@@ -59,7 +60,11 @@ export async function validation(request: ValidationRequest, means: ValidationMe
     ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, means.world),
     document: local.document,
   })
-  const found = [...agentProblems(local), ...(await machineWarnings(local, means.world))]
+  const found = [
+    ...agentProblems(local),
+    ...(await machineWarnings(local, means.world)),
+    ...(await certificateProblems(local, means.world)),
+  ]
   const others = found.filter(({ key }) => !issues.some(({ path }) => isSamePlace(path.join('.'), key)))
   const lines = [
     ...issues.map((one) => printIssue(one, local)),
@@ -84,6 +89,17 @@ function agentProblems(local: LocalConfiguration): Complaint[] {
   // What is missing altogether is told by the checks.
   const fatal = outcome.problems.filter(({ key }) => key !== '').map((one) => ({ ...one, severity: 'fatal' as const }))
   return [...fatal, ...localWarnings(local), ...bootstrapWarnings(local)]
+}
+
+async function certificateProblems(local: LocalConfiguration, world: World): Promise<Complaint[]> {
+  const uses = certificateUses(local.document)
+  const { findings } = judgeCertificates(uses, await readCertificateFiles(uses, (path) => world.read(path)), Date.now())
+  return findings.map(({ setting, kind, text }) => ({
+    severity: kind === 'error' ? 'fatal' : 'warning',
+    key: setting,
+    message: text,
+    ...locate(local, setting.split('.')),
+  }))
 }
 
 function isSamePlace(one: string, other: string): boolean {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { tcpHost } from '../cluster/host-port.ts'
 import type { Config } from '../config/types.ts'
-import { localAddress, tcpHost } from './local-address.ts'
+import { localAddress } from './local-address.ts'
 
 const HOSTS: readonly (readonly [string, string])[] = [
   ['127.0.0.1', 'localhost'],

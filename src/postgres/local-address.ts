@@ -1,4 +1,5 @@
 import { isAbsolute } from 'node:path'
+import { tcpHost } from '../cluster/host-port.ts'
 import type { Config } from '../config/types.ts'
 import { derivedParameters } from './configuration/derived-parameters.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from './configuration/parameters.ts'
@@ -51,14 +52,6 @@ export function localAddress(
   const unix = socket === null ? tcp : { host: socket, port }
   const { useUnixSocket, useUnixSocketRepl } = config.postgresql
   return { superuser: useUnixSocket ? unix : tcp, replication: useUnixSocketRepl ? unix : tcp, tcp }
-}
-
-/** `conn_url` and `proxy_url` use this host where no address is configured for clients. */
-export function tcpHost(listenAddresses: string): string {
-  const addresses = listenAddresses.split(',').map((one) => one.trim())
-  const everywhere = ['*', 'localhost', '0.0.0.0', '127.0.0.1']
-  if (addresses.some((one) => everywhere.includes(one.toLowerCase()))) return 'localhost'
-  return addresses[0] || 'localhost'
 }
 
 /** `null`: directories are configured, but none is absolute; then only TCP is left. */

@@ -1,7 +1,8 @@
 import { dirname } from 'node:path'
 import { splitHostPort } from '../../cluster/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import type { Json, JsonObject } from '../../cluster/json.ts'
 import { isTruthy, textForm } from '../../cluster/values.ts'
+import { at, textAt } from '../document-path.ts'
 import { type LocalConfiguration, locate } from '../local.ts'
 import type { Problem } from '../types.ts'
 import type { World } from './world.ts'
@@ -69,13 +70,4 @@ async function nearest(path: string, world: World): Promise<string | null> {
     if (kind === 'directory') return place
     if (kind !== 'missing' || place === dirname(place)) return null
   }
-}
-
-function at(document: JsonObject, path: readonly string[]): Json | undefined {
-  return path.reduce<Json | undefined>((value, key) => (isObject(value) ? value[key] : undefined), document)
-}
-
-function textAt(document: JsonObject, path: readonly string[]): string {
-  const value = at(document, path)
-  return isTruthy(value) && !isObject(value) ? textForm(value) : ''
 }

@@ -1,7 +1,7 @@
 import { isIPv4 } from 'node:net'
-import { splitHostPort } from '../../cluster/host-port.ts'
+import { splitHostPort, tcpHost } from '../../cluster/host-port.ts'
 import type { Config } from '../../config/types.ts'
-import { configuredListening, tcpHost } from '../local-address.ts'
+import { configuredListening } from '../local-address.ts'
 import { addressesAt } from './access-files.ts'
 
 const FAMILIES = [
