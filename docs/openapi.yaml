@@ -2780,6 +2780,119 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/ErrorPage500'}
     x-501-methods: [PUT, PATCH, DELETE]
+  /certificates:
+    get:
+      tags: [read]
+      operationId: get_certificates
+      summary: The certificate of this member and the CAs that it trusts, in PEM format
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200':
+          description: No key is included
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [certificate, authorities]
+                properties:
+                  certificate: {type: string}
+                  authorities: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: The member's servers do not share one certificate, key and CA file, or these cannot be read
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [read]
+      operationId: head_certificates
+      summary: The code of GET alone
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    options:
+      tags: [read]
+      operationId: options_certificates
+      summary: The code of GET alone
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    post:
+      tags: [action]
+      operationId: post_certificates
+      summary: Replace either the certificate of this member, for the key that it has, or the CAs that it trusts, and reload
+      security:
+      - basicAuth: []
+      - mutualTLS: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              minProperties: 1
+              maxProperties: 1
+              additionalProperties: false
+              properties:
+                certificate: {type: string, description: In PEM format}
+                authorities: {type: string, description: In PEM format}
+      responses:
+        '200':
+          description: The member has reloaded with the new file
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '400':
+          description: The body is not one of the two
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: Refused with the reason, for example because the member's servers would not work with it; or the reload has not ended in 30 s
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '411': {$ref: '#/components/responses/ErrorPage411'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    x-501-methods: [DELETE, PATCH, PUT]
   /bootstrap:
     get:
       tags: [unrouted]

@@ -24,6 +24,7 @@ import { lockDataDirectory } from '../postgres/data-lock.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
+import { CertificateKeeper } from './certificates.ts'
 import { createControl, knownMembers } from './control.ts'
 import { Disks } from './disks.ts'
 import { peerLeasePorts } from './fast-failover.ts'
@@ -65,6 +66,7 @@ export class Agent {
   readonly #formerPrimaries = new FormerPrimaries()
   readonly #history = new WalHistory()
   readonly #backups: BackupKeeper
+  readonly #certificates: CertificateKeeper
   readonly #upgrade: UpgradeKeeper
   readonly #inPlace: InPlaceUpgrade
   readonly #end = new AbortController()
@@ -122,6 +124,13 @@ export class Agent {
     this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress))
     this.#ha = this.#fastFailover.ha
     this.#backups = backupKeeper({ ha: this.#ha, config: () => settings.config, server, log: log.log('backup') })
+    this.#certificates = new CertificateKeeper({
+      document: () => settings.config.document,
+      requestReload: this.requestReload,
+      clock,
+      problems,
+      log: log.log('agent'),
+    })
     this.#inPlace = new InPlaceUpgrade({
       ha: this.#ha,
       settings,
@@ -208,7 +217,7 @@ export class Agent {
     await this.#inPlace.start(view)
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
       await this.#attempt(this.#useDynamic(view.config.document))
-    await server.adopt(signal)
+    await this.#certificates.load(() => server.adopt(signal))
     const postmaster = (): number | null => server.ports.postgres.current()?.pid ?? null
     const control = createControl({
       ha: this.#ha,
@@ -243,6 +252,7 @@ export class Agent {
         strayPrimaries: (budget) => this.#formerPrimaries.find(primarySearch(this.#ha, this.#parts.peers.ask), budget),
       },
       backups: this.#backups,
+      certificates: this.#certificates,
       coordinator: this.#formation.desk,
       receivePeerLease: (request) => this.#fastFailover.receive(request),
       followUpgrade: (budget) => this.#upgrade.follow(budget.signal),
@@ -331,7 +341,7 @@ export class Agent {
     service.reloads()
     try {
       const changed = await settings.reloadLocal()
-      await this.#applyConfiguration({ local: changed, sighup: true })
+      await this.#certificates.load(() => this.#applyConfiguration({ local: changed, sighup: true }))
     } catch (error) {
       log.log('agent').error(`Failed to reload config_file=${this.#parts.configPath ?? 'None'}`, error)
     }
@@ -359,6 +369,7 @@ export class Agent {
     const { copies, sql } = this.#parts.server.ports
     void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))
     this.#backups.notice()
+    this.#certificates.notice()
     this.#formation.notice()
     this.#upgrade.notice()
     this.#parts.problems.report('upgrade_unfollowed', this.#upgrade.problem)

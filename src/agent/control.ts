@@ -37,6 +37,7 @@ export interface ControlParts {
   readonly routing: AgentControl['routing']
   readonly insight: AgentControl['insight']
   readonly backups: NonNullable<AgentControl['backups']>
+  readonly certificates?: AgentControl['certificates']
   readonly coordinator: CoordinatorDesk | null
   readonly followUpgrade: NonNullable<AgentControl['followUpgrade']>
   readonly receivePeerLease: NonNullable<AgentControl['receivePeerLease']>
@@ -65,6 +66,7 @@ export function createControl(parts: ControlParts): AgentControl {
     routing: parts.routing,
     insight: parts.insight,
     backups: parts.backups,
+    certificates: parts.certificates,
     ...(parts.coordinator ? { coordinator: parts.coordinator } : {}),
     followUpgrade: parts.followUpgrade,
     receivePeerLease: parts.receivePeerLease,

@@ -16,6 +16,8 @@ interface Facts extends Picture, Outlook {}
 /** What is worth telling besides the state of this member. */
 export interface Outlook {
   readonly disks: readonly DiskSpace[]
+  /** When each file's certificate expires, in milliseconds since 1970. */
+  readonly certificates?: ReadonlyMap<string, number> | undefined
   /** Members that could take over from this one now; `null`: it does not lead, is alone, or has not asked them yet. */
   readonly successors: number | null
   /** `null`: it does not lead. */
@@ -238,6 +240,11 @@ export const METRICS: readonly Metric[] = [
   ),
   divergedGauge('matriarch_diverged_wal_timestamp_seconds', 'Epoch seconds when the diverged WAL was found.', (one) =>
     Math.floor(one.found_at / 1000),
+  ),
+  gauge(
+    'matriarch_certificate_expiry_timestamp_seconds',
+    'Epoch seconds when a server certificate of this member, or its CA, expires.',
+    ({ certificates = [] }) => [...certificates].map(([file, ms]) => ({ label: ['file', file], value: ms / 1000 })),
   ),
   gauge('matriarch_slot_held_bytes', 'WAL that this server keeps for a replication slot.', ({ observation }) =>
     (observation?.slots ?? []).flatMap((slot) => {

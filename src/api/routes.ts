@@ -2,6 +2,7 @@ import { bootstrap, cancelRestart, grantFailsafe, reinitialize, reload, restart,
 import { activity } from './activity-endpoint.ts'
 import { backups, beginBackup } from './backups-endpoint.ts'
 import type { Handler } from './call.ts'
+import { certificates, changeCertificates } from './certificates-endpoint.ts'
 import { workerEvent } from './citus-endpoint.ts'
 import { patchConfig, readConfig, replaceConfig } from './config-endpoint.ts'
 import { act as actOnMember, dashboard } from './dashboard/endpoints.ts'
@@ -54,6 +55,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   reload: { POST: act(reload, NO_BODY) },
   restart: { POST: act(restart), DELETE: act(cancelRestart, NO_BODY) },
   bootstrap: { POST: act(bootstrap, NO_BODY) },
+  certificates: { GET: act(certificates, NO_BODY), POST: act(changeCertificates) },
   reinitialize: { POST: act(reinitialize) },
   switchover: { POST: act(switchover), DELETE: act(cancelSwitchover, NO_BODY) },
   failover: { POST: act(failover) },

@@ -107,6 +107,15 @@ export const PROBLEMS = {
     remedy:
       'Free up space on the disk of `raft.data_dir`; the member then rejoins by itself. After another error, repair the disk and restart the agent.',
   },
+  certificate_unusable: {
+    meaning:
+      'A TLS certificate has expired, lacks a name or does not match its key, so new connections to this member fail.',
+    remedy: '[Renew it](hosts.md#expired-certificates-and-witnesses), or replace the file and reload the agent.',
+  },
+  certificate_expires: {
+    meaning: 'A TLS certificate of this member, or its CA, expires within 30 days or has expired.',
+    remedy: '[Renew it](hosts.md#renew-the-certificates), or replace the file and reload the agent.',
+  },
   backup_fails: {
     meaning: 'A backup, its restore test or the expiry of old backups failed.',
     remedy:

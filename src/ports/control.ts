@@ -16,6 +16,7 @@ import type { ClusterView } from '../cluster/view.ts'
 import type { Voter } from '../cluster/vote.ts'
 import type { Amount } from '../cluster/work-progress.ts'
 import type { BackupDesk, BackupFigures } from './backups.ts'
+import type { CertificateDesk } from './certificates.ts'
 import type { CoordinatorDesk } from './citus.ts'
 import type { Budget } from './clock.ts'
 import type { Dcs } from './dcs.ts'
@@ -133,6 +134,7 @@ export interface AgentControl {
   readonly routing: RoutingDesk
   readonly insight: Insight
   readonly backups?: BackupDesk
+  readonly certificates?: CertificateDesk | undefined
   /** Of a member of the coordinator of a Citus formation. */
   readonly coordinator?: CoordinatorDesk
   /** One message of fast failover from another member. */

@@ -125,6 +125,12 @@ const CASES: readonly (readonly [
   ],
   ['a failover lost commits', { n2: divergedAt(300) }, 7, ['CommitsLost']],
   ['a logical slot has a gap', { n1: { 'matriarch_problem{code="slot_gap"}': '_x19 1x460' } }, 11, ['SlotGap']],
+  [
+    'a certificate expires',
+    { n1: { 'matriarch_problem{code="certificate_expires"}': '_x19 1x460' } },
+    11,
+    ['CertificateProblem'],
+  ],
   ['it lost them yesterday', { n2: divergedAt(-86_400) }, 7, []],
   ['a slot is not read', { n1: { 'matriarch_slot_held_bytes{slot="n2"}': then(0, 61 * GB) } }, 11, ['SlotFillsDisk']],
   ['nobody is synchronous', { n1: { matriarch_synchronous_standbys: then(1, 0) } }, 11, ['NoSynchronousStandby']],

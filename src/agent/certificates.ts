@@ -1,0 +1,97 @@
+import type { JsonObject } from '../cluster/json.ts'
+import type { MemberProblems } from '../cluster/member-problem.ts'
+import { elapsedMs, LONG_AGO } from '../cluster/time.ts'
+import {
+  changeHostCertificates,
+  hostTls,
+  OTHER_LAYOUT,
+  readHostCertificates,
+  readOrNull,
+} from '../config/certificate-change.ts'
+import {
+  type CertificateUse,
+  certificateUses,
+  type FileTexts,
+  judgeCertificates,
+  readCertificateFiles,
+} from '../config/certificates.ts'
+import type { CertificateChange, CertificateDesk, HostCertificates } from '../ports/certificates.ts'
+import type { Clock } from '../ports/clock.ts'
+import type { Log } from '../ports/log.ts'
+import { errorText } from '../postgres/files.ts'
+
+interface Parts {
+  readonly document: () => JsonObject
+  readonly requestReload: () => void
+  readonly clock: Clock
+  readonly problems: MemberProblems
+  readonly log: Log
+}
+
+const JUDGE_EVERY_MS = 600_000
+const POLL_MS = 50
+
+/** Judges the certificates as they were at the last reload: a renewed file that no server has loaded yet is no remedy. */
+export class CertificateKeeper implements CertificateDesk {
+  expiries: ReadonlyMap<string, number> = new Map()
+  readonly #parts: Parts
+  #loaded: { readonly uses: readonly CertificateUse[]; readonly texts: FileTexts } = { uses: [], texts: new Map() }
+  #judgedAt = LONG_AGO
+  #turn: Promise<unknown> = Promise.resolve()
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** At the start, and around each reload. What is read before the servers reload is never newer than what they use. */
+  async load(reloadServers: () => Promise<void>): Promise<void> {
+    const uses = certificateUses(this.#parts.document())
+    const texts = await readCertificateFiles(uses, readOrNull)
+    await reloadServers()
+    this.#loaded = { uses, texts }
+    this.#judgedAt = LONG_AGO
+    this.notice()
+  }
+
+  /** After each cycle. */
+  notice(): void {
+    const { clock, problems, log } = this.#parts
+    if (elapsedMs(this.#judgedAt, clock.now()) < JUDGE_EVERY_MS) return
+    this.#judgedAt = clock.now()
+    const { findings, expiries } = judgeCertificates(this.#loaded.uses, this.#loaded.texts, clock.wallMs())
+    this.expiries = expiries
+    for (const [code, wanted] of [
+      ['certificate_unusable', 'error'],
+      ['certificate_expires', 'expiry'],
+    ] as const) {
+      const text = findings.flatMap(({ kind, text: one }) => (kind === wanted ? [one] : [])).join('; ')
+      if (problems.report(code, text || null)) log.warning(`TLS: ${text}`)
+    }
+  }
+
+  async read(): Promise<HostCertificates | string> {
+    const files = hostTls(this.#parts.document())
+    return files ? readHostCertificates(files).catch(errorText) : OTHER_LAYOUT
+  }
+
+  change(change: CertificateChange, signal: AbortSignal): Promise<string | null> {
+    const mine = this.#turn.then(() => this.#change(change, signal)).catch(errorText)
+    this.#turn = mine
+    return mine
+  }
+
+  async #change(change: CertificateChange, signal: AbortSignal): Promise<string | null> {
+    const { document, requestReload, clock, log } = this.#parts
+    const refusal = await changeHostCertificates(document(), change, clock.wallMs())
+    const path = hostTls(document())?.[change.part]
+    if (refusal !== null || path === undefined) return refusal ?? OTHER_LAYOUT
+    log.info(`Replaced ${path} on request`)
+    const written = await readOrNull(path)
+    requestReload()
+    while (this.#loaded.texts.get(path) !== written) {
+      if (signal.aborted) return `${path} is replaced, but the agent has not reloaded it yet; see its log`
+      await clock.sleep(POLL_MS, signal)
+    }
+    return null
+  }
+}
