@@ -9,6 +9,7 @@ process.env['TZ'] = 'UTC'
 const RIGHT: Readonly<Record<string, readonly string[]>> = {
   backups: ['orders'],
   bootstrap: ['orders', '--force'],
+  certificates: ['status'],
   clone: ['orders', '--into', '/nowhere/copy'],
   completion: ['bash'],
   dashboard: ['orders'],
@@ -19,6 +20,7 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   flush: ['orders', 'restart', '--force'],
   history: ['orders'],
   list: ['orders'],
+  member: ['remove', 'db3', '--force'],
   migrate: ['orders'],
   pause: ['orders'],
   'promote-cluster': ['orders', '--force'],
@@ -39,8 +41,8 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   version: ['orders'],
   why: ['orders'],
 }
-/** These ask no store for the cluster, or can do without. */
-const WITHOUT_STORE = ['completion', 'dashboard', 'raft', 'status']
+/** These ask no store for the cluster, can do without, or first need a member's own files. */
+const WITHOUT_STORE = ['certificates', 'completion', 'dashboard', 'member', 'raft', 'status']
 /** Its exit code is its answer. */
 const NOT_KNOWN = 3
 

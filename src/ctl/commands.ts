@@ -13,6 +13,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Create an empty cluster although members are absent',
     load: () => import('./commands/bootstrap.ts'),
   },
+  certificates: {
+    summary: 'Show or renew the TLS certificates, or rotate the CA',
+    load: () => import('./commands/certificates.ts'),
+  },
   clone: {
     summary: 'Copy a cluster from its backups, as it was at a moment',
     load: () => import('./commands/clone.ts'),
@@ -29,6 +33,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   flush: { summary: 'Discard scheduled events', load: () => import('./commands/flush.ts') },
   history: { summary: 'Show the history of failovers/switchovers', load: () => import('./commands/history.ts') },
   list: { summary: 'List the members of a cluster', load: () => import('./commands/list.ts') },
+  member: { summary: 'Add, replace or remove a host', load: () => import('./commands/member.ts') },
   migrate: { summary: 'Say the next step from Patroni, or back', load: () => import('./commands/migrate.ts') },
   pause: { summary: 'Disable auto failover', load: () => import('./commands/pause.ts') },
   'promote-cluster': {

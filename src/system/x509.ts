@@ -51,20 +51,37 @@ const USAGE = { signsCertificates: Buffer.of(2, 0x04), signsData: Buffer.of(7, 0
 
 /** A certificate authority that signs itself. */
 export function newAuthority(name: string, validity: Validity): KeyPair {
-  return issue(name, null, validity, [
+  const key = newKey()
+  const certificate = issue({ name, key }, { name, key }, validity, [
     extension('basicConstraints', der('sequence', TRUE), TRUE),
     extension('keyUsage', der('bits', USAGE.signsCertificates), TRUE),
   ])
+  return { certificate, key }
 }
+
+type Purpose = 'serverAuth' | 'clientAuth'
 
 /** @param authority made by `newAuthority` @param hosts names by which clients reach the server */
 export function newServerCertificate(
   authority: KeyPair,
   hosts: readonly string[],
   validity: Validity,
-  purposes: readonly ('serverAuth' | 'clientAuth')[] = ['serverAuth'],
+  purposes: readonly Purpose[] = ['serverAuth'],
 ): KeyPair {
-  return issue(hosts[0] ?? '', authority, validity, [
+  const key = newKey()
+  return { certificate: certify(key, authority, hosts, validity, purposes), key }
+}
+
+/** As `newServerCertificate`, for a key that exists. @param key in PEM format; a certificate of it is enough */
+export function certify(
+  key: string,
+  authority: KeyPair,
+  hosts: readonly string[],
+  validity: Validity,
+  purposes: readonly Purpose[],
+): string {
+  const issuer = { name: new X509Certificate(authority.certificate).subject.replace('CN=', ''), key: authority.key }
+  return issue({ name: hosts[0] ?? '', key }, issuer, validity, [
     extension('keyUsage', der('bits', USAGE.signsData), TRUE),
     extension('extendedKeyUsage', der('sequence', ...purposes.map(oid))),
     extension('subjectAltName', der('sequence', ...hosts.flatMap(alternativeNames))),
@@ -85,10 +102,17 @@ function addressBytes(address: string): Buffer {
   return Buffer.from(head + tail.padStart(32 - head.length, '0'), 'hex')
 }
 
-function issue(name: string, authority: KeyPair | null, validity: Validity, extensions: readonly Buffer[]): KeyPair {
+function newKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-  const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
-  const issuer = authority ? new X509Certificate(authority.certificate).subject.replace('CN=', '') : name
+  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+}
+
+interface Party {
+  readonly name: string
+  readonly key: string
+}
+
+function issue({ name, key }: Party, issuer: Party, validity: Validity, extensions: readonly Buffer[]): string {
   const algorithm = der('sequence', oid('ecdsaWithSha256'))
   const identifier = extension('subjectKeyIdentifier', der('octets', keyIdentifier(key)))
   const signed = der(
@@ -97,14 +121,14 @@ function issue(name: string, authority: KeyPair | null, validity: Validity, exte
     // The serial number has to be positive.
     der('integer', Buffer.of(1), randomBytes(16)),
     algorithm,
-    distinguishedName(issuer),
+    distinguishedName(issuer.name),
     der('sequence', time(validity.fromMs), time(validity.untilMs)),
     distinguishedName(name),
     publicKey(key),
     der('extensions', der('sequence', identifier, ...extensions)),
   )
-  const signature = der('bits', Buffer.of(0), sign('sha256', signed, authority?.key ?? key))
-  return { certificate: new X509Certificate(der('sequence', signed, algorithm, signature)).toString(), key }
+  const signature = der('bits', Buffer.of(0), sign('sha256', signed, issuer.key))
+  return new X509Certificate(der('sequence', signed, algorithm, signature)).toString()
 }
 
 function publicKey(key: string): Buffer {

@@ -1,11 +1,12 @@
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { printYaml } from '../../config/yaml-print.ts'
-import { newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
+import { newHostCertificate, TLS_FILES, validityFrom, writeNewDirectory } from '../../system/host-files.ts'
+import { newAuthority, type Validity } from '../../system/x509.ts'
 import { findPostgres } from '../installed-postgres.ts'
-import { memberFile, type NewCluster, synchronousCount, TLS_FILES } from './member-file.ts'
+import { memberFile, type NewCluster, synchronousCount } from './member-file.ts'
 import { INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from './options.ts'
 
 /** Content by relative path. */
@@ -14,9 +15,6 @@ type Files = ReadonlyMap<string, string>
 /** Without them a client waits for a suspended or lost primary, and never tries the next host. */
 export const CLIENT_TIMEOUTS = 'connect_timeout=3 keepalives_idle=5 keepalives_interval=2 tcp_user_timeout=15000'
 
-const DAY_MS = 86_400_000
-/** Nothing renews these certificates, and an expired one stops the DCS. */
-const VALID_DAYS = 3650
 const VERSION_LIMIT_MS = 10_000
 const OLDEST_MAJOR = 12
 const HEADER = '# bootstrap.dcs is read once, at the first start. Afterwards use: matriarchctl edit-config\n'
@@ -33,8 +31,7 @@ export function init(argv: readonly string[]): number {
     return 2
   }
   const cluster = newCluster(options)
-  // Valid since yesterday: the clocks of the other hosts may be behind.
-  const validity = { fromMs: Date.now() - DAY_MS, untilMs: Date.now() + VALID_DAYS * DAY_MS }
+  const validity = validityFrom(Date.now())
   writeNewDirectory(options.out, filesOf(cluster, validity))
   process.stdout.write(summary(cluster, options.out, validity))
   return 0
@@ -74,36 +71,18 @@ function majorOf(binDir: string): string {
 
 function filesOf(cluster: NewCluster, validity: Validity): Files {
   const authority = newAuthority(`${cluster.cluster} CA`, validity)
-  const files = new Map([
+  const files = new Map<string, string>([
     [TLS_FILES.ca, authority.certificate],
-    ['ca.key', authority.key],
+    [TLS_FILES.caKey, authority.key],
   ])
   for (const host of cluster.hosts) {
-    // The agent verifies its own server too, by a loopback address.
-    const names = [host.name, host.address, 'localhost', '127.0.0.1', '::1']
-    const { certificate, key } = newServerCertificate(authority, names, validity, ['serverAuth', 'clientAuth'])
+    const { certificate, key } = newHostCertificate(authority, host, Date.now())
     files.set(join(host.name, 'patroni.yml'), HEADER + printYaml(memberFile(cluster, host), { sortKeys: false }))
     files.set(join(host.name, TLS_FILES.ca), authority.certificate)
     files.set(join(host.name, TLS_FILES.certificate), certificate)
     files.set(join(host.name, TLS_FILES.key), key)
   }
   return files
-}
-
-/** All files or none: a second run has other passwords, so it could not complete the first. */
-function writeNewDirectory(directory: string, files: Files): void {
-  if (existsSync(directory))
-    throw new Error(`${directory} exists, and init overwrites nothing: pass --out with a new directory`)
-  mkdirSync(directory, { mode: 0o700 })
-  try {
-    for (const [name, text] of files) {
-      mkdirSync(dirname(join(directory, name)), { recursive: true, mode: 0o700 })
-      writeFileSync(join(directory, name), text, { flag: 'wx', mode: 0o600 })
-    }
-  } catch (error) {
-    rmSync(directory, { recursive: true, force: true })
-    throw error
-  }
 }
 
 function replicationText(cluster: NewCluster): string {

@@ -1,9 +1,8 @@
 import { join } from 'node:path'
 import { joinHostPort } from '../../cluster/host-port.ts'
 import type { JsonObject } from '../../cluster/json.ts'
-import type { InitHost, InitOptions } from './options.ts'
-
-export const TLS_FILES = { ca: 'ca.crt', certificate: 'server.crt', key: 'server.key' } as const
+import { type Host, TLS_FILES } from '../../system/host-files.ts'
+import type { InitOptions } from './options.ts'
 
 /** What is the same on all hosts. */
 export interface NewCluster extends Omit<InitOptions, 'out' | 'binDir' | 'dataDir'> {
@@ -23,7 +22,7 @@ export function synchronousCount({ hosts }: Pick<NewCluster, 'hosts'>): number {
 }
 
 /** The `patroni.yml` of one host. */
-export function memberFile(cluster: NewCluster, { name, address }: InitHost): JsonObject {
+export function memberFile(cluster: NewCluster, { name, address }: Host): JsonObject {
   const { configDir, hosts, passwords } = cluster
   const cacert = join(configDir, TLS_FILES.ca)
   const cert = join(configDir, TLS_FILES.certificate)

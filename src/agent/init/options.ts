@@ -1,7 +1,8 @@
-import { isIP, SocketAddress } from 'node:net'
+import { isIP } from 'node:net'
 import { isAbsolute } from 'node:path'
 import { parseArgs } from 'node:util'
 import { slotName } from '../../cluster/slot-name.ts'
+import { type Host, NAME, NAME_FORM, parseHost } from '../../system/host-files.ts'
 
 export const REPLICATION_MODES = {
   asynchronous: 'commits wait for no replica; a failover can lose the last acknowledged commits',
@@ -10,16 +11,11 @@ export const REPLICATION_MODES = {
 } as const
 type ReplicationMode = keyof typeof REPLICATION_MODES
 
-export interface InitHost {
-  readonly name: string
-  readonly address: string
-}
-
 export interface InitOptions {
   readonly cluster: string
   readonly replication: ReplicationMode
   readonly fastFailover: boolean
-  readonly hosts: readonly InitHost[]
+  readonly hosts: readonly Host[]
   /** Networks of the applications, as pg_hba.conf writes them. */
   readonly clients: readonly string[]
   readonly out: string
@@ -54,9 +50,6 @@ example:
   matriarch init --cluster orders --replication quorum db1=192.0.2.11 db2=192.0.2.12 db3=192.0.2.13
 `
 
-/** Names become directory names, DCS keys and names in certificates. */
-const NAME = /^[A-Za-z0-9][\w.-]{0,59}$/
-const NAME_FORM = 'up to 60 letters, digits, dots, dashes and underscores, beginning with a letter or digit'
 /** With fewer Raft voters the loss of one host stops all writes. */
 const HOSTS_MIN = 3
 
@@ -112,10 +105,11 @@ function isMode(text: string | undefined): text is ReplicationMode {
   return text !== undefined && Object.hasOwn(REPLICATION_MODES, text)
 }
 
-function parseHosts(words: readonly string[]): readonly InitHost[] {
-  const hosts: InitHost[] = []
+function parseHosts(words: readonly string[]): readonly Host[] {
+  const hosts: Host[] = []
   for (const word of words) {
     const host = parseHost(word)
+    if (typeof host === 'string') refuse('host', word, host)
     if (/^ca\.(?:crt|key)$/.test(host.name)) refuse('host', word, 'another name; a file of the CA has this one')
     for (const { name, address } of hosts) {
       if (address === host.address) refuse('host', word, `an address of its own; ${name} has this one`)
@@ -127,18 +121,6 @@ function parseHosts(words: readonly string[]): readonly InitHost[] {
   if (hosts.length < HOSTS_MIN)
     throw new Error(`expected at least ${HOSTS_MIN} hosts, got ${hosts.length}: a failover needs a majority of them`)
   return hosts
-}
-
-function parseHost(word: string): InitHost {
-  const [name = '', typed = '', ...rest] = word.split('=')
-  const family = isIP(typed)
-  if (family === 0 || rest.length > 0)
-    refuse('host', word, 'NAME=ADDRESS with an IP address and no port, such as db1=192.0.2.11')
-  if (!NAME.test(name)) refuse('host', word, `a name of ${NAME_FORM}`)
-  // An IPv6 address has many spellings.
-  const { address } = new SocketAddress({ address: typed, family: family === 6 ? 'ipv6' : 'ipv4' })
-  if (/^(?:0\.|127\.|::|fe80:)/.test(address)) refuse('host', word, 'an address that the other hosts can reach')
-  return { name, address }
 }
 
 function parseNetwork(text: string): string {

@@ -5,10 +5,11 @@ import { changedConfig, isSameValue, parseMapping } from '../config-edit.ts'
 import { refuseUnusable, tellFindings, tellTimingOfPatroni } from '../config-findings.ts'
 import { type EditedConfig, editConfig } from '../editing.ts'
 import { CtlError } from '../errors.ts'
-import { clusterName, groupOrConfigured, readSnapshot, tryStore } from '../reading.ts'
+import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { showDiff } from '../show-diff.ts'
 import { tellSlotOutcome } from '../slot-outcome.ts'
+import { storeConfig } from '../store-config.ts'
 import { yamlText } from '../table/format.ts'
 import { confirm } from '../term/prompts.ts'
 
@@ -37,7 +38,7 @@ export default defineCommand({
     force: flag('--force', 'Do not ask for confirmation at any point, and store also what members cannot use'),
   },
   async run(session, args, options) {
-    const { terminal, stores } = session
+    const { terminal } = session
     const cluster = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
     const [read] = (await readSnapshot(session, cluster, group)).groups
@@ -56,16 +57,7 @@ export default defineCommand({
     tellTimingOfPatroni(session.log, members, after.value)
     if (!options.quiet) await showDiff(session, before, after.text)
     if (!(await mayApply(session, options))) return
-    const written = await tryStore(session, { cluster, group }, (store, budget) =>
-      store.writeConfig(after.value, config.version, budget),
-    )
-    if (written.kind === 'refused' && 'isFinal' in written)
-      throw new CtlError(`${stores.description} rejected the configuration: ${written.reason}`)
-    if (written.kind === 'refused') throw new CtlError('Config modification aborted due to concurrent changes')
-    if (written.kind === 'unknown')
-      throw new CtlError(
-        `${stores.description} did not answer, the configuration may or may not have been changed: ${written.reason}`,
-      )
+    await storeConfig(session, { cluster, group }, after.value, config.version)
     terminal.write('Configuration changed\n')
     await tellSlotOutcome(session, cluster, read, after.value)
   },

@@ -32,7 +32,7 @@ export interface TestWorld {
   /** A read with less time than this fails. */
   storeTakesMs: number
   /** Answers of members, asked in the order of the calls. */
-  answer: (sent: Sent) => MemberAnswer
+  answer: (sent: Sent) => MemberAnswer | Promise<MemberAnswer>
   /** What the operator types; nothing more is the end of input. */
   input: string[]
   env: Record<string, string>

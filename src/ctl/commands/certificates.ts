@@ -1,0 +1,125 @@
+import { join } from 'node:path'
+import { certificatesIn, isSignedBy } from '../../config/certificates.ts'
+import { renewedHostCertificate, TLS_FILES } from '../../system/host-files.ts'
+import { prettyTable } from '../../terminal/pretty.ts'
+import { defineCommand } from '../cli/command.ts'
+import { flag, text, word } from '../cli/options.ts'
+import { CtlError } from '../errors.ts'
+import {
+  type Authority,
+  BOTH_AUTHORITIES,
+  isTrusted,
+  mustBeTrusted,
+  readAuthority,
+  readOrCreateAuthority,
+} from '../hosts/authority.ts'
+import { clusterHolders, type Holder, type Holders, localHolder } from '../hosts/certificate-holders.ts'
+import { clusterName } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { confirm } from '../term/prompts.ts'
+
+export default defineCommand({
+  description:
+    "Show when the members' certificates expire (status), sign them again (renew), or move them to a new CA (rotate-ca). " +
+    "Nothing restarts, and no key leaves its host. Run it on a member's host.",
+  arguments: { action: word(['status', 'renew', 'rotate-ca']) },
+  options: {
+    ca: text(
+      '--ca',
+      'Directory with ca.crt and ca.key. rotate-ca creates it with a new CA if it does not exist',
+      'DIRECTORY',
+    ),
+    local: flag('--local', "Change only this host's files, without its agent: for certificates that have expired"),
+    force: flag('--force', 'Do not ask whether the clients trust the new CA'),
+  },
+  async run(session, { action }, { ca, local, force }) {
+    const own = await localHolder(session)
+    const holders = local ? { present: [own], absent: [] } : await clusterHolders(session)
+    if (action === 'status') show(session, holders.present)
+    else if (action === 'renew') await renew(session, holders.present, await readAuthority(session, ca))
+    else await rotate(session, holders, { ca, force, own })
+    if (holders.absent.length > 0) throw new CtlError(`Left out: ${holders.absent.join('; ')}`)
+    if (local && action !== 'status')
+      session.terminal.write('Now reload or start the agent: systemctl reload-or-restart matriarch\n')
+  },
+})
+
+function show({ terminal }: Session, holders: readonly Holder[]): void {
+  const columns = ['Member', 'Valid until', 'Trusted CA', 'CA valid until'].map(
+    (header) => ({ header, align: 'left' }) as const,
+  )
+  const rows = holders.flatMap(({ name, certificate, authorities }) =>
+    certificatesIn(authorities).map((one) => [
+      name,
+      lastDay(certificate),
+      one.subject.replace('CN=', ''),
+      lastDay(one.toString()),
+    ]),
+  )
+  terminal.write(prettyTable(columns, rows, ' Certificates '))
+}
+
+function lastDay(pem: string): string {
+  const [first] = certificatesIn(pem)
+  return first ? new Date(first.validTo).toISOString().slice(0, 10) : 'unknown'
+}
+
+async function renew(session: Session, holders: readonly Holder[], authority: Authority): Promise<void> {
+  for (const { name, authorities } of holders) mustBeTrusted(authority, authorities, name)
+  for (const holder of holders) await sign(session, holder, authority)
+  session.terminal.write(
+    `No certificate outlasts the CA, which expires on ${lastDay(authority.certificate)}. For a later date, use rotate-ca\n`,
+  )
+}
+
+async function sign({ clock, terminal }: Session, holder: Holder, authority: Authority): Promise<void> {
+  if (certificatesIn(holder.certificate).length === 0) throw new CtlError(`${holder.name} has no certificate to renew`)
+  const pem = renewedHostCertificate(authority, holder, holder.certificate, clock.wallMs())
+  await holder.change({ part: 'certificate', pem })
+  terminal.write(`${holder.name}: its certificate is valid until ${lastDay(pem)}\n`)
+}
+
+/**
+ * Invariant: every member trusts the CA of every member's certificate. So each of the three rounds ends on all members before
+ * the next begins. Every change is sent again in a repeated run, because only its answer proves that the member has reloaded.
+ */
+async function rotate(
+  session: Session,
+  { present, absent }: Holders,
+  { ca, force, own }: { readonly ca: string | null; readonly force: boolean; readonly own: Holder },
+): Promise<void> {
+  const { terminal } = session
+  if (absent.length > 0)
+    throw new CtlError(`All hosts must take part, or they could not rejoin. Nothing was changed. ${absent.join('; ')}`)
+  const authority = await readOrCreateAuthority(session, ca, {
+    cluster: clusterName(session, null),
+    trusted: own.authorities,
+  })
+  const { directory, certificate } = authority
+  const isMoved = (holder: Holder): boolean =>
+    certificatesIn(holder.certificate).some((one) => isSignedBy(one, authority.parsed))
+  if (present.every((holder) => isMoved(holder) && holder.authorities === certificate))
+    return terminal.write(
+      `The CA in ${directory} is in use already. For a new one, name a directory that does not exist\n`,
+    )
+  for (const holder of present) {
+    const pem = holder.authorities + (isTrusted(authority, holder.authorities) ? '' : certificate)
+    await holder.change({ part: 'authorities', pem })
+    terminal.write(`${holder.name}: trusts the new CA\n`)
+  }
+  terminal.write(
+    `Clients, routers and load balancers that verify the servers now need ${join(directory, BOTH_AUTHORITIES)}\n`,
+  )
+  if (!force && !(await confirm(terminal, 'Do they have it?')))
+    throw new CtlError(
+      'The members still use their old certificates. Run the same command again when the clients are ready',
+    )
+  for (const holder of present) await sign(session, holder, authority)
+  for (const holder of present) {
+    await holder.change({ part: 'authorities', pem: certificate })
+    terminal.write(`${holder.name}: no longer trusts the old CA\n`)
+  }
+  terminal.write(
+    `Success. Clients now need only ${join(directory, TLS_FILES.ca)}. Move ${directory} off this host, and keep it\n`,
+  )
+}

@@ -1,0 +1,109 @@
+import { existsSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import type { JsonObject } from '../../cluster/json.ts'
+import { lockOwner } from '../../cluster/view.ts'
+import { hostTls } from '../../config/certificate-change.ts'
+import { printYaml } from '../../config/yaml-print.ts'
+import { canonicalAddress, type Host, newHostCertificate, parseHost } from '../../system/host-files.ts'
+import { defineCommand } from '../cli/command.ts'
+import { flag, optional, required, text, word } from '../cli/options.ts'
+import { isSameValue } from '../config-edit.ts'
+import { CtlError, UsageError } from '../errors.ts'
+import { type Authority, mustBeTrusted, readAuthority, writeDirectory } from '../hosts/authority.ts'
+import { type Holder, hostOf, localHolder } from '../hosts/certificate-holders.ts'
+import { type MemberRequest, planMembers } from '../hosts/member-plan.ts'
+import { changeRaftGroup, raftStatus } from '../raft-changes.ts'
+import { clusterName, readSnapshot } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { storeConfig } from '../store-config.ts'
+import { confirm } from '../term/prompts.ts'
+
+export default defineCommand({
+  description:
+    'Change the hosts of a cluster made by matriarch init: add NAME=ADDRESS, remove OLD, or replace OLD NAME=ADDRESS. OLD is the name or ' +
+    "the address of a host whose agent is stopped. It writes the new host's files and certificate, and changes pg_hba, the Raft group and " +
+    'synchronous_node_count. Run it on a host that stays.',
+  arguments: { action: word(['add', 'remove', 'replace']), first: required('HOST'), second: optional('NAME=ADDRESS') },
+  options: {
+    ca: text('--ca', 'Directory with ca.crt and ca.key, as matriarch init wrote them', 'DIRECTORY'),
+    out: text('--out', "Directory to create for the new host's files; default: its name", 'DIRECTORY'),
+    force: flag('--force', 'Do not ask for confirmation at any point'),
+  },
+  async run(session, { action, first, second }, { ca, out, force }) {
+    const { terminal } = session
+    const request = requestOf(action, first, second)
+    const own = await localHolder(session)
+    const joining = request.joining && {
+      host: request.joining,
+      directory: out ?? request.joining.name,
+      authority: await readAuthority(session, ca),
+    }
+    if (joining) mustBeTrusted(joining.authority, own.authorities, own.name)
+    const cluster = clusterName(session, null)
+    const { view } = (await readSnapshot(session, cluster, null)).groups[0]
+    if (!view.config) throw new CtlError(`The config key does not exist in the cluster ${cluster}`)
+    const status = await raftStatus(session)
+    const facts = {
+      own,
+      file: session.config.document,
+      dynamic: view.config.document,
+      running: view.members.map((member) => ({ name: member.name, address: hostOf({ member }) })),
+      leader: lockOwner(view),
+      group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),
+    }
+    const plan = planMembers(facts, request)
+    if (typeof plan === 'string') throw new CtlError(`Nothing was changed: ${plan}`)
+    if (joining && existsSync(joining.directory))
+      throw new CtlError(
+        `Nothing was changed: ${joining.directory} exists. Install its files, or pass --out with a new directory`,
+      )
+    for (const note of plan.notes) terminal.write(`${note}\n`)
+    const question = `Remove the host ${plan.leaving} from cluster ${cluster}? Its data are not touched`
+    if (plan.leaving !== null && !force && !(await confirm(terminal, question)))
+      throw new CtlError('Nothing was changed')
+    // In this order a run that is killed can be repeated: the rules name the old host until its vote is gone, and the files come last.
+    for (const voter of plan.leavingVoters) await changeRaftGroup(session, 'remove', voter)
+    if (!isSameValue(plan.dynamic, facts.dynamic))
+      await storeConfig(session, { cluster, group: null }, plan.dynamic, view.config.version)
+    if (plan.leaving !== null && plan.leaving !== joining?.host.address)
+      terminal.write(`${plan.leaving} is removed. Take it out of connection strings, routers and load balancers\n`)
+    if (joining && plan.file) writeHost(session, own, joining, plan.file)
+  },
+})
+
+function requestOf(action: string, first: string, second: string | null): MemberRequest {
+  if (action === 'replace' && second === null) throw new UsageError("Missing argument 'NAME=ADDRESS'.")
+  if (action !== 'replace' && second !== null) throw new UsageError(`Got unexpected extra argument (${second})`)
+  const named = action === 'add' ? first : second
+  const joining = named === null ? null : parseHost(named)
+  if (typeof joining === 'string') throw new UsageError(`Invalid host '${named}': expected ${joining}.`)
+  return { leaving: action === 'add' ? null : canonicalAddress(first), joining }
+}
+
+interface Joining {
+  readonly host: Host
+  readonly directory: string
+  readonly authority: Authority
+}
+
+function writeHost(
+  { config, clock, terminal }: Session,
+  own: Holder,
+  { host, directory, authority }: Joining,
+  file: JsonObject,
+): void {
+  const paths = hostTls(config.document)
+  if (!paths) throw new Error('this host has certificates, but no files for them')
+  const { certificate, key } = newHostCertificate(authority, host, clock.wallMs())
+  writeDirectory(directory, {
+    'patroni.yml': printYaml(file, { sortKeys: false }),
+    [basename(paths.authorities)]: own.authorities,
+    [basename(paths.certificate)]: certificate,
+    [basename(paths.key)]: key,
+  })
+  terminal.write(`Wrote ${directory}. Copy it to ${host.address}. There, as root, with Matriarch and PostgreSQL installed:
+  install -o postgres -g postgres -m 600 ${basename(directory)}/* ${dirname(paths.certificate)}
+  systemctl enable --now matriarch
+${host.name} then joins the Raft group and copies the primary; matriarchctl list shows it. Add it to connection strings, routers and load balancers.
+`)
+}

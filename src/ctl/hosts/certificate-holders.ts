@@ -1,0 +1,112 @@
+import { splitHostPort } from '../../cluster/host-port.ts'
+import { isObject, parseJson } from '../../cluster/json.ts'
+import { raftAddressOf } from '../../cluster/member.ts'
+import { changeHostCertificates, hostTls, OTHER_LAYOUT, readHostCertificates } from '../../config/certificate-change.ts'
+import { textAt } from '../../config/document-path.ts'
+import type { CertificateChange, HostCertificates } from '../../ports/certificates.ts'
+import { errorText } from '../../postgres/files.ts'
+import type { Host } from '../../system/host-files.ts'
+import { answerText, callMember, QUICK_MS } from '../calls.ts'
+import { CtlError } from '../errors.ts'
+import { raftStatus } from '../raft-changes.ts'
+import { clusterName, readSnapshot } from '../reading.ts'
+import type { MemberAnswer, Session } from '../session.ts'
+import { allTargets, type Target } from '../snapshot.ts'
+
+/** A host with its certificates as they were when the command began. */
+export interface Holder extends Host, HostCertificates {
+  /** @throws {CtlError} */
+  change(change: CertificateChange): Promise<void>
+}
+
+export interface Holders {
+  readonly present: readonly Holder[]
+  /** For each host that cannot take part: why. */
+  readonly absent: readonly string[]
+}
+
+/** Longer than the member waits for its own reload. */
+const CHANGE_MS = 40_000
+
+/** This host, by its files. It needs no agent and no DCS. @throws {CtlError} */
+export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<Holder> {
+  const { document, member } = config
+  if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")
+  const { name } = member
+  const files = hostTls(document)
+  if (!files) throw new CtlError(`${name}: ${OTHER_LAYOUT}`)
+  const refuse = (error: unknown): never => {
+    throw new CtlError(`${name}: ${errorText(error)}`)
+  }
+  return {
+    name,
+    address: splitHostPort(textAt(document, ['postgresql', 'connect_address']), null).host,
+    ...(await readHostCertificates(files).catch(refuse)),
+    async change(change) {
+      const refusal = await changeHostCertificates(document, change, clock.wallMs()).catch(refuse)
+      if (refusal !== null) refuse(refusal)
+    },
+  }
+}
+
+/** All hosts, through their agents. Only the built-in Raft knows of those that are down. */
+export async function clusterHolders(session: Session): Promise<Holders> {
+  const listed = allTargets(await readSnapshot(session, clusterName(session, null), null))
+  const group = session.stores.section === 'raft' ? (await raftStatus(session)).members : null
+  const isAt = (target: Target, address: string): boolean =>
+    raftAddressOf(target.member.data) === address || hostOf(target) === splitHostPort(address, null).host
+  // The key of a removed host stays for `ttl`.
+  const targets = listed.filter((target) => group?.some(({ address }) => isAt(target, address)) ?? true)
+  const found: (Holder | string)[] = []
+  for (const target of targets) found.push(await memberHolder(session, target))
+  const unlisted = (group ?? []).filter(({ address }) => !targets.some((target) => isAt(target, address)))
+  return {
+    present: found.filter((one) => typeof one !== 'string'),
+    absent: [
+      ...found.filter((one) => typeof one === 'string'),
+      ...unlisted.map(({ address }) => `${address}: it is down, or a witness`),
+    ],
+  }
+}
+
+export function hostOf({ member }: Pick<Target, 'member'>): string {
+  const { apiUrl } = member.data
+  return apiUrl !== null && URL.canParse(apiUrl) ? new URL(apiUrl).hostname.replace(/^\[|\]$/g, '') : ''
+}
+
+async function memberHolder(session: Session, target: Target): Promise<Holder | string> {
+  const { name } = target
+  const endpoint = 'certificates'
+  const answer = await callMember(session, target, {
+    method: 'GET',
+    endpoint,
+    body: null,
+    limitMs: QUICK_MS,
+    needsCredentials: true,
+  })
+  const body = answer.kind === 'answered' ? parseJson(answer.body) : undefined
+  const { certificate, authorities } = isObject(body) ? body : {}
+  // An older agent takes the path for a health check.
+  if (typeof certificate !== 'string' || typeof authorities !== 'string')
+    return `${name}: ${isObject(body) ? 'its agent is older than 5.1; upgrade it first' : reasonOf(answer)}`
+  return {
+    name,
+    address: hostOf(target),
+    certificate,
+    authorities,
+    async change({ part, pem }) {
+      const done = await callMember(session, target, {
+        method: 'POST',
+        endpoint,
+        body: { [part]: pem },
+        limitMs: CHANGE_MS,
+      })
+      if (done.kind !== 'answered' || done.status !== 200)
+        throw new CtlError(`${name}: ${reasonOf(done)}. The members still trust each other; run the same command again`)
+    },
+  }
+}
+
+function reasonOf(answer: MemberAnswer): string {
+  return answer.kind === 'answered' ? `${answerText(answer.body)} (status ${answer.status})` : answer.reason
+}

@@ -1,0 +1,131 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { changeHostCertificates, hostTls, readHostCertificates } from '../../config/certificate-change.ts'
+import { certificatesIn, isSignedBy } from '../../config/certificates.ts'
+import type { CertificateChange } from '../../ports/certificates.ts'
+import { ADDRESSES, hostsWorld, NOW_MS } from '../testing/hosts.ts'
+import { answered, memberKey } from '../testing/world.ts'
+
+const parent = mkdtempSync(join(tmpdir(), 'matriarch-certificates-'))
+after(() => rmSync(parent, { recursive: true }))
+const NAMES = Object.keys(ADDRESSES)
+const first = (pem = '') => certificatesIn(pem)[0] ?? assert.fail('no certificate')
+const YEAR_MS = 365 * 86_400_000
+
+/** Agents that change real files. After each change every member must trust every other. */
+function cluster(issuedMs = NOW_MS) {
+  const made = hostsWorld(parent, issuedMs)
+  const read = (...path: string[]) => readFileSync(join(made.folder, ...path), 'utf8')
+  const state = { changes: 0, lostAt: -1, distrust: [] as string[] }
+  made.world.answer = async ({ method, url, body }) => {
+    const [name = ''] = Object.entries(ADDRESSES).find(([, address]) => url.includes(address)) ?? []
+    const document = made.documents[name] ?? {}
+    if (method === 'GET')
+      return answered(200, JSON.stringify(await readHostCertificates(hostTls(document) ?? assert.fail(url))))
+    const [part, pem] = Object.entries(body ?? {})[0] as [CertificateChange['part'], string]
+    const refusal = await changeHostCertificates(document, { part, pem }, NOW_MS)
+    for (const one of NAMES)
+      for (const other of NAMES)
+        if (!certificatesIn(read(one, 'ca.crt')).some((ca) => isSignedBy(first(read(other, 'server.crt')), ca)))
+          state.distrust.push(`${one} of ${other}`)
+    if (state.changes++ === state.lostAt) return { kind: 'unknown', reason: 'timed out' }
+    return answered(refusal === null ? 200 : 409, refusal ?? '')
+  }
+  const all = (file: string) => NAMES.map((name) => read(name, file))
+  return { ...made, made, read, all, state, at: (name: string) => join(made.folder, name) }
+}
+
+test('certificates renew signs the same keys again, and status shows the dates', async () => {
+  const { run, all, at } = cluster(NOW_MS - YEAR_MS)
+  const [keys, before] = [all('server.key'), all('server.crt')]
+  const { code, err } = await run('certificates', 'renew', '--ca', at('ca'))
+  assert.equal(code, 0, err)
+  assert.deepEqual(all('server.key'), keys)
+  for (const [i, pem] of all('server.crt').entries()) {
+    assert.notEqual(pem, before[i])
+    assert.equal(first(pem).subjectAltName, first(before[i]).subjectAltName)
+  }
+  assert.match((await run('certificates', 'status')).out, /\| db3 +\| 2039-04-29 +\| orders CA +\| 2039-04-29/)
+})
+
+test("another cluster's CA, or a directory without one, changes nothing", async () => {
+  const [{ run, state, at }, other] = [cluster(), cluster()]
+  assert.match(
+    (await run('certificates', 'renew', '--ca', other.at('ca'))).err,
+    /db1 does not trust the CA in .*Nothing was changed/,
+  )
+  assert.match((await run('certificates', 'renew', '--ca', at('db2'))).err, /--ca: .*ca\.key/)
+  assert.match((await run('certificates', 'rotate-ca', '--ca', at('db2'), '--force')).err, /--ca: .*ca\.key/)
+  assert.equal(state.changes, 0)
+})
+
+test('a rotation that is interrupted after any change keeps all trust, and ends when it is run again', async () => {
+  for (let lostAt = 0; lostAt < 9; lostAt++) {
+    const { run, all, read, state, at } = cluster()
+    state.lostAt = lostAt
+    const rotate = () => run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
+    assert.match((await rotate()).err, /timed out.*run the same command again/)
+    assert.equal((await rotate()).code, 0)
+    assert.deepEqual(state.distrust, [])
+    assert.deepEqual(all('ca.crt'), Array(3).fill(read('new', 'ca.crt')))
+    assert.equal(read('new', 'old-and-new-ca.crt'), read('ca', 'ca.crt') + read('new', 'ca.crt'))
+  }
+})
+
+test('no certificate changes until the clients are ready', async () => {
+  const { run, all, at, world } = cluster()
+  const before = all('server.crt')
+  world.input = ['n']
+  const { code, out } = await run('certificates', 'rotate-ca', '--ca', at('new'))
+  assert.equal(code, 1)
+  assert.match(out, /now need .*old-and-new-ca\.crt/)
+  assert.deepEqual(all('server.crt'), before)
+})
+
+test('a host that is down, or an older agent, prevents a rotation', async () => {
+  const { run, state, at, made, world } = cluster()
+  const rotate = () => run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
+  made.voters = [
+    ...made.voters,
+    { address: '192.0.2.14:2380', isVoter: true, isLeader: false, isThere: false, match: 1 },
+  ]
+  assert.match((await rotate()).err, /Nothing was changed. 192.0.2.14:2380: it is down, or a witness/)
+  world.answer = () => answered(503, '{"state": "running"}')
+  assert.match((await rotate()).err, /db1: its agent is older than 5.1/)
+  assert.equal(state.changes, 0)
+})
+
+test('the key that a removed host has left behind does not prevent a rotation', async () => {
+  const { run, at, world } = cluster()
+  world.clusters.set('orders', { ...world.clusters.get('orders'), 'members/db0': memberKey('192.0.2.10') })
+  const { code, err } = await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
+  assert.equal(code, 0, err)
+})
+
+test('--local moves a host whose CA has expired to a new one, without agent or DCS', async () => {
+  const { run, read, at, world } = cluster(NOW_MS - 11 * YEAR_MS)
+  world.storeAnswers = 'unknown'
+  assert.match((await run('certificates', 'renew', '--local', '--ca', at('ca'))).err, /expired on .*rotate-ca/)
+  const { code, err } = await run('certificates', 'rotate-ca', '--local', '--force', '--ca', at('new'))
+  assert.equal(code, 0, err)
+  assert.ok(isSignedBy(first(read('db1', 'server.crt')), first(read('new', 'ca.crt'))))
+  assert.deepEqual(world.sent, [])
+})
+
+test('a member refuses files with which its servers would not work', async () => {
+  const [{ documents, read }, other] = [cluster(), cluster()]
+  const before = [read('db1', 'server.crt'), read('db1', 'ca.crt')]
+  const refusal = async (part: CertificateChange['part'], pem: string, document = documents['db1'] ?? {}) =>
+    String(await changeHostCertificates(document, { part, pem }, NOW_MS))
+  assert.match(await refusal('certificate', read('db2', 'server.crt')), /server.key is not the key of/)
+  assert.match(await refusal('authorities', other.read('ca', 'ca.crt')), /is not signed by a CA in/)
+  assert.match(await refusal('certificate', read('db1', 'server.key')), /expected certificates in PEM format/)
+  assert.match(
+    await refusal('certificate', read('db1', 'server.crt'), { ...documents['db1'], ctl: {} }),
+    /do not share one certificate/,
+  )
+  assert.deepEqual([read('db1', 'server.crt'), read('db1', 'ca.crt')], before)
+})

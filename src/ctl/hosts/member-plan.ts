@@ -1,0 +1,182 @@
+import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import { parseInteger, textItems } from '../../cluster/values.ts'
+import { at, textAt } from '../../config/document-path.ts'
+import { mergePatch } from '../../config/merge.ts'
+import type { Host } from '../../system/host-files.ts'
+import type { RaftMember } from '../session.ts'
+
+/*
+ * What changes when a host joins or leaves. The `pg_hba` rules in the dynamic configuration are the list of hosts: each has a
+ * replication rule for its own address. A new host gets a copy of every rule of the host on which the command runs.
+ */
+
+export interface MemberFacts {
+  /** The host on which the command runs, and its agent's file. */
+  readonly own: Host
+  readonly file: JsonObject
+  readonly dynamic: JsonObject
+  /** Those with a member key. */
+  readonly running: readonly Host[]
+  readonly leader: string | null
+  readonly group: readonly RaftMember[]
+}
+
+export interface MemberRequest {
+  /** A name or an address. */
+  readonly leaving: string | null
+  readonly joining: Host | null
+}
+
+export interface MemberPlan {
+  /** `null`: nobody leaves, or an earlier run has removed it. */
+  readonly leaving: string | null
+  readonly leavingVoters: readonly string[]
+  readonly dynamic: JsonObject
+  /** The new host's patroni.yml. */
+  readonly file: JsonObject | null
+  readonly notes: readonly string[]
+}
+
+const HBA = ['postgresql', 'pg_hba']
+
+/** @returns a text for a refusal */
+export function planMembers(facts: MemberFacts, { leaving: named, joining }: MemberRequest): MemberPlan | string {
+  const { own, dynamic, running, group } = facts
+  const listed = at(dynamic, HBA)
+  const rules = Array.isArray(listed) ? textItems(listed) : []
+  const hosts = hostsIn(rules)
+  if (!hosts.includes(own.address) || at(facts.file, HBA) !== undefined)
+    return `expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for ${network(own.address)} and whose files have no pg_hba`
+  const known = [...hosts, ...group.map(voterHost)]
+  const address = running.find(({ name }) => name === named)?.address ?? named
+  const leaving = address !== null && known.includes(address) ? address : null
+  const isRepeated = joining !== null && hosts.includes(joining.address)
+  if (named !== null && leaving === null && !isRepeated) return unknownHost(named, facts, known)
+  const refusal = (leaving && whyNotLeave(leaving, facts)) ?? (joining && whyNotJoin(joining, leaving, facts))
+  if (refusal) return refusal
+  const kept = rules.filter((rule) => leaving === null || leaving === joining?.address || !isFor(rule, leaving))
+  const changed = joining && !isRepeated ? kept.flatMap((rule) => withCopy(rule, own.address, joining.address)) : kept
+  const { patch, notes } = synchronousCount(dynamic, hosts.length, hostsIn(changed).length)
+  const next = mergePatch(dynamic, { ...patch, postgresql: { pg_hba: changed } })
+  const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
+  const voters = group.filter((one) => voterHost(one) !== leaving)
+  return {
+    leaving,
+    leavingVoters,
+    dynamic: next,
+    file: joining && joiningFile(facts, joining, voters, next),
+    notes: [...notes, ...(!joining && voters.length < 3 ? [FEW_HOSTS] : [])],
+  }
+}
+
+const FEW_HOSTS = 'With fewer than three hosts, the loss of any one stops all writes. Add a host'
+
+const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host
+const network = (address: string): string => `${address}/${address.includes(':') ? 128 : 32}`
+const fields = (rule: string): readonly string[] => rule.trim().split(/\s+/)
+const isFor = (rule: string, address: string): boolean => fields(rule)[3] === network(address)
+
+function hostsIn(rules: readonly string[]): readonly string[] {
+  const found = rules.map(fields).flatMap(([, database, , from = '']) => {
+    const [address = ''] = from.split('/')
+    return database === 'replication' && from === network(address) ? [address] : []
+  })
+  return [...new Set(found)]
+}
+
+function withCopy(rule: string, own: string, joining: string): readonly string[] {
+  return isFor(rule, own) ? [rule, rule.replace(network(own), network(joining))] : [rule]
+}
+
+function unknownHost(named: string, { running }: MemberFacts, known: readonly string[]): string {
+  const silent = [...new Set(known)].filter((address) => !running.some((one) => one.address === address))
+  const hint = silent.length > 0 ? `. A host that is down is known only by its address: ${silent.join(', ')}` : ''
+  return `${named} is neither the name of a running member nor the address of a host of this cluster${hint}`
+}
+
+function whyNotLeave(address: string, { own, running, leader, group }: MemberFacts): string | null {
+  const name = running.find((one) => one.address === address)?.name ?? address
+  if (address === own.address) return `${name} is this host: run the command on a host that stays`
+  if (name === leader) return `${name} is the leader: run matriarchctl switchover first, or wait for the failover`
+  const staying = group.filter((one) => one.isVoter && voterHost(one) !== address)
+  const there = staying.filter(({ isThere }) => isThere).length
+  if (there <= staying.length / 2)
+    return `without ${name} only ${there} of ${staying.length} Raft voters would run, which is no quorum. Start the others first`
+  if (group.some((one) => voterHost(one) === address && one.isThere))
+    return `the agent of ${name} runs, and would join again. Stop it there first: systemctl disable --now matriarch`
+  return null
+}
+
+function whyNotJoin({ name, address }: Host, leaving: string | null, { running, group }: MemberFacts): string | null {
+  // The key of a removed host stays for `ttl`.
+  const others = running.filter(
+    (one) => one.address !== leaving && group.some((voter) => voterHost(voter) === one.address),
+  )
+  const namesake = others.find((one) => slotName(one.name) === slotName(name))
+  if (namesake) return `the name ${name} is in use: ${namesake.name} at ${namesake.address} has its replication slot`
+  if (address === leaving) return null
+  const owner = others.find((one) => one.address === address)?.name
+  if (owner) return `the address ${address} is in use by ${owner}`
+  return group.some((one) => voterHost(one) === address)
+    ? `the address ${address} belongs to a host of this cluster. To set it up again: matriarchctl member replace ${address} ${name}=${address}`
+    : null
+}
+
+/** As `matriarch init` chooses it: every majority of the hosts then includes one that has each commit. Another number is the user's. */
+function synchronousCount(
+  dynamic: JsonObject,
+  before: number,
+  after: number,
+): { readonly patch: JsonObject; readonly notes: readonly string[] } {
+  const countFor = (hosts: number): number => Math.max(1, Math.floor(hosts / 2))
+  const [present, wanted] = [parseInteger(dynamic['synchronous_node_count']) ?? 1, countFor(after)]
+  if (!dynamic['synchronous_mode'] || present === wanted || before === after) return { patch: {}, notes: [] }
+  if (present !== countFor(before))
+    return {
+      patch: {},
+      notes: [`synchronous_node_count stays ${present}; matriarch init would choose ${wanted} for ${after} hosts`],
+    }
+  return {
+    patch: { synchronous_node_count: wanted },
+    notes: [`synchronous_node_count becomes ${wanted}, for ${after} hosts`],
+  }
+}
+
+function joiningFile(
+  { own, file, running }: MemberFacts,
+  host: Host,
+  voters: readonly RaftMember[],
+  dynamic: JsonObject,
+): JsonObject {
+  const moved = (section: string, key: string): JsonObject => {
+    const { host: old, port } = splitHostPort(textAt(file, [section, key]), null)
+    if (old === own.address) return { [key]: joinHostPort(host.address, port) }
+    return old === '0.0.0.0' && host.address.includes(':') ? { [key]: `*:${port}` } : {}
+  }
+  const self = joinHostPort(host.address, splitHostPort(textAt(file, ['raft', 'self_addr']), null).port)
+  const stays = running.filter(({ address }) => voters.some((one) => voterHost(one) === address))
+  const merged = mergePatch(file, {
+    name: host.name,
+    // These describe one host.
+    tags: null,
+    site: null,
+    restapi: { ...moved('restapi', 'listen'), ...moved('restapi', 'connect_address') },
+    raft: {
+      ...moved('raft', 'bind_addr'),
+      self_addr: self,
+      partner_addrs: [...voters.map((one) => one.address), self],
+    },
+    postgresql: {
+      ...moved('postgresql', 'listen'),
+      ...moved('postgresql', 'connect_address'),
+      ...moved('postgresql', 'proxy_address'),
+    },
+  })
+  const bootstrap = isObject(file['bootstrap']) ? file['bootstrap'] : {}
+  const members = [...new Set([...stays.map(({ name }) => name), own.name, host.name])]
+  // `bootstrap.dcs` counts only if the DCS is ever empty. A pause or an upgrade of today must not come back then.
+  const dcs = mergePatch(dynamic, { pause: null, upgrade: null })
+  return { ...merged, bootstrap: { ...bootstrap, members, dcs } }
+}

@@ -1,0 +1,131 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { parse } from 'yaml'
+import { certificateUses, judgeCertificates, readCertificateFiles } from '../../config/certificates.ts'
+import { hostsWorld, NOW_MS } from '../testing/hosts.ts'
+
+const parent = mkdtempSync(join(tmpdir(), 'matriarch-member-'))
+after(() => rmSync(parent, { recursive: true }))
+
+function cluster() {
+  const made = hostsWorld(parent)
+  const { world, folder } = made
+  const out = join(folder, 'out')
+  const keys = () => world.clusters.get('orders') ?? {}
+  const config = () => keys()['config'] as { synchronous_node_count?: number; postgresql: { pg_hba: string[] } }
+  return {
+    made,
+    out,
+    config,
+    member: (...argv: string[]) => made.run('member', ...argv, '--ca', join(folder, 'ca'), '--out', out, '--force'),
+    hosts: (database: string) =>
+      config().postgresql.pg_hba.flatMap((rule) => new RegExp(` ${database} \\w+ (\\S+)/\\d+`).exec(rule)?.[1] ?? []),
+    voters: () => made.voters.map(({ address }) => address),
+    file: () => parse(readFileSync(join(out, 'patroni.yml'), 'utf8')),
+    lose: (name: string, address: string) => {
+      world.clusters.set(
+        'orders',
+        Object.fromEntries(Object.entries(keys()).filter(([key]) => key !== `members/${name}`)),
+      )
+      made.voters = made.voters.map((one) => ({ ...one, isThere: one.isThere && one.address !== `${address}:2380` }))
+    },
+  }
+}
+
+test('member add writes private files that work for the new address, and lets it in', async () => {
+  const { member, hosts, config, file, out, made } = cluster()
+  const { code, err, out: said } = await member('add', 'db4=2001:db8:0::e')
+  assert.equal(code, 0, err)
+  assert.doesNotMatch(said, /secret/)
+  for (const database of ['replication', 'all'])
+    assert.deepEqual(hosts(database).sort(), ['192.0.2.11', '192.0.2.12', '192.0.2.13', '2001:db8::e'])
+  assert.equal(config().synchronous_node_count, 2)
+  const written = file()
+  assert.deepEqual(
+    [written.name, written.tags, written.postgresql.listen, written.restapi.connect_address, written.raft.password],
+    ['db4', undefined, '*:5432', '[2001:db8::e]:8008', 'secret'],
+  )
+  assert.deepEqual(written.raft.partner_addrs, [
+    '192.0.2.11:2380',
+    '192.0.2.12:2380',
+    '192.0.2.13:2380',
+    '[2001:db8::e]:2380',
+  ])
+  assert.deepEqual(written.bootstrap.members, ['db1', 'db2', 'db3', 'db4'])
+  const uses = certificateUses(written)
+  const texts = await readCertificateFiles(uses, async (path) =>
+    readFileSync(path.replace(join(made.folder, 'db1'), out), 'utf8'),
+  )
+  assert.deepEqual([texts.size, judgeCertificates(uses, texts, NOW_MS).findings], [3, []])
+  for (const name of ['', ...readdirSync(out)]) assert.equal(statSync(join(out, name)).mode & 0o077, 0, name)
+})
+
+test('member replace of a lost host takes its vote and its rules, also when it is run again', async () => {
+  const { member, hosts, voters, lose, file, out, config } = cluster()
+  lose('db3', '192.0.2.13')
+  for (const round of [1, 2]) {
+    rmSync(out, { recursive: true, force: true })
+    const { code, err } = await member('replace', '192.0.2.13', 'db3=192.0.2.23')
+    assert.equal(code, 0, `${round}: ${err}`)
+    assert.deepEqual(hosts('replication').sort(), ['192.0.2.11', '192.0.2.12', '192.0.2.23'])
+    assert.deepEqual(voters(), ['192.0.2.11:2380', '192.0.2.12:2380'])
+    assert.deepEqual(file().raft.partner_addrs, [...voters(), '192.0.2.23:2380'])
+    assert.equal(config().synchronous_node_count, undefined)
+  }
+})
+
+test('a host is replaced at its own address without a change of the rules', async () => {
+  const { member, lose, config, file } = cluster()
+  lose('db3', '192.0.2.13')
+  const before = config()
+  assert.equal((await member('replace', '192.0.2.13', 'db3=192.0.2.13')).code, 0)
+  assert.deepEqual(config(), before)
+  assert.equal(file().raft.self_addr, '192.0.2.13:2380')
+})
+
+test('member remove lowers the count of synchronous standbys again, and warns of two hosts', async () => {
+  const { member, config, lose, hosts } = cluster()
+  await member('add', 'db4=192.0.2.14')
+  assert.equal((await member('remove', '192.0.2.14')).code, 0)
+  assert.equal(config().synchronous_node_count, 1)
+  lose('db3', '192.0.2.13')
+  assert.match((await member('remove', '192.0.2.13')).out, /the loss of any one stops all writes/)
+  assert.deepEqual(hosts('all'), ['192.0.2.11', '192.0.2.12'])
+})
+
+const REFUSED: readonly (readonly [string, RegExp, (one: ReturnType<typeof cluster>) => void])[] = [
+  ['add db2=192.0.2.14', /the name db2 is in use/, () => {}],
+  ['add DB2=192.0.2.14', /the name DB2 is in use/, () => {}],
+  ['add db4=192.0.2.12', /the address 192.0.2.12 is in use by db2/, () => {}],
+  ['add db4=192.0.2.13', /member replace 192.0.2.13 db4=192.0.2.13/, ({ lose }) => lose('db3', '192.0.2.13')],
+  ['add db4=127.0.0.1', /an address that the other hosts can reach/, () => {}],
+  ['add db4', /NAME=ADDRESS with an IP address/, () => {}],
+  ['remove db1', /db1 is this host/, () => {}],
+  ['remove db2', /db2 is the leader/, () => {}],
+  ['remove db3', /the agent of db3 runs/, () => {}],
+  ['remove db3', /known only by its address: 192.0.2.13/, ({ lose }) => lose('db3', '192.0.2.13')],
+  ['replace db9 db4=192.0.2.14', /db9 is neither/, () => {}],
+  ['remove db3', /only 1 of 2 Raft voters would run/, ({ lose }) => lose('db2', '192.0.2.12')],
+]
+
+for (const [line, reason, prepare] of REFUSED)
+  test(`member ${line} is refused and changes nothing: ${reason.source}`, async () => {
+    const one = cluster()
+    prepare(one)
+    const before = [one.config(), one.voters()]
+    const { code, err } = await one.member(...line.split(' '))
+    assert.notEqual(code, 0)
+    assert.match(err, reason)
+    assert.deepEqual([one.config(), one.voters(), existsSync(one.out)], [...before, false])
+  })
+
+test("another cluster's CA is refused before anything changes", async () => {
+  const [{ made, config }, other] = [cluster(), cluster()]
+  const before = config()
+  const { err } = await made.run('member', 'add', 'db4=192.0.2.14', '--ca', join(other.made.folder, 'ca'))
+  assert.match(err, /db1 does not trust the CA in/)
+  assert.deepEqual(config(), before)
+})

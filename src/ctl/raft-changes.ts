@@ -1,0 +1,53 @@
+import { later } from '../cluster/time.ts'
+import type { Budget } from '../ports/clock.ts'
+import { CtlError } from './errors.ts'
+import type { RaftStatus, Session } from './session.ts'
+
+/** Of one question, and of the whole change with all its steps. */
+const ASK_MS = 10_000
+const CHANGE_MS = 30_000
+const PAUSE_MS = 300
+
+type Action = 'add' | 'remove' | 'transfer'
+
+async function ask<T>(session: Session, question: (budget: Budget) => Promise<T>): Promise<T> {
+  const { clock, signal } = session
+  const deadline = later(clock.now(), ASK_MS)
+  const time = clock.deadline(deadline, signal)
+  return question({ deadline, signal: time.signal }).finally(time.done)
+}
+
+export function raftStatus(session: Session): Promise<RaftStatus> {
+  return ask(session, (budget) => session.raft.status(budget))
+}
+
+/** A change has several steps, and each must be settled before the next. */
+export async function changeRaftGroup(session: Session, action: Action, address: string): Promise<void> {
+  const { clock, signal, terminal, raft } = session
+  const end = later(clock.now(), CHANGE_MS)
+  let reason = 'it takes too long'
+  let isAsked = false
+  while (clock.now() < end && !signal.aborted) {
+    const status = await raftStatus(session)
+    const member = status.members.find((one) => one.address === address)
+    // Somebody who comes back with an empty disk is in the list, under what he was before: the group must be asked.
+    const isThere = { add: member?.isVoter === true && isAsked, remove: !member && isAsked, transfer: member?.isLeader }
+    if (isThere[action]) {
+      terminal.write(`Success: ${address} ${DONE[action]}\n`)
+      return
+    }
+    const answer = await ask(session, (budget) => raft.change(action, address, budget))
+    // Once asked, being told that it is so already means only that it is under way.
+    if (answer.kind === 'refused' && !(isAsked && action !== 'transfer')) throw new CtlError(answer.reason)
+    if (answer.kind === 'under way') isAsked = true
+    else reason = answer.reason
+    await clock.sleep(PAUSE_MS, signal)
+  }
+  throw new CtlError(`${address}: ${reason}. See matriarchctl raft status`)
+}
+
+const DONE: Readonly<Record<Action, string>> = {
+  add: 'is a voter of the group',
+  remove: 'does not belong to the group any more',
+  transfer: 'leads the group',
+}

@@ -1,0 +1,75 @@
+import { X509Certificate } from 'node:crypto'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { isIP, SocketAddress } from 'node:net'
+import { dirname, join, resolve } from 'node:path'
+import { certify, type KeyPair, newServerCertificate, type Validity } from './x509.ts'
+
+/* What `matriarch init` and `matriarchctl member` write for a host. */
+
+export interface Host {
+  readonly name: string
+  readonly address: string
+}
+
+export const TLS_FILES = { ca: 'ca.crt', caKey: 'ca.key', certificate: 'server.crt', key: 'server.key' } as const
+
+/** Names become directory names, DCS keys and names in certificates. */
+export const NAME = /^[A-Za-z0-9][\w.-]{0,59}$/
+export const NAME_FORM = 'up to 60 letters, digits, dots, dashes and underscores, beginning with a letter or digit'
+
+const DAY_MS = 86_400_000
+/** Nothing renews these certificates unasked, and an expired one stops the DCS. */
+const VALID_DAYS = 3650
+const PURPOSES = ['serverAuth', 'clientAuth'] as const
+
+/** @returns what was expected, for a word that names no host */
+export function parseHost(word: string): Host | string {
+  const [name = '', typed = '', ...rest] = word.split('=')
+  if (isIP(typed) === 0 || rest.length > 0) return 'NAME=ADDRESS with an IP address and no port, such as db1=192.0.2.11'
+  if (!NAME.test(name)) return `a name of ${NAME_FORM}`
+  const address = canonicalAddress(typed)
+  return /^(?:0\.|127\.|::|fe80:)/.test(address) ? 'an address that the other hosts can reach' : { name, address }
+}
+
+/** An IPv6 address has many spellings. */
+export function canonicalAddress(text: string): string {
+  return isIP(text) === 6 ? new SocketAddress({ address: text, family: 'ipv6' }).address : text
+}
+
+/** Valid since yesterday: the clocks of the other hosts may be behind. No certificate outlasts its CA. */
+export function validityFrom(nowMs: number, authority?: KeyPair): Validity {
+  const lastMs = authority ? Date.parse(new X509Certificate(authority.certificate).validTo) : Number.POSITIVE_INFINITY
+  return { fromMs: nowMs - DAY_MS, untilMs: Math.min(lastMs, nowMs + VALID_DAYS * DAY_MS) }
+}
+
+/** The agent verifies its own server too, by a loopback address. */
+function namesOf({ name, address }: Host): readonly string[] {
+  return [name, address, 'localhost', '127.0.0.1', '::1']
+}
+
+export function newHostCertificate(authority: KeyPair, host: Host, nowMs: number): KeyPair {
+  return newServerCertificate(authority, namesOf(host), validityFrom(nowMs, authority), PURPOSES)
+}
+
+/** For the same key. Names that were added by hand stay. */
+export function renewedHostCertificate(authority: KeyPair, host: Host, old: string, nowMs: number): string {
+  const listed = new X509Certificate(old).subjectAltName?.matchAll(/(?:^|, )(?:DNS|IP Address):([\w.:*-]+)/g) ?? []
+  const names = new Set([...namesOf(host), ...[...listed].map(([, name = '']) => canonicalAddress(name))])
+  return certify(old, authority, [...names], validityFrom(nowMs, authority), PURPOSES)
+}
+
+/** All files or none, also if this process is killed. @param files content by relative path */
+export function writeNewDirectory(directory: string, files: ReadonlyMap<string, string>): void {
+  if (existsSync(directory))
+    throw new Error(`${directory} exists, and nothing is overwritten: pass --out with a new directory`)
+  const unfinished = mkdtempSync(`${resolve(directory)}.unfinished-`)
+  try {
+    for (const [name, text] of files) {
+      mkdirSync(dirname(join(unfinished, name)), { recursive: true, mode: 0o700 })
+      writeFileSync(join(unfinished, name), text, { flag: 'wx', mode: 0o600, flush: true })
+    }
+    renameSync(unfinished, directory)
+  } finally {
+    rmSync(unfinished, { recursive: true, force: true })
+  }
+}
