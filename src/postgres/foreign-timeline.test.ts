@@ -19,7 +19,12 @@ test('the history of a copy that went its own way is removed, that of the next f
     )
   await history('00000002.history', '0/3000000')
   await history('00000003.history', '0/5000000')
-  const here = { checkpointTimeline: timeline(2), checkpointLsn: lsn(0x4000000) }
+  const here = {
+    checkpointTimeline: timeline(2),
+    checkpointLsn: lsn(0x4000000),
+    minRecoveryTimeline: null,
+    minRecoveryLsn: null,
+  }
   assert.equal(await removeForeignTimeline(dataDir, timeline(2), here), null, 'it was left after the checkpoint')
   const beyond = { ...here, checkpointLsn: lsn(0x6000000) }
   assert.equal(
@@ -29,4 +34,7 @@ test('the history of a copy that went its own way is removed, that of the next f
   )
   assert.equal(await removeForeignTimeline(dataDir, timeline(2), beyond), '00000003.history')
   assert.deepEqual(await readdir(wal), ['00000002.history'])
+  await history('00000003.history', '0/5000000')
+  const rewound = { ...here, minRecoveryTimeline: timeline(2), minRecoveryLsn: lsn(0x6000000) }
+  assert.equal(await removeForeignTimeline(dataDir, timeline(2), rewound), '00000003.history')
 })

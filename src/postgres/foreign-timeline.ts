@@ -1,5 +1,6 @@
 import { readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Lsn } from '../cluster/lsn.ts'
 import { parseTimeline, parseTimelineHistory, type Timeline } from '../cluster/timeline.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
 import { walDirectory } from './data-directory.ts'
@@ -14,8 +15,9 @@ import { walDirectory } from './data-directory.ts'
 export async function removeForeignTimeline(
   dataDir: string,
   newest: Timeline,
-  { checkpointTimeline, checkpointLsn }: Pick<ControlData, 'checkpointTimeline' | 'checkpointLsn'>,
+  control: Pick<ControlData, 'checkpointTimeline' | 'checkpointLsn' | 'minRecoveryTimeline' | 'minRecoveryLsn'>,
 ): Promise<string | null> {
+  const { checkpointTimeline, checkpointLsn, minRecoveryTimeline, minRecoveryLsn } = control
   if (checkpointTimeline === null || checkpointLsn === null || checkpointTimeline > newest) return null
   const directory = walDirectory(dataDir)
   let found: string | null = null
@@ -23,8 +25,10 @@ export async function removeForeignTimeline(
     const number = /^[0-9A-F]{8}\.history$/.test(name) ? parseTimeline(Number.parseInt(name, 16)) : null
     if (number === null || number <= newest) continue
     const history = parseTimelineHistory(await readFile(join(directory, name), 'utf8').catch(() => ''))
-    const left = history.find(({ timeline }) => timeline === checkpointTimeline)
-    if (left && left.switchpoint >= checkpointLsn) continue
+    const contains = (on: Timeline | null, at: Lsn | null): boolean =>
+      !on || !at || history.some(({ timeline, switchpoint }) => timeline === on && switchpoint >= at)
+    // After a rewind the checkpoint lies before the fork, and only the minimum recovery point behind it.
+    if (contains(checkpointTimeline, checkpointLsn) && contains(minRecoveryTimeline, minRecoveryLsn)) continue
     await rm(join(directory, name), { force: true })
     if (found === null || name > found) found = name
   }
