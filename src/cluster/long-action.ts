@@ -20,6 +20,7 @@ const TEXTS = {
   'single-user-recovery': () => 'doing crash recovery in a single user mode',
   pg_rewind: (from: string) => `running pg_rewind from ${from}`,
   'reinitialize-diverged': () => 'reinitializing due to diverged timelines',
+  rebuild: () => 'reinitializing due to missing WAL',
   'wait-for-disk': () => 'waiting for the disk',
   upgrade: () => 'upgrade in place',
 } as const

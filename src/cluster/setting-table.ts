@@ -208,6 +208,10 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
     validates: 'empty',
     isOurs: true,
   }),
+  rebuild_replicas: setting(BOOLEAN, false, {
+    meaning: 'A replica whose WAL is gone gets a new copy, if the leader has all its commits.',
+    isOurs: true,
+  }),
   pause: setting(BOOLEAN, false, { meaning: 'Maintenance mode, without automatic failover: `matriarchctl pause`.' }),
   slots: setting(
     MAPPING,

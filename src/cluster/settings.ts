@@ -54,6 +54,7 @@ export interface ClusterSettings {
   readonly synchronousNodeCount: number
   readonly synchronousCrossSite: CrossSiteMode
   readonly failsafeMode: boolean
+  readonly rebuildsReplicas: boolean
   /** The length of the peer lease; `null`: fast failover is off. */
   readonly peerLeaseMs: number | null
   /** Fast failover is on, and no explicit `primary_start_timeout` says how long crash recovery may take. */
@@ -174,6 +175,7 @@ export function clusterSettings(
     synchronousNodeCount: read('synchronous_node_count'),
     synchronousCrossSite: read('synchronous_cross_site'),
     failsafeMode: read('failsafe_mode'),
+    rebuildsReplicas: read('rebuild_replicas'),
     peerLeaseMs: peerLeaseMs(document),
     failsOverOnCrash: peerLeaseMs(document) !== null && explicitStartTimeout(document) === undefined,
     maxTimelinesHistory: read('max_timelines_history'),

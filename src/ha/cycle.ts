@@ -12,6 +12,7 @@ import { type OwnMember, publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
 import { beginProgressWatch, watchProgress } from './progress/watch.ts'
 import { race } from './race.ts'
+import { rebuildIfWalIsGone } from './rebuild/rebuild.ts'
 import { forgetDivergence } from './recovery/divergence.ts'
 import { notRunning } from './recovery/recover.ts'
 import { learnWalOnDisk, settleWalOnDisk } from './recovery/start.ts'
@@ -86,7 +87,8 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
 
 async function decideAndAct(c: Cycle): Promise<CycleResult> {
   await prepare(c)
-  const outcome = await decide(c)
+  const decided = await decide(c)
+  const outcome = (c.storeFailed ? null : await rebuildIfWalIsGone(c)) ?? decided
   return c.storeFailed ? outcome : syncSlotsAndFirstCallback(c, outcome)
 }
 

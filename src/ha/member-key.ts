@@ -11,6 +11,7 @@ import { isLeader } from './lease.ts'
 import { correctTimeline, learnTimeline } from './local-server.ts'
 import type { Memory } from './memory.ts'
 import { reportNotStreaming } from './not-streaming.ts'
+import { CLAIM_KEY } from './rebuild/turn.ts'
 import type { OwnReport } from './state/own-report.ts'
 import { reportForeignSenders } from './sync/foreign-senders.ts'
 import { type Ha, inStore, saw } from './world.ts'
@@ -68,6 +69,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   // An agent that does not know swaps would stop its primary and never publish the shutdown checkpoint.
   if (memory.settings.clusterSwap) data['cluster_swap'] = memory.settings.clusterSwap.id
   if (isLeader(ha) && memory.divergence.state !== 'checkpointed') data['checkpoint_after_promote'] = false
+  if (memory.rebuild.claim !== null) data[CLAIM_KEY] = memory.rebuild.claim
   const fastFailover = ha.fastFailover?.state()
   if (fastFailover) data['fast_failover'] = fastFailover
   const routers = isLeader(ha) ? ha.routers.present : []

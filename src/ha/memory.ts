@@ -11,6 +11,7 @@ import type { OwnReport } from './state/own-report.ts'
 import type { OwnWal } from './state/own-wal.ts'
 import type { Progress } from './state/progress.ts'
 import type { Promotion } from './state/promotion.ts'
+import type { Rebuild } from './state/rebuild.ts'
 import type { ScheduledRestart } from './state/scheduled-restart.ts'
 import type { ServerStart } from './state/server-start.ts'
 import type { SlotsSeen } from './state/slots-seen.ts'
@@ -34,6 +35,7 @@ export interface Memory {
   start: ServerStart
   promotion: Promotion
   divergence: Divergence
+  rebuild: Rebuild
   failsafe: Consent
   scheduledRestart: ScheduledRestart | null
   sync: SyncReadiness

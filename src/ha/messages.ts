@@ -57,6 +57,7 @@ const TEXTS = {
   'single-user-recovery': () => 'doing crash recovery in a single user mode',
   rewind: (from: string) => `running pg_rewind from ${from}`,
   'reinitialize-diverged': () => 'reinitializing due to diverged timelines',
+  rebuild: () => 'reinitializing due to missing WAL',
   'start-readonly-with-lock': () => 'starting as readonly because i had the session lock',
   'start-standby-leader-with-lock': () => 'starting as a standby leader because i had the session lock',
   'follow-remote-unhealthy': () => 'trying to follow a remote member because standby cluster is unhealthy',

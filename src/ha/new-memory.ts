@@ -13,6 +13,7 @@ import { NO_REPORT } from './member-key.ts'
 import type { Memory } from './memory.ts'
 import { NO_PROGRESS_SEEN } from './progress/watch.ts'
 import { NO_PROMOTION } from './promotion.ts'
+import { NO_REBUILD } from './rebuild/rebuild.ts'
 import { NO_DIVERGENCE } from './recovery/divergence.ts'
 import { NO_START } from './recovery/start.ts'
 import { NO_READINESS } from './sync/readiness.ts'
@@ -37,6 +38,7 @@ export function newMemory(
     start: NO_START,
     promotion: NO_PROMOTION,
     divergence: NO_DIVERGENCE,
+    rebuild: NO_REBUILD,
     failsafe: noConsent(startedAt),
     scheduledRestart: null,
     sync: NO_READINESS,

@@ -1,3 +1,4 @@
+import type { ClusterSettings } from '../cluster/settings.ts'
 import { isNostream } from '../cluster/tags.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { leaderMember } from '../cluster/view.ts'
@@ -10,9 +11,18 @@ import type { Ha } from './world.ts'
 const LOOPS = 3
 const LEAST_MS = 20_000
 
+/** How long a standby may be without WAL before that is a problem. */
+export function patienceMs({ loopWaitMs }: Pick<ClusterSettings, 'loopWaitMs'>): number {
+  return Math.max(LOOPS * loopWaitMs, LEAST_MS)
+}
+
+export function tellNotStreaming({ problems, log }: Pick<Ha, 'problems' | 'log'>, text: string | null): void {
+  if (problems.report('cannot_reach_leader', text)) log.error(`This member gets no WAL: ${text}`)
+}
+
 /**
  * Tells of a standby that gets no WAL although there is a running leader: a wrong password, a missing line in pg_hba.conf or WAL
- * that is gone look alike from here. Only PostgreSQL's own log knows which. One with an archive may follow by that.
+ * that is gone look alike from here. Once rebuild/ has found out which, its text stands. One with an archive may follow by that.
  * @returns since when no WAL comes; `null`: it does, or need not
  */
 export function reportNotStreaming(
@@ -38,16 +48,16 @@ export function reportNotStreaming(
     leader.name !== name &&
     !isNostream(identity().tags)
   if (!isExpected || streamedTimeline(seen) !== null) {
-    problems.report('cannot_reach_leader', null)
+    tellNotStreaming({ problems, log }, memory.rebuild.text)
     return null
   }
   const since = report.withoutStreamSince ?? clock.now()
-  if (elapsedMs(since, clock.now()) < Math.max(LOOPS * settings.loopWaitMs, LEAST_MS)) return since
+  if (elapsedMs(since, clock.now()) < patienceMs(settings)) return since
   const advice = adviceOn(
     memory.divergence.judged?.verdict,
     'For WAL that is gone a new copy helps: matriarchctl reinit',
   )
   const text = `it does not stream although ${leader.name} runs. Its PostgreSQL's log says why: a refused login is fixed in the files. ${advice}`
-  if (problems.report('cannot_reach_leader', text)) log.error(`This member gets no WAL: ${text}`)
+  tellNotStreaming({ problems, log }, memory.rebuild.text ?? text)
   return since
 }

@@ -1,6 +1,8 @@
 import type { Lsn } from '../cluster/lsn.ts'
+import type { WalSearch } from '../cluster/missing-wal.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { Timeline, TimelineSwitch } from '../cluster/timeline.ts'
+import type { WalEnd } from '../cluster/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** What lies on the disk of this member, whether or not a server runs on it. */
@@ -73,6 +75,8 @@ export interface Bootstrap {
 export interface Copies {
   /** Whether some replica method needs no source (`no_leader`). */
   areMadeWithoutSource(settings: ClusterSettings): boolean
+  /** Whether this standby can do without a copy: asks for the WAL that it needs next. It ends in bounded time, and never rejects. */
+  searchWal(request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch>
   /** Why `make` cannot work now, asked before data are given up for it; `null`: nothing known stands in the way. */
   obstacle(request: CopyRequest, signal: AbortSignal): Promise<string | null>
   /** Decides what becomes of the present data if they are replaced. It changes nothing, and may take as long as a base backup. */
@@ -87,6 +91,14 @@ export interface Copies {
 export type OldDataFate =
   | { readonly kind: 'replaced' | 'kept' | 'overwritten' }
   | { readonly kind: 'refused'; readonly reason: string }
+
+export interface WalSearchRequest {
+  readonly leader: Upstream
+  /** The standby that it follows instead; `null`: none. */
+  readonly upstream: Upstream | null
+  /** `null`: the server is starting, and needs the first segment that `pg_wal` lacks. */
+  readonly end: WalEnd | null
+}
 
 export interface ReplacementRequest extends CopyRequest {
   /** The data may have commits that the source lacks and that cannot be saved apart. */

@@ -31,6 +31,9 @@ const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
 }
 const identity = (text: string): unknown => text
 
+/** Why a `START_REPLICATION` that succeeds has no result: the connection ends with its first data. */
+export const SENDS_WAL = 'the server sends WAL'
+
 export function sqlConnector(clock: Clock): SqlConnector {
   const refusesTls = new Set<string>()
   return {
@@ -257,6 +260,7 @@ async function connectOnce(
     types: { getTypeParser: (oid: number) => (replication ? identity : (PARSERS[oid] ?? identity)) },
     ...(replication ? { replication } : {}),
   })
+  if (replication) client.connection.once('copyData', () => socket.destroy(new Error(SENDS_WAL)))
   let version: ServerVersion = UNKNOWN_VERSION
   client.connection.on('parameterStatus', (status: { parameterName?: string; parameterValue?: string }) => {
     if (status.parameterName === 'server_version') version = parseVersion(status.parameterValue ?? '')

@@ -3,6 +3,7 @@ import type { InstanceState, Role } from '../../cluster/instance.ts'
 import { type JsonObject, printJson } from '../../cluster/json.ts'
 import { type Lsn, lsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import { MemberProblems } from '../../cluster/member-problem.ts'
+import type { WalSearch } from '../../cluster/missing-wal.ts'
 import { DEFAULT_TIMING, MINIMUM_TIMING } from '../../cluster/settings.ts'
 import { type StoredValue, version } from '../../cluster/stored.ts'
 import type { Tags } from '../../cluster/tags.ts'
@@ -56,6 +57,7 @@ export interface ServerFacts {
   /** Of any other server that is asked itself. */
   remoteRole: ServerRole
   copyObstacle: string | null
+  walSearch: WalSearch
   /** As a standby: WAL comes. */
   streams: boolean
   /** As a standby, with its data as they are. */
@@ -121,6 +123,7 @@ export class Scene {
     rewindSource: { kind: 'unreachable', reason: 'nobody there' },
     remoteRole: 'not-running',
     copyObstacle: null,
+    walSearch: { kind: 'archived' },
     streams: true,
     starts: true,
     prePromoteScript: null,
@@ -561,6 +564,7 @@ export class Scene {
       },
       copies: {
         areMadeWithoutSource: () => false,
+        searchWal: async () => server.walSearch,
         make: async () => act('clone', true),
         obstacle: async () => server.copyObstacle,
         fateOfOldData: async ({ mayHoldRealData }) => ({ kind: mayHoldRealData ? 'kept' : 'replaced' }),

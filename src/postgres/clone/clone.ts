@@ -1,3 +1,4 @@
+import type { WalSearch } from '../../cluster/missing-wal.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { textForm } from '../../cluster/values.ts'
 import type { RunningWork } from '../../cluster/work-progress.ts'
@@ -6,7 +7,13 @@ import { directorySize } from '../../pg-tools/directory-size.ts'
 import { whileMeasuring } from '../../pg-tools/measuring.ts'
 import type { RunResult } from '../../pg-tools/process.ts'
 import type { CloneProgress } from '../../ports/control.ts'
-import type { Copies, CopyRequest, OldDataFate, ReplacementRequest } from '../../ports/postgres-data.ts'
+import type {
+  Copies,
+  CopyRequest,
+  OldDataFate,
+  ReplacementRequest,
+  WalSearchRequest,
+} from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
@@ -21,6 +28,7 @@ import { toolArguments } from '../tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
+import { searchWal } from './missing-wal.ts'
 import { finishSettingAside, oldDirectories } from './old-data.ts'
 import {
   emptyPlaces,
@@ -102,6 +110,10 @@ export class ReplicaCopies implements Copies {
     if (answer.kind === 'rows') return null
     const serverAnswers = answer.sqlState !== undefined && answer.sqlState !== NOT_READY
     return serverAnswers && methods.some((name) => name !== 'basebackup') ? null : failureText(answer)
+  }
+
+  searchWal(request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch> {
+    return searchWal(this.#parts, request, signal)
   }
 
   fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {

@@ -30,6 +30,8 @@ export function simCopies(local: Local, postgres: SimLocalServer, dataDirectory:
       await pause(local, 3, signal)
       return source && canReach(local, source) ? null : 'no connection'
     },
+    // A simulated server never removes WAL.
+    searchWal: async () => ({ kind: 'archived' }),
     // A simulated disk has room for one copy.
     fateOfOldData: async () => ({ kind: 'overwritten' }),
     setOldDataAside: () => dataDirectory.moveAside(),

@@ -1,0 +1,23 @@
+import type { Lsn } from './lsn.ts'
+import type { Timeline } from './timeline.ts'
+
+/** What came of asking for the WAL that a standby needs next. Only `removed` means that WAL may be missing. */
+export type WalSearch =
+  /** A refused login, no answer, or an error of another kind. */
+  | { readonly kind: 'unknown'; readonly reason: string }
+  | { readonly kind: 'offered'; readonly by: string }
+  | { readonly kind: 'archived' }
+  | RemovedWal
+
+/** Each server that was asked has said that it has removed the segment, and `restore_command` has not delivered it. */
+export interface RemovedWal {
+  readonly kind: 'removed'
+  /** The member's name, and PostgreSQL's own error. */
+  readonly said: string
+  /** Why the archive may have it all the same; `null`: there is no archive, or it delivers other segments. */
+  readonly archiveDoubt: string | null
+  /** `recovery_min_apply_delay` is set. */
+  readonly isDelayed: boolean
+  /** No WAL in `pg_wal` lies beyond this. */
+  readonly bound: { readonly timeline: Timeline; readonly lsn: Lsn }
+}

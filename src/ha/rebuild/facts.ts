@@ -1,0 +1,95 @@
+import { isStarting } from '../../cluster/instance.ts'
+import { lastSlotsWords } from '../../cluster/last-slots.ts'
+import type { RemovedWal, WalSearch } from '../../cluster/missing-wal.ts'
+import { leaderMember } from '../../cluster/view.ts'
+import { observedWalEnd } from '../../cluster/wal-end.ts'
+import type { WalSearchRequest } from '../../ports/postgres-data.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { streamedTimeline } from '../local-server.ts'
+import { usableSlots } from '../member-key.ts'
+import type { DataVerdict } from '../recovery/data-verdict.ts'
+import { askSource, examineData } from '../recovery/examine.ts'
+import { chooseUpstream, upstreamName } from '../upstream.ts'
+import type { Cycle } from '../world.ts'
+import { turnOf } from './turn.ts'
+import type { RebuildFacts } from './verdict.ts'
+
+export type FactScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'memory' | 'clock' | 'identity'> &
+  Pick<Cycle, 'postgres' | 'recovery' | 'dataDirectory' | 'slots'>
+
+/** A WAL receiver calls itself `streaming` before its source has refused. */
+export function getsWal(seen: Observation): boolean {
+  return streamedTimeline(seen) !== null && (seen.walReceiver?.latestEndLsn ?? null) !== null
+}
+
+/**
+ * Whom to ask for the WAL of a standby that waits for some.
+ * @returns `null`: it does not wait, nobody could send any, or its history has to be repaired first
+ */
+export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequest | null {
+  const { postgres, memory } = c
+  const member = leaderMember(c.view)
+  if (member?.data.state !== 'running' || member.name === c.name) return null
+  if (postgres.role !== 'replica' || !postgres.isAlive()) return null
+  const followed = chooseUpstream(c)
+  if (!followed || memory.divergence.state === 'needed' || memory.divergence.state === 'failed') return null
+  const sources = {
+    leader: { kind: 'member', member },
+    upstream: upstreamName(followed) === member.name ? null : followed,
+  } as const
+  if (isStarting(postgres.state)) return { ...sources, end: null }
+  if (!seen?.inRecovery || getsWal(seen) || seen.replayDelayed || seen.replayPaused) return null
+  const end = observedWalEnd(seen)
+  return end === null ? null : { ...sources, end }
+}
+
+/**
+ * Whether the leader's server has every commit of this member. That is more than `reinit` needs: diverged commits, which could be
+ * saved, do not pass, and neither does WAL that is received but not replayed, if the leader's ends before it.
+ */
+export async function proveData(
+  c: FactScope,
+  { leader, end }: WalSearchRequest,
+  { bound }: RemovedWal,
+): Promise<DataVerdict> {
+  const local = await c.recovery.localPosition(c.signal)
+  const theirs = local && (await askSource(c, leader))
+  if (!local || theirs?.kind !== 'primary') return 'unproven'
+  const { verdict, found } = await examineData(c, upstreamName(leader), local, theirs)
+  if (verdict !== 'replaceable') return verdict
+  const hasAll =
+    found.because === 'same-timeline' && bound.timeline <= theirs.timeline && (end ?? bound.lsn) <= theirs.lsn
+  return hasAll ? 'replaceable' : 'unproven'
+}
+
+export function rebuildFacts(
+  c: FactScope,
+  { end }: WalSearchRequest,
+  wal: RemovedWal,
+  data: DataVerdict,
+): RebuildFacts {
+  const { view, name, settings } = c
+  const { offeredAt, backoff, claim } = c.memory.rebuild
+  const damaged = view.members.find(
+    (one) => one.name !== name && one.data.problems.some(({ code }) => code === 'checksum_failures'),
+  )
+  return {
+    wal,
+    data,
+    settings,
+    backoff,
+    wasOffered: end !== null && end === offeredAt,
+    lastSlots: lastSlotsWords(c, name, usableSlots(c)),
+    damagedMember: damaged?.name ?? null,
+    now: c.clock.now(),
+    turn: turnOf(view.members, name, claim),
+  }
+}
+
+/** What `status` says where no WAL is missing. A start may take long for good reasons, and so may the replay of an archive. */
+export function otherCause({ end }: WalSearchRequest, wal: Exclude<WalSearch, RemovedWal>): string | null {
+  if (end === null || wal.kind === 'archived') return null
+  return wal.kind === 'offered'
+    ? `it does not stream although ${wal.by} has the WAL that it needs. Its PostgreSQL's log says why`
+    : `it does not stream, and nothing shows that WAL is missing: ${wal.reason}`
+}

@@ -1,0 +1,167 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type JsonObject, parseJson } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import type { RemovedWal } from '../../cluster/missing-wal.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import type { RewindSource } from '../../ports/postgres-recovery.ts'
+import { Scene, SYSTEM_ID } from '../testing/scene.ts'
+
+const REMOVED: RemovedWal = {
+  kind: 'removed',
+  said: 'b: requested WAL segment 000000010000000000000003 has already been removed',
+  archiveDoubt: null,
+  isDelayed: false,
+  bound: { timeline: timeline(1), lsn: lsn(2000) },
+}
+
+/** The leader's server; with `fork`, it left timeline 1 there. The local data end at 1000 on timeline 1. */
+function leader(at: number, fork: number | null = null, systemIdentifier = SYSTEM_ID): RewindSource {
+  const history = fork === null ? [] : [{ timeline: timeline(1), switchpoint: lsn(fork), reason: '' }]
+  return { kind: 'primary', systemIdentifier, timeline: timeline(history.length + 1), lsn: lsn(at), history }
+}
+
+function stuck(): Scene {
+  const s = new Scene().leader('b').config({ rebuild_replicas: true })
+  Object.assign(s.server, { streams: false, canRewind: false, walSearch: REMOVED, rewindSource: leader(5000) })
+  return s
+}
+
+async function run(s: Scene, cycles: number, stepMs = 10_000): Promise<string> {
+  for (let i = 0; i < cycles; i++) {
+    await s.cycle()
+    while (s.ha.actions.running) await Promise.resolve()
+    s.nowMs += stepMs
+    s.wallMs += stepMs
+  }
+  return s.problems.list.find(({ code }) => code === 'cannot_reach_leader')?.text ?? ''
+}
+
+const changes = (s: Scene): string[] => s.calls.filter((call) => /^(stop|rewind|clone|remove data|set data)/.test(call))
+const claim = (s: Scene): unknown => (parseJson(s.keys.get('members/a') ?? '') as JsonObject)['rebuild_claim']
+const REBUILT = ['stop immediate', 'set data aside as replaced', 'clone']
+
+test('a replica whose WAL is gone sets its data aside and is copied, also while it is starting', async () => {
+  for (const state of ['running', 'starting']) {
+    const s = stuck()
+    Object.assign(s.server, { state })
+    await run(s, 8)
+    assert.deepEqual(changes(s), REBUILT, state)
+    s.server.streams = true
+    assert.equal(await run(s, 1), '')
+    assert.equal(claim(s), undefined)
+  }
+})
+
+const NO_PROOF = /Not rebuilt: it may hold the real data: nothing proves/
+const REFUSED: readonly (readonly [string, (s: Scene) => unknown, RegExp])[] = [
+  ['the setting is off', (s) => s.config({}), /removed\)\. Not rebuilt: rebuild_replicas is off.*matriarchctl reinit$/],
+  ['a pause', (s) => s.config({ rebuild_replicas: true, pause: true }), /the cluster is paused$/],
+  [
+    'a standby cluster',
+    (s) => s.config({ rebuild_replicas: true, standby_cluster: { host: 'far' } }),
+    /a standby cluster/,
+  ],
+  ['a delay', (s) => (s.server.walSearch = { ...REMOVED, isDelayed: true }), /delayed replica/],
+  ['a silent archive', (s) => (s.server.walSearch = { ...REMOVED, archiveDoubt: 'down' }), /archive may have it: down/],
+  [
+    'a refused login',
+    (s) => (s.server.walSearch = { kind: 'unknown', reason: 'b: no entry' }),
+    /nothing shows.*no entry$/,
+  ],
+  ['WAL that is there', (s) => (s.server.walSearch = { kind: 'offered', by: 'b' }), /although b has the WAL/],
+  ['more WAL than the leader', (s) => (s.server.rewindSource = leader(500)), /more WAL than the leader/],
+  ['diverged commits', (s) => (s.server.rewindSource = leader(5000, 900)), NO_PROOF],
+  ['an older timeline', (s) => (s.server.rewindSource = leader(5000, 2000)), NO_PROOF],
+  ['a silent leader', (s) => (s.server.rewindSource = { kind: 'unreachable', reason: 'no' }), NO_PROOF],
+  ['another system', (s) => (s.server.rewindSource = leader(5000, null, '7000000000000000002')), /identifier differs/],
+  ['unreadable WAL', (s) => (s.server.doubt = { kind: 'unreadable', evidence: 'a hole' }), /its WAL is unreadable/],
+  [
+    'a start with WAL files beyond the leader',
+    (s) => Object.assign(s.server, { state: 'starting', rewindSource: leader(1500) }),
+    NO_PROOF,
+  ],
+  [
+    'WAL files of a later timeline',
+    (s) => (s.server.walSearch = { ...REMOVED, bound: { timeline: timeline(2), lsn: lsn(2000) } }),
+    NO_PROOF,
+  ],
+  ['the last copy of a slot', (s) => Object.assign(s.ha.slots, { states: { orders: 'ready' } }), /logical slot orders/],
+  [
+    'a damaged primary',
+    (s) => s.member('b', { problems: [{ code: 'checksum_failures', text: 'pages' }] }),
+    /b has checksum failures/,
+  ],
+  [
+    'the rebuild of another member',
+    (s) => s.member('c', { rebuild_claim: 1, state: 'creating replica' }),
+    /c gets a new copy first/,
+  ],
+  ['a new member', (s) => s.member('c', { role: 'uninitialized', state: 'stopped' }), /c gets a new copy first/],
+]
+
+for (const [fault, arrange, told] of REFUSED)
+  test(`no rebuild with ${fault}, and the member says why`, async () => {
+    const s = stuck()
+    arrange(s)
+    const text = await run(s, 12)
+    assert.match(text, told)
+    assert.deepEqual([changes(s), claim(s)], [[], undefined])
+    assert.equal(text.includes('reinit'), fault === 'the setting is off')
+  })
+
+test('a replica that did not take WAL while it was there is not rebuilt once it is gone', async () => {
+  const s = stuck()
+  s.server.walSearch = { kind: 'offered', by: 'b' }
+  await run(s, 6)
+  s.server.walSearch = REMOVED
+  assert.match(await run(s, 12), /did not stream while that WAL was still there\. It may hold the real data/)
+  assert.deepEqual(changes(s), [])
+})
+
+test('a replica that advances without streaming is left alone', async () => {
+  const s = stuck()
+  for (let i = 0; i < 12; i++) {
+    s.server.lsn++
+    await run(s, 1)
+  }
+  assert.deepEqual(changes(s), [])
+})
+
+test('what changes during the checks before the copy calls the rebuild off', async () => {
+  for (const meanwhile of [
+    (s: Scene) => s.config({ rebuild_replicas: true, pause: true }),
+    (s: Scene) => s.leader(null),
+    (s: Scene) => s.leader('c'),
+    (s: Scene) => s.member('c', { rebuild_claim: 1 }),
+    (s: Scene) => (s.server.streams = true),
+    (s: Scene) => (s.server.walSearch = { kind: 'archived' }),
+    (s: Scene) => (s.server.rewindSource = leader(500)),
+  ]) {
+    const s = stuck()
+    let isAsked = false
+    const fateOfOldData = async () => {
+      await s.ha.mutex.run(async () => meanwhile(s))
+      isAsked = true
+      return { kind: 'overwritten' }
+    }
+    Object.assign(s.ha.copies, { fateOfOldData })
+    for (let i = 0; i < 12 && !isAsked; i++) await run(s, 1)
+    assert.deepEqual([isAsked, changes(s)], [true, []], String(meanwhile))
+  }
+})
+
+test('a rebuild that changes nothing says so, and each next one waits twice as long', async () => {
+  const s = stuck()
+  assert.match(await run(s, 20), /rebuild 1 changed nothing \(the new copy lacks WAL too\), so the next waits 10 min$/)
+  assert.deepEqual([changes(s), claim(s)], [REBUILT, undefined])
+  assert.match(await run(s, 20, 60_000), /rebuild 2 changed nothing .* waits 20 min$/)
+  assert.deepEqual(changes(s), [...REBUILT, ...REBUILT])
+})
+
+test('a copy that cannot be made leaves the data, and backs off with its reason', async () => {
+  const s = stuck()
+  Object.assign(s.ha.copies, { fateOfOldData: async () => ({ kind: 'refused', reason: 'a trial base backup failed' }) })
+  assert.match(await run(s, 20), /rebuild 1 changed nothing \(a trial base backup failed\)/)
+  assert.deepEqual([changes(s), claim(s)], [[], undefined])
+})

@@ -1,0 +1,172 @@
+import { isStarting } from '../../cluster/instance.ts'
+import { longAction } from '../../cluster/long-action.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import { isLocked } from '../../cluster/view.ts'
+import type { WalSearchRequest } from '../../ports/postgres-data.ts'
+import type { Upstream } from '../../ports/upstream.ts'
+import { observation } from '../local-server.ts'
+import { beginOrBusy } from '../long-action.ts'
+import type { Memory } from '../memory.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { patienceMs, tellNotStreaming } from '../not-streaming.ts'
+import { type CopyScope, chooseCloneSource, cloneAndFollow, fateOfOldData, obstacleToCopy } from '../recovery/clone.ts'
+import type { Rebuild, Stuck } from '../state/rebuild.ts'
+import { upstreamName } from '../upstream.ts'
+import { freshCycle } from '../view-loading.ts'
+import { type Cycle, did, holdsLock } from '../world.ts'
+import { type FactScope, getsWal, otherCause, proveData, rebuildFacts, walWanted } from './facts.ts'
+import { afterRebuild, judgeRebuild } from './verdict.ts'
+
+const NOT_STUCK = { stuck: null, found: null, claim: null, text: null } as const
+export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, offeredAt: null, backoff: null }
+
+/** A search may fetch a segment from the archive, so it is repeated the less often the longer the standby is stuck. */
+const SEARCH_PAUSE_MAX_MS = 300_000
+/** Until the cycle that looks for the claim in the DCS. */
+const CLAIM_MS = 1000
+
+type RebuildScope = FactScope & CopyScope & Pick<Cycle, 'actions' | 'alarm' | 'random' | 'sql' | 'wake'>
+
+function change(memory: Pick<Memory, 'rebuild'>, changes: Partial<Rebuild>): void {
+  memory.rebuild = { ...memory.rebuild, ...changes }
+}
+
+/**
+ * After each decision: finds out why a standby gets no WAL, and rebuilds one whose WAL is gone (docs/data-safety.md).
+ * @returns `null`: no rebuild has begun
+ */
+export async function rebuildIfWalIsGone(c: RebuildScope): Promise<CycleResult | null> {
+  const { memory, actions } = c
+  const told = memory.rebuild.text
+  const action = actions.running
+  if (action?.kind === 'reinitialize') change(memory, NOT_STUCK)
+  const begun = action ? null : await watch(c)
+  if (memory.rebuild.text !== told) tellNotStreaming(c, memory.rebuild.text)
+  return begun
+}
+
+async function watch(c: RebuildScope): Promise<CycleResult | null> {
+  const { memory, postgres } = c
+  const follows = isLocked(c.view) && !holdsLock(c) && postgres.role === 'replica' && postgres.state === 'running'
+  const seen = follows ? await observation(c) : null
+  const wanted = walWanted(c, seen)
+  if (!wanted) {
+    const hasHelped = seen !== null && getsWal(seen)
+    change(memory, { ...NOT_STUCK, ...(hasHelped ? { backoff: null } : {}) })
+    return null
+  }
+  searchIfDue(c, wanted, noteStuck(c, wanted))
+  return actOnSearch(c, wanted)
+}
+
+function noteStuck({ memory, clock, postgres }: RebuildScope, { leader, end }: WalSearchRequest): Stuck {
+  const known = memory.rebuild.stuck
+  if (known?.leader === upstreamName(leader) && known.end === end) return known
+  const since = isStarting(postgres.state) ? postgres.stateSince : clock.now()
+  const stuck = { leader: upstreamName(leader), end, since }
+  // A claim that no rebuild has followed would keep the other members waiting.
+  change(memory, { stuck, found: null, text: null, ...(memory.rebuild.found ? { claim: null } : {}) })
+  return stuck
+}
+
+/** Beside the cycle: an archive may hang, and this member has to vote meanwhile. */
+function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): void {
+  const { memory, clock } = c
+  const { isSearching, found } = memory.rebuild
+  const last = found?.at ?? stuck.since
+  const pauseMs = Math.max(patienceMs(c.settings), Math.min(elapsedMs(stuck.since, last) / 2, SEARCH_PAUSE_MAX_MS))
+  if (isSearching || elapsedMs(last, clock.now()) < pauseMs) return
+  change(memory, { isSearching: true })
+  void c.copies.searchWal(wanted, c.signal).then((wal) => {
+    change(memory, { isSearching: false })
+    if (memory.rebuild.stuck !== stuck) return
+    change(memory, { found: { wal, at: clock.now(), data: null } })
+    if (wal.kind === 'removed') c.wake()
+  })
+}
+
+async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<CycleResult | null> {
+  const { memory, clock } = c
+  const { found } = memory.rebuild
+  if (!found) return null
+  const { wal } = found
+  if (wal.kind !== 'removed') {
+    const offered = wal.kind === 'offered' ? { offeredAt: wanted.end } : {}
+    change(memory, { ...offered, claim: null, text: otherCause(wanted, wal) })
+    return null
+  }
+  const data = found.data ?? (await proveData(c, wanted, wal))
+  if (memory.rebuild.found === found) change(memory, { found: { ...found, data } })
+  const facts = rebuildFacts(c, wanted, wal, data)
+  const verdict = judgeRebuild(facts)
+  const { text } = verdict
+  if (verdict.kind === 'refused') {
+    const keepsClaim = verdict.refusal === 'not its turn' && facts.turn.kind === 'wait' && facts.turn.keepsClaim
+    change(memory, { text, ...(keepsClaim ? {} : { claim: null }) })
+    return null
+  }
+  change(memory, { text, claim: memory.rebuild.claim ?? Math.round(clock.wallMs()) })
+  // Two searches would share one scratch directory.
+  if (verdict.kind === 'claim' || memory.rebuild.isSearching) {
+    c.alarm.set(later(clock.now(), CLAIM_MS))
+    return null
+  }
+  const source = chooseCloneSource(c)?.source ?? wanted.leader
+  return beginOrBusy(c, longAction('rebuild'), result('rebuild'), (signal) => rebuild(c, source, signal))
+}
+
+async function rebuild(ha: RebuildScope, source: Upstream, signal: AbortSignal): Promise<void> {
+  const { memory, clock } = ha
+  let outcome: Outcome | null = { isCopied: false, reason: 'it failed; see the log' }
+  try {
+    outcome = await replaceData(ha, source, signal)
+  } finally {
+    const { backoff, claim } = memory.rebuild
+    change(memory, {
+      ...NOT_STUCK,
+      backoff: outcome ? afterRebuild(backoff, outcome.reason, clock.now()) : backoff,
+      claim: outcome?.isCopied ? claim : null,
+    })
+    tellNotStreaming(ha, null)
+  }
+}
+
+interface Outcome {
+  readonly isCopied: boolean
+  /** What is told if the replica lacks WAL afterwards. */
+  readonly reason: string
+}
+
+/** @returns `null`: it was called off, and nothing has changed */
+async function replaceData(ha: RebuildScope, source: Upstream, signal: AbortSignal): Promise<Outcome | null> {
+  const kept = (because: string): Outcome => {
+    did(ha, 'keep the data', { because })
+    return { isCopied: false, reason: because }
+  }
+  const obstacle = await obstacleToCopy(ha, source, {}, signal)
+  if (obstacle !== null) return kept(obstacle)
+  const fate = await fateOfOldData(ha, source, {}, signal)
+  if (fate.kind === 'refused') return kept(fate.reason)
+  if (!(await isStillDue(ha, signal)) || signal.aborted) return null
+  const stop = { mode: 'immediate', checkpoint: false, limitMs: ha.settings.retryTimeoutMs } as const
+  if ((await ha.lifecycle.stop(stop, signal)) !== 'stopped') return kept('PostgreSQL did not stop')
+  if (fate.kind !== 'overwritten') await ha.copies.setOldDataAside(fate.kind)
+  const isCopied = await cloneAndFollow(ha, source, signal)
+  return { isCopied, reason: 'the new copy lacks WAL too' }
+}
+
+/** The checks before a copy may take as long as a base backup. So all is asked and judged again, just before the server is stopped. */
+async function isStillDue(ha: RebuildScope, signal: AbortSignal): Promise<boolean> {
+  const look = ha.postgres.state === 'running' ? await ha.sql.look(signal) : null
+  const before = await freshCycle(ha, signal)
+  const wanted = before && walWanted(before, look?.kind === 'observed' ? look.observation : null)
+  if (!wanted || wanted.end !== ha.memory.rebuild.stuck?.end) return false
+  const wal = await ha.copies.searchWal(wanted, signal)
+  if (wal.kind !== 'removed') return false
+  const data = await proveData(before, wanted, wal)
+  const c = await freshCycle(ha, signal)
+  if (!c || c.view.leader?.name !== upstreamName(wanted.leader)) return false
+  if (judgeRebuild(rebuildFacts(c, wanted, wal, data)).kind !== 'rebuild') return false
+  ha.log.warning(`Rebuilding this replica: it lacks WAL (${wal.said}), and the leader has all its commits`)
+  return true
+}

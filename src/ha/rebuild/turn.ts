@@ -1,0 +1,32 @@
+import type { Member } from '../../cluster/member.ts'
+
+/*
+ * One member at a time, without a lock of its own in the DCS. A member writes a claim into its member key, and goes on only when one
+ * view shows that claim and no other. Of two claims the DCS has one first, so the view with the later one has both. Then the member
+ * with the greater name withdraws. Each claim has a new number, because a view may still show one that was withdrawn.
+ */
+
+export type Turn =
+  /** `claim`: nobody is in the way, and the DCS does not show this member's claim yet. */
+  { readonly kind: 'go' | 'claim' } | { readonly kind: 'wait'; readonly member: string; readonly keepsClaim: boolean }
+
+export const CLAIM_KEY = 'rebuild_claim'
+
+export function turnOf(members: readonly Member[], name: string, claim: number | null): Turn {
+  const ahead = members.filter((one) => one.name !== name && (isCopying(one) || claimOf(one) !== null))
+  const [first] = ahead
+  if (first)
+    return { kind: 'wait', member: first.name, keepsClaim: ahead.every((one) => !isCopying(one) && one.name > name) }
+  const isShown = claim !== null && members.some((one) => one.name === name && claimOf(one) === claim)
+  return { kind: isShown ? 'go' : 'claim' }
+}
+
+function claimOf({ data }: Member): number | null {
+  const claim = data.raw[CLAIM_KEY]
+  return typeof claim === 'number' ? claim : null
+}
+
+/** Also after `reinit`, as a new member, and under Patroni. */
+function isCopying({ data }: Member): boolean {
+  return data.state === 'creating replica' || data.role === 'uninitialized'
+}

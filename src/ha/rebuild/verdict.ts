@@ -1,0 +1,80 @@
+import type { RemovedWal } from '../../cluster/missing-wal.ts'
+import type { ClusterSettings } from '../../cluster/settings.ts'
+import { type Instant, later } from '../../cluster/time.ts'
+import { inOneLine } from '../../cluster/values.ts'
+import { adviceOn, type DataVerdict } from '../recovery/data-verdict.ts'
+import type { Backoff } from '../state/rebuild.ts'
+import type { Turn } from './turn.ts'
+
+/** A standby whose next WAL segment its sources have removed. */
+export interface RebuildFacts {
+  readonly wal: RemovedWal
+  /** At this very position it once failed to stream WAL that a source still had. */
+  readonly wasOffered: boolean
+  /** `replaceable` only if the leader has all the local WAL, on the same timeline. */
+  readonly data: DataVerdict
+  readonly settings: Pick<ClusterSettings, 'rebuildsReplicas' | 'paused' | 'standbyCluster'>
+  /** What its logical slots would cost; `null`: nothing. */
+  readonly lastSlots: string | null
+  /** Another member that has read pages with a wrong checksum. */
+  readonly damagedMember: string | null
+  readonly backoff: Backoff | null
+  readonly now: Instant
+  readonly turn: Turn
+}
+
+const REASON_MAX = 100
+
+/**
+ * Why such a standby keeps its data: the first that applies. Those that doubt the data come first, so that `off` and the ones
+ * after it, which lead to a new copy, are told only with the proof.
+ */
+const REFUSALS = {
+  'archive may have it': ({ wal }) =>
+    wal.archiveDoubt && `the archive may have it: ${wal.archiveDoubt}. Repair the access to it`,
+  'standby cluster': ({ settings }) =>
+    settings.standbyCluster && 'a standby cluster makes no new copy by itself. See docs/data-safety.md',
+  'other cause': ({ wasOffered }) =>
+    wasOffered && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
+  'no proof': ({ data }) => data !== 'replaceable' && adviceOn(data, '').replace(/^It/, 'it'),
+  delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a new copy would end its view of the past',
+  'last slots': ({ lastSlots }) => lastSlots,
+  'checksum failures': ({ damagedMember }) =>
+    damagedMember && `${damagedMember} has checksum failures, so this member may have the only intact pages`,
+  off: ({ settings }) =>
+    !settings.rebuildsReplicas &&
+    'rebuild_replicas is off. The leader has all its commits, and a new copy helps: matriarchctl reinit',
+  paused: ({ settings }) => settings.paused && 'the cluster is paused',
+  backoff: ({ backoff, now }) =>
+    backoff !== null &&
+    now < backoff.until &&
+    `rebuild ${backoff.attempts} changed nothing (${inOneLine(backoff.reason, REASON_MAX)}), so the next waits ${backoff.pauseMs / 60_000} min`,
+  'not its turn': ({ turn }) => turn.kind === 'wait' && `${turn.member} gets a new copy first`,
+} satisfies Readonly<Record<string, (facts: RebuildFacts) => string | false | null>>
+
+export type Refusal = keyof typeof REFUSALS
+
+export type RebuildVerdict =
+  /** `claim`: it may, once the DCS shows that it is this member's turn. */
+  | { readonly kind: 'rebuild' | 'claim'; readonly text: string }
+  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly text: string }
+
+/** Whether a standby that lacks WAL gives its data up for a new copy. The text is for `status`. */
+export function judgeRebuild(facts: RebuildFacts): RebuildVerdict {
+  const lack = `it lacks WAL (${facts.wal.said})`
+  for (const refusal of Object.keys(REFUSALS) as readonly Refusal[]) {
+    const because = REFUSALS[refusal](facts)
+    if (because) return { kind: 'refused', refusal, text: `${lack}. Not rebuilt: ${because}` }
+  }
+  const text = `${lack}. The leader has all its commits, and it is being rebuilt`
+  return { kind: facts.turn.kind === 'go' ? 'rebuild' : 'claim', text }
+}
+
+const FIRST_PAUSE_MS = 600_000
+const PAUSE_MAX_MS = 86_400_000
+
+/** Each rebuild reads the whole source. Until the replica streams, each one doubles the pause before the next. */
+export function afterRebuild(before: Backoff | null, reason: string, now: Instant): Backoff {
+  const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSE_MAX_MS) : FIRST_PAUSE_MS
+  return { attempts: (before?.attempts ?? 0) + 1, reason, pauseMs, until: later(now, pauseMs) }
+}

@@ -1,0 +1,181 @@
+import { mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type Lsn, lsn, parseLsn, printLsn } from '../../cluster/lsn.ts'
+import type { WalSearch } from '../../cluster/missing-wal.ts'
+import { type Timeline, timelineHex } from '../../cluster/timeline.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { WalSearchRequest } from '../../ports/postgres-data.ts'
+import type { Upstream } from '../../ports/upstream.ts'
+import { askUpstream } from '../ask-upstream.ts'
+import { configuredValue } from '../configuration/binary-facts.ts'
+import { SENDS_WAL } from '../connection.ts'
+import type { Context } from '../context.ts'
+import { upstreamKeywords } from '../credentials.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
+import { type Ancestry, spansFrom } from '../diverged/fork.ts'
+import { type LocalWal, readLocalWal } from '../diverged/local-wal.ts'
+import { errorText, exists, readText } from '../files.ts'
+import { substituted } from '../rewind/archive.ts'
+import { UpstreamQuestions } from '../rewind/source.ts'
+import { askOnce, failureText, nullableText } from '../sql.ts'
+
+/*
+ * WAL is missing only if each place that could have it answers, and says no. A server says so with one SQLSTATE. A restore_command
+ * fails alike for a missing file and for an outage, so its failure counts only before and after it has delivered another segment.
+ */
+
+type Parts = Context & { readonly dataDirectory: LocalDataDirectory }
+
+const ANSWER_LIMIT_MS = 5000
+const RESTORE_LIMIT_MS = 30_000
+/** `undefined_file`: "requested WAL segment ... has already been removed". */
+const REMOVED = '58P01'
+/** Backups and pg_rewind leave out what has this prefix. */
+const SCRATCH = 'pgsql_tmp_matriarch'
+/** The shell outlasts SIGTERM, so that the SIGKILL after it finds all that a hanging command has started. */
+const IN_DIRECTORY = 'trap : TERM; cd "$1" && /bin/sh -c "$2"; exit $?'
+const LAST_ARCHIVED = 'SELECT last_archived_wal AS name FROM pg_stat_archiver'
+/** PostgreSQL takes a greater exit code for a broken command, not for a missing file. */
+const NOT_FOUND_CODE_MAX = 125
+
+interface Segment {
+  readonly name: string
+  readonly timeline: Timeline
+  readonly begin: Lsn
+}
+
+/** Asks the sources and the archive for the WAL that this standby needs next. It changes nothing. */
+export async function searchWal(parts: Parts, request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch> {
+  try {
+    return await search(parts, request, signal)
+  } catch (error) {
+    return { kind: 'unknown', reason: errorText(error) }
+  }
+}
+
+async function search(
+  parts: Parts,
+  { leader, upstream, end }: WalSearchRequest,
+  signal: AbortSignal,
+): Promise<WalSearch> {
+  const { config, commands, dataDirectory } = parts
+  const ancestry = await new UpstreamQuestions(parts).historyOf(leader, signal)
+  if (typeof ancestry === 'string') return { kind: 'unknown', reason: `${nameOf(leader)}: ${ancestry}` }
+  const control = await dataDirectory.controlData(signal)
+  const wal = await readLocalWal(dataDirectory, control)
+  const restoreCommand = await configuredValue('restore_command', config(), commands, signal)
+  const delay = await configuredValue('recovery_min_apply_delay', config(), commands, signal)
+  if (!wal || !control?.redoLsn || restoreCommand === null || delay === null)
+    return { kind: 'unknown', reason: 'its control file or its configuration cannot be read' }
+  const from = end ?? firstAbsent(wal, ancestry, (await backupStart(dataDirectory.path)) ?? control.redoLsn)
+  // The record that replay waits for may begin in one segment and end in the next.
+  for (const at of [from, lsn(from + wal.segmentBytes)]) {
+    const segment = segmentAt(at, ancestry, wal.segmentBytes)
+    const said = await askSources(parts, upstream ? [upstream, leader] : [leader], segment, signal)
+    if (typeof said !== 'string') return at === from ? said : { kind: 'archived' }
+    const archive = restoreCommand === '' ? null : await askArchive(parts, restoreCommand, leader, segment, signal)
+    if (archive === true) continue
+    const bound = {
+      timeline: wal.segments.at(-1)?.timeline ?? wal.timeline,
+      lsn: lsn(wal.segments.reduce((most, { begin }) => Math.max(most, begin + wal.segmentBytes), 0)),
+    }
+    return { kind: 'removed', said, archiveDoubt: archive, isDelayed: delay !== '0', bound }
+  }
+  return { kind: 'archived' }
+}
+
+function nameOf(upstream: Upstream): string {
+  return upstream.kind === 'member' ? upstream.member.name : upstream.name
+}
+
+/** After a copy or a rewind the label says where recovery begins, until PostgreSQL has read the checkpoint there. */
+async function backupStart(dataDir: string): Promise<Lsn | null> {
+  return parseLsn(/^START WAL LOCATION: (\S+)/m.exec((await readText(join(dataDir, 'backup_label'))) ?? '')?.[1])
+}
+
+/** A segment in which a timeline ends is complete only on the next one. */
+function segmentAt(position: Lsn, ancestry: Ancestry, segmentBytes: number): Segment {
+  const begin = lsn(position - (position % segmentBytes))
+  const timeline = spansFrom(ancestry, lsn(begin + segmentBytes - 1))[0]?.timeline ?? ancestry.timeline
+  const hex = (n: number): string => Math.floor(n).toString(16).toUpperCase().padStart(8, '0')
+  return {
+    name: `${timelineHex(timeline)}${hex(begin / 2 ** 32)}${hex((begin % 2 ** 32) / segmentBytes)}`,
+    timeline,
+    begin,
+  }
+}
+
+function firstAbsent({ segments, segmentBytes }: LocalWal, ancestry: Ancestry, start: Lsn): Lsn {
+  const present = new Set(segments.map(({ name }) => name))
+  let at = start
+  while (present.has(segmentAt(at, ancestry, segmentBytes).name)) at = lsn(at + segmentBytes)
+  return at
+}
+
+/** Asks as the WAL receiver does, but without a slot. @returns as text what the last one said, if all have removed the segment */
+async function askSources(
+  parts: Parts,
+  sources: readonly Upstream[],
+  { begin, timeline }: Segment,
+  signal: AbortSignal,
+): Promise<WalSearch | string> {
+  const config = parts.config()
+  const sql = `START_REPLICATION PHYSICAL ${printLsn(begin)} TIMELINE ${timeline}`
+  let said = ''
+  for (const source of sources) {
+    const name = nameOf(source)
+    const keywords = upstreamKeywords(source, config.postgresql.replication, config)
+    if (!keywords) return { kind: 'unknown', reason: `${name} has no address` }
+    const session = { connect_timeout: '3', ...keywords, replication: 'true' }
+    const answer = await askOnce(parts, session, { sql, limitMs: ANSWER_LIMIT_MS }, signal)
+    if (answer.kind === 'rows') return { kind: 'unknown', reason: `timeline ${timeline} of ${name} has ended` }
+    if (answer.kind === 'unreachable' && answer.reason === SENDS_WAL) return { kind: 'offered', by: name }
+    said = `${name}: ${failureText(answer)}`
+    if (answer.kind !== 'error' || answer.sqlState !== REMOVED) return { kind: 'unknown', reason: said }
+  }
+  return said
+}
+
+/** @returns `true`: it has the segment; `null`: it has not; else why nobody can tell */
+async function askArchive(
+  parts: Parts,
+  command: string,
+  leader: Upstream,
+  { name }: Segment,
+  signal: AbortSignal,
+): Promise<true | string | null> {
+  const first = await restore(parts, command, name, signal)
+  if (first !== false) return first
+  const [row] = (await askUpstream(parts, leader, { sql: LAST_ARCHIVED }, signal)) ?? []
+  const known = row && nullableText(row, 'name')
+  if (!known || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(known)) return `${nameOf(leader)} names no file that it has archived`
+  const control = await restore(parts, command, known, signal)
+  if (control !== true)
+    return control || `restore_command also fails for ${known}, which ${nameOf(leader)} has archived`
+  return (await restore(parts, command, name, signal)) || null
+}
+
+/** Runs restore_command as PostgreSQL does, in the data directory. @returns whether it delivers the file, or why it is broken */
+async function restore(
+  { config, commands, clock }: Parts,
+  command: string,
+  name: string,
+  signal: AbortSignal,
+): Promise<boolean | string> {
+  const { dataDir } = config().postgresql
+  const scratch = join(dataDir, SCRATCH)
+  await rm(scratch, { recursive: true, force: true })
+  await mkdir(scratch, { mode: 0o700 })
+  try {
+    const words = ['/bin/sh', '-c', IN_DIRECTORY, 'sh', dataDir, substituted(command, SCRATCH, name)]
+    const { code, failure } = await withBudget(clock, RESTORE_LIMIT_MS, signal, (budget) =>
+      commands.run(words, { signal: budget.signal }),
+    )
+    if (failure === 'cancelled') return `restore_command has not ended within ${RESTORE_LIMIT_MS / 1000} s`
+    if (code === null || code > NOT_FOUND_CODE_MAX)
+      return `restore_command has failed (${failure ?? `exit code ${code}`})`
+    return code === 0 && (await exists(join(scratch, name)))
+  } finally {
+    await rm(scratch, { recursive: true, force: true })
+  }
+}
