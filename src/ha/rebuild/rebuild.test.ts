@@ -139,15 +139,14 @@ test('what changes during the checks before the copy calls the rebuild off', asy
     (s: Scene) => (s.server.rewindSource = leader(500)),
   ]) {
     const s = stuck()
-    let isAsked = false
     const fateOfOldData = async () => {
       await s.ha.mutex.run(async () => meanwhile(s))
-      isAsked = true
+      s.calls.push('fate')
       return { kind: 'overwritten' }
     }
     Object.assign(s.ha.copies, { fateOfOldData })
-    for (let i = 0; i < 12 && !isAsked; i++) await run(s, 1)
-    assert.deepEqual([isAsked, changes(s)], [true, []], String(meanwhile))
+    for (let i = 0; i < 12 && !s.did('fate'); i++) await run(s, 1)
+    assert.deepEqual([s.did('fate'), changes(s)], [true, []], String(meanwhile))
   }
 })
 
