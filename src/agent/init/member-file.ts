@@ -59,6 +59,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
           ? {}
           : { synchronous_mode_strict: true, synchronous_node_count: synchronousCount(cluster) }),
         fast_failover: cluster.fastFailover,
+        rebuild_replicas: true,
         maximum_lag_on_failover: 1048576,
         postgresql: {
           use_pg_rewind: true,

@@ -91,7 +91,8 @@ export function applianceConfiguration(manifest: Manifest, settings: Settings): 
       ...(Object.keys(local).length > 0 ? { parameters: local } : {}),
       ...(patroni.pgHba ? { pg_hba: withAgentAccess(patroni.pgHba, settings) } : {}),
     },
-    bootstrap: { initdb, dcs: dynamicConfiguration(manifest, settings) },
+    // Only here: a cluster that exists keeps the `bootstrap` part that its pods have, and its dynamic configuration.
+    bootstrap: { initdb, dcs: { rebuild_replicas: true, ...dynamicConfiguration(manifest, settings) } },
   }
 }
 
