@@ -4,7 +4,7 @@ import { replaceAgent } from '../test/harness/fast-failover.ts'
 import type { ConfigDocument, Member } from '../test/harness/member.ts'
 import { processTitle, processTree, resourceUse } from '../test/harness/processes.ts'
 import type { StoreKind } from '../test/harness/store.ts'
-import { sleep } from '../test/harness/wait.ts'
+import { sleep, until } from '../test/harness/wait.ts'
 import type { Bench } from './bench.ts'
 import { ctlList } from './ctl-list.ts'
 import type { Loss } from './hosts.ts'
@@ -106,7 +106,24 @@ function switchover(bench: Bench): Promise<Figures> {
 }
 
 function crash(bench: Bench): Promise<Figures> {
-  return probe(bench, { waitsForLease: true, act: async (old) => old.killPostmaster(), inPlace: true })
+  return probe(bench, {
+    before: () => forgetCrashFailover(bench.cluster),
+    waitsForLease: true,
+    act: async (old) => old.killPostmaster(),
+    inPlace: true,
+  })
+}
+
+/** Each run measures a first crash: a second one within 10 minutes does not fail over. The leader writes the key again. */
+async function forgetCrashFailover(cluster: Cluster): Promise<void> {
+  const key = cluster.key('status')
+  await until('the last crash failover is forgotten', HEAL_MS, async () => {
+    const status = await cluster.store.get(key)
+    if (status !== null && !status.includes('crash_failover_at')) return true
+    if (status !== null) await cluster.store.delete(key)
+    await sleep(500)
+    return false
+  })
 }
 
 /** The steps of a package upgrade, on both at once. With `--dcs raft` the DCS loses its majority too. */

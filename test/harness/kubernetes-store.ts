@@ -102,6 +102,6 @@ export class KubernetesStore implements Store {
   }
 }
 
-const STATUS = ['optime', 'slots', 'retain_slots', 'timeline']
+const STATUS = ['optime', 'slots', 'retain_slots', 'timeline', 'crash_failover_at']
 const REQUEST = ['leader', 'member', 'scheduled_at']
 const NUMBERS_AND_JSON = [...STATUS, 'quorum']
