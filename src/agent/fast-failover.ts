@@ -38,6 +38,8 @@ export function peerLeasePorts(
 
 /** The virtual IP lasts as long as the peer lease. */
 function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
+  // A guard that fails to start is never unbound, so nothing would lift the address's limit.
+  let isStarting = false
   return {
     inherit: () => guard.inherit(),
     isWatching: () => guard.isWatching(),
@@ -45,13 +47,15 @@ function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
     expiredForMs: () => guard.expiredForMs(),
     kill: () => guard.kill(),
     async bind(until, killAfterMs) {
+      isStarting = true
       const failure = await guard.bind(until, killAfterMs)
+      isStarting = false
       if (failure === null) address.holdUntil(until)
       return failure
     },
     extend(until) {
       guard.extend(until)
-      address.holdUntil(until)
+      if (!isStarting) address.holdUntil(until)
     },
     async unbind() {
       // First: a package upgrade kills the agent as soon as it is unbound.

@@ -47,6 +47,27 @@ export class Epoch {
     return this.silentFor(this.timing.silenceMs).length === this.voters.length
   }
 
+  /**
+   * Before the first heartbeat no voter can answer, and none can revoke. So the lease needs no acknowledgement, and is extended for
+   * as long as the guard takes to start, which on a busy host is longer than the lease.
+   * @returns why the guard does not start; `null`: it is bound
+   */
+  async bind(killAfterMs: number): Promise<string | null> {
+    const { clock, guard } = this.#c
+    const { leaseMs, heartbeatMs } = this.timing
+    const started = new AbortController()
+    const binding = guard.bind(later(clock.now(), leaseMs), killAfterMs).finally(() => started.abort())
+    const extendUntilStarted = async (): Promise<void> => {
+      for (; !started.signal.aborted; await clock.sleep(heartbeatMs, started.signal))
+        guard.extend(later(clock.now(), leaseMs))
+    }
+    const [failure] = await Promise.all([binding, extendUntilStarted()])
+    if (failure !== null) return failure
+    guard.extend(later(clock.now(), leaseMs))
+    for (const name of this.#heard.keys()) this.#heard.set(name, clock.now())
+    return null
+  }
+
   /** The first one arms the epoch: the guard must be bound by then. None is sent once `disarm` was called. */
   sendHeartbeat(): void {
     const { clock, signal, send, guard } = this.#c

@@ -164,8 +164,7 @@ export class PrimarySide {
     const epoch = new Epoch(c, voters, timeoutMs, lock.value)
     this.#epoch = epoch
     this.#isGuardStarting = true
-    // No acknowledgement is needed for this first lease: a voter revokes only a whole timeout after it got a heartbeat.
-    const failure = await c.guard.bind(later(c.clock.now(), epoch.timing.leaseMs), ttlMs).finally(() => {
+    const failure = await epoch.bind(ttlMs).finally(() => {
       this.#isGuardStarting = false
     })
     if (failure === null) return epoch

@@ -204,6 +204,23 @@ test('a cycle that runs while the guard starts does not disarm the new epoch', (
     },
   }))
 
+test('a guard that is slow to start neither suspends the primary nor keeps it from arming', () =>
+  assertClean({
+    async play(stage) {
+      const { leader } = stage
+      const bind = leader.peerGuard.bind.bind(leader.peerGuard)
+      leader.peerGuard.bind = async (until, killAfterMs) => {
+        const failure = await bind(until, killAfterMs)
+        await leader.agent?.ha.clock.sleep(3000, new AbortController().signal)
+        return failure
+      }
+      restartAgent(stage, leader)
+      await stage.run(20_000)
+      stage.expect(votersOf(stage).length === 2, 'it is armed')
+      stage.expect(leader.peerGuard.suspensions === 0, 'it was never suspended')
+    },
+  }))
+
 test('a false alarm only suspends the primary: it resumes when its disarm wins', () =>
   assertClean({
     async play(stage) {
