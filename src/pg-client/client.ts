@@ -7,6 +7,7 @@ import {
   type AuthenticationPolicy,
   type ServerMessage,
 } from './authentication.ts'
+import { checkServerName } from './server-name.ts'
 
 export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChannelBinding' | 'sslnegotiation'> {
   /** Required: the driver would otherwise read PGSSLMODE, with other meanings than libpq's. */
@@ -16,6 +17,12 @@ export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChan
   /** The most that the server may send in the whole session. */
   readonly maxBytes?: number
 }
+
+/**
+ * The driver stops at 100,000, which sites with a high `scram_iterations` pass. Some limit must stay: the server chooses the count, and
+ * hashing cannot be cancelled. This one takes seconds.
+ */
+const SCRAM_LIMIT = { scramMaxIterations: 10_000_000 }
 
 /** The client has refused to log in. It has the SQLSTATE with which a server would. */
 export class LoginRefused extends Error {
@@ -33,8 +40,9 @@ export function createClient(options: ClientOptions): pg.Client {
   const { authentication = ANY_AUTHENTICATION, isDirectTls, maxBytes = Infinity, ssl, ...config } = options
   const client = new pg.Client({
     ...config,
+    ...SCRAM_LIMIT,
     // A copy: the driver hides `key` in the object that it is given.
-    ssl: ssl && { host: config.host, ...ssl },
+    ssl: ssl && { host: config.host, checkServerIdentity: checkServerName, ...ssl },
     sslnegotiation: ssl && isDirectTls ? 'direct' : 'postgres',
     enableChannelBinding: ssl !== false && authentication.channelBinding !== 'disable',
   })

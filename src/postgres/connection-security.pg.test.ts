@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
@@ -158,6 +159,63 @@ test('sslnegotiation=direct begins with the handshake, and sslsni=0 sends no nam
     ['postgresql', false],
   ])
   assert.match(await login({ ...verifying, sslsni: '0' }), /altnames/)
+})
+
+test('verify-full accepts and refuses the names that libpq does', async (t) => {
+  const own = await newCluster()
+  t.after(() => own.remove())
+  const sslrootcert = authority.own.certfile
+  const cases: readonly (readonly [host: string, commonName: string, alternatives: string, isAccepted: boolean])[] = [
+    ['127.0.0.1', 'other', 'DNS:127.0.0.1', true],
+    ['127.0.0.1', 'other', 'IP:127.0.0.2,DNS:127.0.0.1', true],
+    ['127.0.0.1', '127.0.0.1', '', true],
+    ['127.0.0.1', '127.0.0.1', 'DNS:other', true],
+    ['127.0.0.1', 'other', 'DNS:*.0.0.1', true],
+    ['127.0.0.1', 'other', 'DNS:*.0.1', false],
+    ['127.0.0.1', '127.0.0.2', 'DNS:127.0.0.10', false],
+    ['127.0.0.1', 'other', '@names\n[names]\nDNS.1=a, DNS:127.0.0.1, b', false],
+    ['localhost', 'LOCALHOST', 'IP:127.0.0.2', true],
+    ['localhost', 'localhost', 'DNS:other', false],
+    // libpq before 15 does not look at IP addresses.
+    ...((await hasVersion(15)) ? [['127.0.0.1', '127.0.0.1', 'IP:127.0.0.2', false] as const] : []),
+  ]
+  const psql = join(await postgresBinDir(), 'psql')
+  for (const [host, commonName, alternatives, isAccepted] of cases) {
+    const made = authority.signed(commonName, { extensions: alternatives && `subjectAltName=${alternatives}` })
+    await own.configure(`ssl = on\nssl_cert_file = '${made.certfile}'\nssl_key_file = '${made.keyfile}'\n`)
+    await own.start()
+    const keywords = { host, port: String(own.port), user: 'postgres', sslmode: 'verify-full', sslrootcert }
+    const conninfo = Object.entries(keywords).map((pair) => pair.join('='))
+    const { status, stderr } = spawnSync(psql, ['-Xwc', '', conninfo.join(' ')], { encoding: 'utf8', timeout: 30_000 })
+    const title = `${host} for CN=${commonName} ${alternatives}`
+    assert.equal(status === 0, isAccepted, `libpq: ${title}: ${stderr}`)
+    assert.match(await login(keywords), isAccepted ? /^tls$/ : /altnames/, title)
+    execFileSync(join(own.binDir, 'pg_ctl'), ['-D', own.dataDir, '-w', '-m', 'immediate', 'stop'])
+  }
+})
+
+async function hasVersion(major: number): Promise<boolean> {
+  const version = execFileSync(join(await postgresBinDir(), 'psql'), ['--version'], { encoding: 'utf8' })
+  return Number(/\d+/.exec(version)?.[0]) >= major
+}
+
+test('a password that was stored with a high scram_iterations opens a session; an absurd count is refused', async () => {
+  const salted = pbkdf2Sync(PASSWORD, 'salt', 200_000, 32, 'sha256')
+  const hmac = (text: string): Buffer => createHmac('sha256', salted).update(text).digest()
+  const keys = `${createHash('sha256').update(hmac('Client Key')).digest('base64')}:${hmac('Server Key').toString('base64')}`
+  // ALTER ROLE would hash the empty password that many times.
+  const store = (count: number): Promise<unknown> =>
+    cluster.sql(
+      `UPDATE pg_authid SET rolpassword = 'SCRAM-SHA-256$${count}:${btoa('salt')}$${keys}' WHERE rolname = 'hashed'`,
+    )
+  try {
+    await store(200_000)
+    assert.equal(await login({ user: 'hashed', require_auth: 'scram-sha-256' }), 'tls')
+    await store(10_000_001)
+    assert.match(await login({ user: 'hashed' }), /iteration count 10000001 exceeds .* 10000000/)
+  } finally {
+    await cluster.sql(`SET password_encryption = 'md5'; ALTER ROLE hashed PASSWORD '${PASSWORD}'`)
+  }
 })
 
 function request(code: number, text = ''): Buffer {
