@@ -13,6 +13,7 @@ Summary: High availability for PostgreSQL
 License: MIT
 AutoReqProv: no
 Requires: glibc >= 2.28, libstdc++
+Requires(post): bash, coreutils, util-linux
 Recommends: postgresql-server
 
 %description

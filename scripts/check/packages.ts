@@ -19,7 +19,7 @@ export function fetchPackageContents(): void {
 
 /** By suite. @returns how the tests learn where the packages are */
 export const PACKAGE_MAKERS: Readonly<Record<string, (folder: string) => Promise<Variables>>> = {
-  /** One package of each kind that `installation` does not install; the .rpm for the other kind of processors. */
+  /** One package of each kind but the .deb with Node.js; the .rpm for the other kind of processors. */
   async packages(folder) {
     const other = process.arch === 'x64' ? 'arm64' : 'x64'
     const kinds = { tar: process.arch, small: process.arch, ...(runs('rpmbuild', '--version') ? { rpm: other } : {}) }
@@ -29,15 +29,16 @@ export const PACKAGE_MAKERS: Readonly<Record<string, (folder: string) => Promise
   },
 
   async installation(folder) {
-    const makeDeb = async (name: string, ...version: readonly string[]): Promise<string> => {
+    const makeDeb = async (name: string, kind: string, ...version: readonly string[]): Promise<string> => {
       const out = join(folder, name)
-      await makePackage(out, ['--only', 'deb', '--arch', process.arch, ...version], folder)
+      await makePackage(out, ['--only', kind, '--arch', process.arch, ...version], folder)
       return join(out, readdirSync(out).find((file) => file.endsWith('.deb')) ?? '')
     }
     const { fromHere, first } = recipe(join(folder, 'this'))
     return {
-      MATRIARCH_DEB: await makeDeb('this'),
-      MATRIARCH_OLDER_DEB: await makeDeb('older', '--version', '4.99.0'),
+      MATRIARCH_DEB: await makeDeb('this', 'deb'),
+      MATRIARCH_SMALL_DEB: await makeDeb('small', 'small'),
+      MATRIARCH_OLDER_DEB: await makeDeb('older', 'deb', '--version', '4.99.0'),
       MATRIARCH_IMAGE_PREPARE: fromHere,
       MATRIARCH_IMAGE_FIRST: first,
     }
