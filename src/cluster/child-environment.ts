@@ -11,6 +11,12 @@ const AGENTS = ['PATRONI_', 'MATRIARCH_']
  */
 const OVERRIDING = 'PGPASSWORD PGHOSTADDR PGSERVICE PGOPTIONS PGTARGETSESSIONATTRS PGLOADBALANCEHOSTS'.split(' ')
 
+/**
+ * For every tool whose output may be read: gettext then translates nothing, also in a temporary server with another `lc_messages`.
+ * LC_ALL would change the locale that initdb gives a cluster too. Not for the member's server, whose messages are its users'.
+ */
+export const UNTRANSLATED = { LANGUAGE: 'C' } as const
+
 /** The environment that programs of PostgreSQL and other commands get: they log in as they are told to. */
 export function childEnvironment(
   own: Environment,

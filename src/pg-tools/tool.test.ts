@@ -53,3 +53,9 @@ test('a tool ends with the program that has started it', async (t) => {
   child.kill('SIGINT')
   await state('ended')
 })
+
+test('a tool is told not to translate, and keeps its locale', async () => {
+  const options = { limitMs: 60_000, signal: new AbortController().signal, env: { LANG: 'de_DE.UTF-8' } }
+  const outcome = await runTool(['sh', '-c', 'echo "$LANGUAGE $LANG"'], options)
+  assert.deepEqual(outcome, { kind: 'done', output: 'C de_DE.UTF-8\n' })
+})

@@ -1,4 +1,5 @@
 import { setPriority } from 'node:os'
+import { UNTRANSLATED } from '../cluster/child-environment.ts'
 import { later } from '../cluster/time.ts'
 import { inOneLine } from '../cluster/values.ts'
 import { systemClock } from '../system/clock.ts'
@@ -55,7 +56,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   const readers = { ...(options.onOutputLine && { onOutputLine }), ...(options.onErrorLine && { onErrorLine }) }
   const { code, failure, ...collected } = await runProcess(
     argv,
-    { env, stdin: input, signal: limit.signal, ...readers },
+    { env: { ...UNTRANSLATED, ...env }, stdin: input, signal: limit.signal, ...readers },
     { clock: systemClock, keepBytes: KEEP_BYTES, ownGroup: true, started },
   )
   process.removeListener('exit', terminate)

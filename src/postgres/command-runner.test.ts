@@ -121,3 +121,12 @@ test('1.1 a program is looked for in bin_dir under its name or the one of bin_na
     assert.equal(new Commands(() => config, systemClock).path('pg_rewind'), path)
   }
 })
+
+test("PostgreSQL's programs are told not to translate; the user's commands keep their language", async (t) => {
+  process.env['LANGUAGE'] = 'de'
+  t.after(() => delete process.env['LANGUAGE'])
+  const commands = new Commands(() => ({ postgresql: { binDir: '', binName: {} } }) as Config, systemClock)
+  const options = { env: { PGUSER: 'x' }, signal: never }
+  assert.equal((await commands.tool('sh', ['-c', 'echo $LANGUAGE $PGUSER'], options)).stdout, 'C x\n')
+  assert.equal((await run('echo $LANGUAGE')).stdout, 'de\n')
+})

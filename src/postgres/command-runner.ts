@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { UNTRANSLATED } from '../cluster/child-environment.ts'
 import type { Config } from '../config/types.ts'
 import { type RunOptions, type RunResult, runProcess, type Started } from '../pg-tools/process.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -28,7 +29,7 @@ export class Commands {
 
   /** Runs one of PostgreSQL's own programs. */
   tool(name: string, args: readonly string[], options: RunOptions): Promise<RunResult> {
-    return this.run([this.path(name), ...args], options)
+    return this.run([this.path(name), ...args], { ...options, env: { ...UNTRANSLATED, ...options.env } })
   }
 
   /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
