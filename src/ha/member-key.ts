@@ -31,8 +31,10 @@ function change(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): vo
 /** Tags as others should see them now: a standby that steps down refuses synchronous duty for a while, and so does one that will never vote. */
 export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
   const { tags } = ha.identity()
-  const refuses = ha.memory.sync.steppingDown > 0 || ha.memory.wal.doubt?.kind === 'unreadable primary'
-  return refuses ? { ...tags, nosync: true, sync_priority: 0 } : tags
+  const withoutSync = { ...tags, nosync: true, sync_priority: 0 }
+  // A copy of tables that are newer than their WAL would look healthy, and could lead.
+  if (ha.memory.wal.doubt?.kind === 'unreadable primary') return { ...withoutSync, clonefrom: false }
+  return ha.memory.sync.steppingDown > 0 ? withoutSync : tags
 }
 
 /** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */

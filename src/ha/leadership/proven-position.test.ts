@@ -162,6 +162,15 @@ test('streaming does not end the doubt of a crashed primary whose WAL was unread
   }
 })
 
+test('a crashed primary whose WAL was unreadable does not offer its tables for copies', async () => {
+  const s = crashedPrimary(new Scene().leader('b'))
+  s.tags = { clonefrom: true }
+  s.server.wal = { damage: 'pg_wal cannot be read' }
+  for (let i = 0; i < 4; i++) await s.cycle()
+  assert.match(s.keys.get('members/a') ?? '', /"state": ?"running"/)
+  assert.doesNotMatch(s.keys.get('members/a') ?? '', /"clonefrom": ?true/)
+})
+
 test('a primary whose disk is from before its promotion stays out, but not one that only failed to promote', async () => {
   for (const [history, doubt] of [
     [[[1, 1100, 'no recovery target specified']], 'lost'],
