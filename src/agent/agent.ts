@@ -44,6 +44,7 @@ import { VirtualAddress } from './routing/virtual-address.ts'
 import { StoreProbe } from './store-probe.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
 import { ownServer, upgradeKeeper } from './upgrade/side.ts'
+import { walWatch } from './wal-watch.ts'
 
 /** Requests under way get so long when the agent ends. */
 const API_GRACE_MS = 1000
@@ -93,7 +94,7 @@ export class Agent {
     this.#routing = new Routing({ clock, random, ...server.ports, facts, isLedByAnother, virtualAddress })
     server.ports.postgres.onChange = this.#routing.noticeServer
     server.ports.postgres.onEnded(this.#routing.noticeServer)
-    this.#disks = new Disks(() => settings.config.postgresql.dataDir, problems)
+    this.#disks = new Disks(() => settings.config, problems, server.ports.walKeeper)
     this.#formation = formationOf({
       config,
       clock,
@@ -365,6 +366,7 @@ export class Agent {
     this.#fastFailover.afterCycle()
     this.#routing.noticeCluster()
     void this.#disks.look(this.#parts.clock.now())
+    void this.#parts.server.ports.walKeeper.notice(walWatch(this.#ha, this.#loop.wake, this.#end.signal))
     void this.#parts.server.ports.recovery.divergedWal.saved.refresh()
     const { copies, sql } = this.#parts.server.ports
     void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))

@@ -41,3 +41,10 @@ test('nothing is said of a disk that does not fill up, fills up in years, or has
     null,
   )
 })
+
+test('the WAL of a new cluster that grows to its usual size is no trend', () => {
+  const trend = new DiskTrend()
+  for (let minute = 0; minute <= 12; minute += 1)
+    trend.note((minute * 60_000) as Instant, 1.8 * GB - minute * 9e6, minute * 9e6)
+  assert.equal(trend.fullInMs(), null)
+})

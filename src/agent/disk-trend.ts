@@ -11,16 +11,18 @@ const AHEAD = 24
 interface Sample {
   readonly at: Instant
   readonly freeBytes: number
+  /** Taken by what grows only to a limit: its growth is no trend. */
+  readonly boundedBytes: number
 }
 
 /** When a disk will be full if it goes on as it has: a look a minute, of the last six hours. */
 export class DiskTrend {
   readonly #samples: Sample[] = []
 
-  note(at: Instant, freeBytes: number): void {
+  note(at: Instant, freeBytes: number, boundedBytes = 0): void {
     const last = this.#samples.at(-1)
     if (last && elapsedMs(last.at, at) < MINUTE_MS) return
-    this.#samples.push({ at, freeBytes })
+    this.#samples.push({ at, freeBytes, boundedBytes })
     const [first] = this.#samples
     if (first && elapsedMs(first.at, at) > Math.max(...SPANS_MS)) this.#samples.shift()
   }
@@ -44,10 +46,10 @@ function forecast(samples: readonly Sample[], last: Sample): number | null {
   if (!first || seenMs < LEAST_MS) return null
   const mean = (value: (sample: Sample) => number): number =>
     samples.reduce((sum, sample) => sum + value(sample), 0) / samples.length
-  const [at, free] = [mean((sample) => elapsedMs(first.at, sample.at)), mean(({ freeBytes }) => freeBytes)]
+  const level = ({ freeBytes, boundedBytes }: Sample): number => freeBytes + boundedBytes
+  const [at, free] = [mean((sample) => elapsedMs(first.at, sample.at)), mean(level)]
   const offset = (sample: Sample): number => elapsedMs(first.at, sample.at) - at
-  const bytesPerMs =
-    mean((sample) => offset(sample) * (sample.freeBytes - free)) / mean((sample) => offset(sample) ** 2)
+  const bytesPerMs = mean((sample) => offset(sample) * (level(sample) - free)) / mean((sample) => offset(sample) ** 2)
   const fullInMs = last.freeBytes / -bytesPerMs
   return bytesPerMs < 0 && fullInMs < seenMs * AHEAD ? Math.round(fullInMs) : null
 }

@@ -203,10 +203,10 @@ export const METRICS: readonly Metric[] = [
     'Standbys that have every acknowledged commit, as the leader of a synchronous cluster sees it.',
     ({ status }) => synchronousStandbys(status),
   ),
-  gauge('matriarch_disk_free_bytes', 'What PostgreSQL may still use of the disk of its data or its WAL.', ({ disks }) =>
+  gauge('matriarch_disk_free_bytes', 'Free space on the disk of the data, the WAL or the Raft log.', ({ disks }) =>
     disks.map(({ of, freeBytes }) => ({ label: ['of', of], value: freeBytes })),
   ),
-  gauge('matriarch_disk_size_bytes', 'Size of the disk of the data or the WAL.', ({ disks }) =>
+  gauge('matriarch_disk_size_bytes', 'Size of the disk of the data, the WAL or the Raft log.', ({ disks }) =>
     disks.map(({ of, totalBytes }) => ({ label: ['of', of], value: totalBytes })),
   ),
   gauge(

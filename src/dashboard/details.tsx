@@ -53,7 +53,7 @@ function Storage({ state: { members } }: { readonly state: ClusterState }) {
       <ul>
         {disks.map(({ member, of, freeBytes, totalBytes, fullInMs }) => (
           <li key={`${member} ${of}`}>
-            {member}, {of === 'wal' ? 'WAL' : 'data'}: {bytesText(freeBytes)} free of {bytesText(totalBytes)}
+            {member}, {of === 'wal' ? 'WAL' : of}: {bytesText(freeBytes)} free of {bytesText(totalBytes)}
             {fullInMs === null ? '' : `, full in ${spanText(fullInMs)} at this rate`}
           </li>
         ))}

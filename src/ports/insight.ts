@@ -23,12 +23,14 @@ export type MemberReply =
   | { readonly kind: 'silent'; readonly reason: string }
 
 export interface DiskSpace {
-  readonly of: 'data' | 'wal'
+  readonly of: 'data' | 'wal' | 'raft'
   /** What PostgreSQL may still use. */
   readonly freeBytes: number
   readonly totalBytes: number
   /** If it goes on as it has in the last hours; `null`: not soon, or not known yet. */
   readonly fullInMs: number | null
+  /** The WAL that is filling this disk, and what retains it. */
+  readonly retained?: { readonly by: string; readonly bytes: number }
 }
 
 /** A member whose key has expired, or is no longer updated. */

@@ -47,11 +47,12 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(commits ? { commit_settings: commits } : {}),
       work: insight.work().map((work) => ({ operation: work.operation, ...progressDocument(work) })),
       slots: slotsOf(observation),
-      disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs }) => ({
+      disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs, retained }) => ({
         of,
         free_bytes: freeBytes,
         total_bytes: totalBytes,
         full_in_ms: fullInMs,
+        ...(retained ? { retained_by: retained.by, retained_bytes: retained.bytes } : {}),
       })),
     },
   }

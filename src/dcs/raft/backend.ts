@@ -68,7 +68,15 @@ export class MemberBackend implements Backend {
     if (selfAddress === null) return { kind: 'fatal', text: 'raft.self_addr is missing: a member needs an address' }
     const started = await RaftNode.start(
       { selfAddress, ...rest },
-      { ...this.#deps, onOutsiders: (addresses) => this.#reportOutsiders(addresses) },
+      {
+        ...this.#deps,
+        onOutsiders: (addresses) => this.#reportOutsiders(addresses),
+        onStorage: (problem) =>
+          void this.#deps.problems?.report(
+            'raft_storage',
+            problem && `it can neither vote nor hold the lock, its Raft log fails: ${problem}`,
+          ),
+      },
     )
     if (started.kind === 'impossible') return { kind: 'fatal', text: started.text }
     const { node } = started

@@ -12,4 +12,4 @@ export function createRaft(options: RaftOptions, identity: StoreIdentity, deps: 
   return Object.assign(store, { raftGroup: () => backend.group ?? null })
 }
 
-export { parseRaftOptions, type RaftOptions } from './options.ts'
+export { parseRaftOptions, type RaftOptions, raftDataDir } from './options.ts'

@@ -30,6 +30,10 @@ const TIMES = {
 } as const
 type Time = keyof typeof TIMES
 
+export function raftDataDir(section: JsonObject): string {
+  return isTruthy(section['data_dir']) ? textForm(section['data_dir']) : '.'
+}
+
 export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
   const problems: Problem[] = []
   const complain = (key: string, message: string): void => {
@@ -56,7 +60,7 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
     selfAddress,
     bind: { host: isEverywhere ? null : bind.host, port: Number(bind.port) },
     partners: [...new Set(partners)].filter((one) => one !== selfAddress),
-    dataDir: isTruthy(section['data_dir']) ? textForm(section['data_dir']) : '.',
+    dataDir: raftDataDir(section),
     password,
     tls,
   }

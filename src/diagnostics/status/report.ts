@@ -79,6 +79,8 @@ export interface DiskReport {
   readonly totalBytes: number
   /** If it goes on as it has; `null`: not soon. */
   readonly fullInMs: number | null
+  /** The WAL that is filling it, and what retains that. */
+  readonly retained?: { readonly by: string; readonly bytes: number }
 }
 
 /** @returns `null` where the document is not about a member */
@@ -142,7 +144,9 @@ export function readReport(document: Json | undefined): MemberReport | null {
     disks: own.list('disks', (disk) => {
       const [of, freeBytes, totalBytes] = [disk.text('of'), disk.number('free_bytes'), disk.number('total_bytes')]
       if (of === null || freeBytes === null || totalBytes === null) return null
-      return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms') }
+      const [by, bytes] = [disk.text('retained_by'), disk.number('retained_bytes')]
+      const retained = by === null || bytes === null ? {} : { retained: { by, bytes } }
+      return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms'), ...retained }
     }),
     divergedWal: parseDivergedWalList(own.json('diverged_wal')),
     wallMs: own.number('now'),

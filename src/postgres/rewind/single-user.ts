@@ -30,11 +30,13 @@ export async function singleUserRecovery(
   return 'failed'
 }
 
-/** What recovery finds ready to be archived again would be archived by a server that is not the primary. */
+/** The `.ready` marks stay: if the recovery fails, as on a full disk, only they tell what is not archived. */
 async function clearArchiveStatus(dataDir: string): Promise<void> {
   const directory = join(walDirectory(dataDir), 'archive_status')
   const names = await readdir(directory).catch(() => [])
-  await Promise.all(names.map((name) => rm(join(directory, name), { force: true })))
+  await Promise.all(
+    names.filter((name) => !name.endsWith('.ready')).map((name) => rm(join(directory, name), { force: true })),
+  )
 }
 
 /** The `--name=value` options of the last start, each in double quotes, as `postmaster.opts` holds them. */

@@ -13,9 +13,17 @@ import { failureText, type SqlConnection, type SqlOutcome } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import type { GivenUpSlots } from './given-up.ts'
-import { makeReserve, RESERVE_FILE, RESERVE_SEGMENTS, releaseReserve, reserveBytes } from './reserve.ts'
+import { makeReserve, RESERVE_FILE, RESERVE_SEGMENTS, reserveBytes, shrinkReserve } from './reserve.ts'
 import { Growth, Standstills } from './standstill.ts'
-import { type Cluster, judgeWal, type SlotHolder, threshold, type WalFacts, type WalVerdict } from './verdict.ts'
+import {
+  type Cluster,
+  isBlocked,
+  judgeWal,
+  type SlotHolder,
+  threshold,
+  type WalFacts,
+  type WalVerdict,
+} from './verdict.ts'
 import { firstUnarchived, least, readWalDisk, type WalDisk } from './wal-disk.ts'
 import { readWalUsers, WAL_USERS } from './wal-users.ts'
 import { givenUpText, holderName, retentionText } from './words.ts'
@@ -39,7 +47,7 @@ export interface WalRetention {
 }
 
 type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'> & {
-  readonly server: Pick<WatchedServer, 'state'>
+  readonly server: Pick<WatchedServer, 'state' | 'role'>
   readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
 }
 
@@ -128,6 +136,7 @@ export class WalKeeper implements GivenUpSlots {
     // Where all of the WAL is small beside the free space, no part of it can matter.
     const mayMatter = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
     if (!mayMatter) this.#rest()
+    if (this.retention && server.state !== 'running') this.retention = { ...this.retention, fullInMs: null }
     const verdict = mayMatter && server.state === 'running' ? await this.#oppose(disk, watch) : null
     if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch)
     else if ((mayMatter || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk)
@@ -213,35 +222,46 @@ export class WalKeeper implements GivenUpSlots {
 
   #keepReserve({ freeBytes, segmentBytes }: WalDisk): void {
     const bytes = RESERVE_SEGMENTS * segmentBytes
-    if (this.used.reserveBytes >= bytes || freeBytes < 2 * bytes + segmentBytes) return
+    if (this.used.reserveBytes >= bytes || freeBytes < bytes + 3 * segmentBytes) return
     void this.#repair(`Writing the reserve ${RESERVE_FILE}`, () => makeReserve(this.#directory, bytes).then(() => null))
   }
 
   /** The reserve is spent only when that can end the shortage. Clients would else use it up, and leave nothing for a recovery. */
   async #onFullDisk(disk: WalDisk, verdict: WalVerdict | null, watch: WalWatch): Promise<void> {
-    const { server, log } = this.#parts
+    const { log } = this.#parts
     const cluster = watch.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
-    const holder = (verdict ?? (this.#last && judgeWal({ ...this.#last, ...cluster, disk, unarchived })))?.holder
-    if (server.state !== 'running' && unarchived !== null) {
+    const isArchived = unarchived === null || !this.#hasArchiver
+    if (unarchived !== null && !this.#hasArchiver) {
       if (cluster.settings.paused || watch.isRepairing()) return
-      const what = 'Archiving the WAL of the stopped server'
-      if (!(await this.#repair(what, () => this.#archive(watch)))) return
-    } else if (holder?.kind === 'archiver' && !verdict?.needsCheckpoint) return
-    const isPermanent = holder?.kind === 'slot' && holder.standing === 'permanent' && this.retention !== null
-    if (this.used.reserveBytes === 0 || (isPermanent && !verdict?.needsCheckpoint)) return
-    await releaseReserve(this.#directory)
-    log.warning(`The disk of the WAL is full: the reserve of ${bytesText(this.used.reserveBytes)} is released`)
+      if (!(await this.#repair('Archiving the WAL of the stopped primary', () => this.#archive(watch)))) return
+    }
+    const facts = this.#last && { ...this.#last, ...cluster, disk, unarchived: isArchived ? null : unarchived }
+    if (facts && !verdict?.needsCheckpoint && isBlocked(facts)) return
+    // Clients may use up the first half before a checkpoint has made room. The second is for the recovery after that.
+    const half = (RESERVE_SEGMENTS / 2) * disk.segmentBytes
+    const { reserveBytes: had } = this.used
+    const kept = had > half || this.#takesWrites ? half : 0
+    if (had <= kept) return
+    await shrinkReserve(this.#directory, kept)
+    log.warning(`The disk of the WAL is full: ${bytesText(had - kept)} of the reserve are released`)
   }
 
-  /** PostgreSQL's archiver runs only in a server that is up. */
+  get #takesWrites(): boolean {
+    const { state, role } = this.#parts.server
+    return state === 'running' && role === 'primary'
+  }
+
+  /** A primary that cannot start for lack of space comes up as a standby, and that has none. */
+  get #hasArchiver(): boolean {
+    return this.#takesWrites || (this.#parts.server.state === 'running' && this.#last?.users.archivesAsStandby === true)
+  }
+
   async #archive({ signal, isRepairing }: WalWatch): Promise<string | null> {
-    const { clock, server } = this.#parts
-    const isIdle = (): boolean => server.state !== 'running' && !isRepairing()
-    const isDone = await withBudget(clock, REPAIR_LIMIT_MS, signal, (budget) =>
-      archiveReadySegments(this.#parts, budget.signal, (hasFailed) => !hasFailed && isIdle()),
+    const isDone = await withBudget(this.#parts.clock, REPAIR_LIMIT_MS, signal, (budget) =>
+      archiveReadySegments(this.#parts, budget.signal, (failed) => !failed && !this.#hasArchiver && !isRepairing()),
     )
-    return isDone ? null : 'archive_command fails'
+    return isDone ? null : 'archive_command fails, or was interrupted'
   }
 
   /**

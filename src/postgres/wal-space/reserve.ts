@@ -1,20 +1,20 @@
 import { randomBytes } from 'node:crypto'
-import { open, rm, stat } from 'node:fs/promises'
+import { open, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /** pg_basebackup and pg_rewind do not copy files with this prefix. */
 export const RESERVE_FILE = 'pgsql_tmp.matriarch_reserve'
-/** For the checkpoint that ends crash recovery, and the small files of a start. */
-export const RESERVE_SEGMENTS = 3
+/** Two halves, each enough for a promotion or for the checkpoint that ends crash recovery. */
+export const RESERVE_SEGMENTS = 4
 const CHUNK_BYTES = 2 ** 20
 
-/** The size of the file in `pg_wal` that is deleted when the disk is full; 0: there is none. */
+/** The size of the file in `pg_wal` that is given back when the disk is full; 0: there is none. */
 export async function reserveBytes(directory: string): Promise<number> {
   return (await stat(join(directory, RESERVE_FILE)).catch(() => null))?.size ?? 0
 }
 
 export async function makeReserve(directory: string, bytes: number): Promise<void> {
-  await releaseReserve(directory)
+  await shrinkReserve(directory, 0)
   const file = await open(join(directory, RESERVE_FILE), 'wx', 0o640)
   try {
     // Zeros would take no room on a file system that compresses.
@@ -24,6 +24,7 @@ export async function makeReserve(directory: string, bytes: number): Promise<voi
   }
 }
 
-export function releaseReserve(directory: string): Promise<void> {
-  return rm(join(directory, RESERVE_FILE), { force: true })
+export function shrinkReserve(directory: string, bytes: number): Promise<void> {
+  const path = join(directory, RESERVE_FILE)
+  return bytes === 0 ? rm(path, { force: true }) : truncate(path, bytes)
 }

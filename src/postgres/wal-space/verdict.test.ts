@@ -7,7 +7,7 @@ import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { EMPTY_VIEW } from '../../cluster/view.ts'
 import { Growth, Standstills } from './standstill.ts'
-import { judgeWal, threshold, type WalFacts } from './verdict.ts'
+import { isBlocked, judgeWal, threshold, type WalFacts } from './verdict.ts'
 import { type RetainingSlot, readWalUsers } from './wal-users.ts'
 import { holderName } from './words.ts'
 
@@ -39,7 +39,16 @@ function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchi
     },
     settings: clusterSettings(dynamic, DEFAULT_TIMING),
     disk: { freeBytes: freeMb * MB, totalBytes: 2000 * MB, segmentBytes: SEGMENT, segments },
-    users: { inRecovery: false, end, replayed: end, redo: end, keepBytes: 0, archives: true, slots: [held] },
+    users: {
+      inRecovery: false,
+      end,
+      replayed: end,
+      redo: end,
+      keepBytes: 0,
+      archives: true,
+      archivesAsStandby: false,
+      slots: [held],
+    },
     unarchived: unarchived ?? null,
     standstills: new Map([[held.name, still ?? { ms: 60_000, bytes: 0 }]]),
   }
@@ -100,6 +109,17 @@ test('a checkpoint is forced only where it can remove WAL', () => {
     [needs({ slot }), needs({}), needs({ slot, unarchived: 0 }), needs({ slot, freeMb: 500 })],
     [true, false, false, false],
   )
+})
+
+test('the reserve waits for the archiver and for a permanent slot, even behind an older holder', () => {
+  const cases: readonly Case[] = [
+    { unarchived: SEGMENT },
+    { dynamic: { slots: { n3: null } } },
+    { unarchived: END - SEGMENT },
+    { dynamic: { slots: { n3: { expendable: true } } } },
+    { voters: ['n3'] },
+  ]
+  assert.deepEqual(cases.map(facts).map(isBlocked), [true, true, false, false, false])
 })
 
 test('a threshold that cannot work is refused with the minimum', () => {

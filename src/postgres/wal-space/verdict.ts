@@ -60,6 +60,7 @@ export interface WalVerdict {
 /** A look, a checkpoint and what is written meanwhile must fit in. */
 const LEAST_SEGMENTS = 8
 const DEFAULT_SHARE = 0.1
+const BLOCKING_SEGMENTS = 4
 
 /** The threshold in force, and why the configured one is not. */
 export function threshold(
@@ -100,6 +101,15 @@ export function judgeWal(facts: WalFacts): WalVerdict {
     giveUp: all.filter(mayGo).filter(({ position }) => isWorth(needed - position, roomBytes)),
     needsCheckpoint: !settings.paused && isWorth((afterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
   }
+}
+
+/** Whether a little more room would only be filled again: the archiver or a permanent slot retains several segments. */
+export function isBlocked(facts: WalFacts): boolean {
+  const behind = facts.users.end - BLOCKING_SEGMENTS * facts.disk.segmentBytes
+  return holders(facts, 0).some(
+    (one) =>
+      one.position <= behind && (one.kind === 'archiver' || (one.kind === 'slot' && one.standing === 'permanent')),
+  )
 }
 
 function mayGo(holder: Holder): holder is SlotHolder {

@@ -24,7 +24,10 @@ export interface WalUsers {
   /** Of the last checkpoint or restartpoint. */
   readonly redo: Lsn
   readonly keepBytes: number
+  /** Also of a standby that does not archive: a restartpoint would remove what it left unarchived as a primary. */
   readonly archives: boolean
+  /** `archive_mode` is `always`. */
+  readonly archivesAsStandby: boolean
   readonly slots: readonly RetainingSlot[]
 }
 
@@ -71,7 +74,8 @@ export function readWalUsers(row: SqlRow): WalUsers {
     replayed,
     redo: parseLsn(row['redo']) ?? ZERO_LSN,
     keepBytes: Number(row['keep_bytes']) || 0,
-    archives: row['archive_mode'] === 'always' || (row['archive_mode'] === 'on' && !inRecovery),
+    archives: row['archive_mode'] !== 'off',
+    archivesAsStandby: row['archive_mode'] === 'always',
     slots,
   }
 }

@@ -16,6 +16,8 @@ export interface DriverDeps {
   readonly send: (message: Message) => boolean
   /** Somebody else leads, or nobody. */
   readonly onLeader: (leader: NodeId | null) => void
+  /** Why this member takes no part, and what ends that; `null`: it does again. */
+  readonly onStorage?: (problem: string | null) => void
 }
 
 /** A full disk is tried again so often, and complained of so often. */
@@ -144,16 +146,20 @@ export class Driver {
 
   /** Until there is room on the disk. Nothing is sent, answered or counted meanwhile. */
   async #insist(write: () => Promise<void>): Promise<void> {
-    const { clock, log } = this.#deps
+    const { clock, log, onStorage } = this.#deps
     for (let attempt = 0; ; attempt += 1) {
       try {
         await write()
-        if (attempt > 0) log.info('raft: there is room on the disk again')
+        if (attempt > 0) {
+          log.info('raft: there is room on the disk again')
+          onStorage?.(null)
+        }
         this.#isStalled = false
         return
       } catch (error) {
         if (!(error instanceof StorageError) || error.kind !== 'full') throw error
         this.#isStalled = true
+        onStorage?.(`${error.message}. Free up space on that disk`)
         if (attempt % FULL_COMPLAINTS === 0)
           log.error(`raft: ${error.message}: this member takes no part until there is`)
         await clock.sleep(FULL_PAUSE_MS, this.#end.signal)
@@ -165,6 +171,7 @@ export class Driver {
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error.message : String(error)
     this.#deps.log.critical(`raft: ${this.#failure}. This member takes no part in the group until it is started again`)
+    this.#deps.onStorage?.(`${this.#failure}. Check that disk, and restart the agent`)
     this.replica.stop()
     this.#noteLeader()
   }

@@ -69,6 +69,7 @@ export class RaftNode implements KeyAccess {
         storage: opened.storage,
         send: (message) => this.#mesh.send(message),
         onLeader: (leader) => this.#onLeader(leader),
+        onStorage: (problem) => this.#deps.onStorage?.(problem),
       },
       opened.restored,
     )

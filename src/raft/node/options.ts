@@ -22,6 +22,8 @@ export interface NodeDeps {
   readonly log: Log
   /** Told every second which addresses stay out with the log of another group. */
   readonly onOutsiders?: (addresses: readonly string[]) => void
+  /** Why the log cannot be written; `null`: it can again. */
+  readonly onStorage?: (problem: string | null) => void
 }
 
 /**

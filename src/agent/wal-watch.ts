@@ -1,0 +1,20 @@
+import type { LongActionKind } from '../cluster/long-action.ts'
+import { EMPTY_VIEW } from '../cluster/view.ts'
+import type { Ha } from '../ha/world.ts'
+import type { WalWatch } from '../postgres/wal-space/keeper.ts'
+
+const STARTS: readonly LongActionKind[] = ['start-primary', 'start-replica', 'start-after-demotion', 'promote']
+
+/** What the keeper of the WAL disk sees of the agent. */
+export function walWatch(
+  { memory, actions }: Pick<Ha, 'memory' | 'actions'>,
+  wake: () => void,
+  signal: AbortSignal,
+): WalWatch {
+  return {
+    cluster: () => ({ view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }),
+    isRepairing: () => actions.running !== null && !STARTS.includes(actions.running.kind),
+    wake,
+    signal,
+  }
+}
