@@ -25,6 +25,7 @@ import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
 import { CertificateKeeper } from './certificates.ts'
+import { CommitWaits } from './commit-waits.ts'
 import { createControl, knownMembers } from './control.ts'
 import { Disks } from './disks.ts'
 import { peerLeasePorts } from './fast-failover.ts'
@@ -64,6 +65,7 @@ export class Agent {
   readonly #formation: Formation
   readonly #disks: Disks
   readonly #lost = new LostMembers()
+  readonly #commitWaits = new CommitWaits()
   readonly #formerPrimaries = new FormerPrimaries()
   readonly #history = new WalHistory()
   readonly #backups: BackupKeeper
@@ -370,6 +372,7 @@ export class Agent {
     void this.#parts.server.ports.recovery.divergedWal.saved.refresh()
     const { copies, sql } = this.#parts.server.ports
     void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))
+    void this.#commitWaits.look(this.#ha, sql.lastObserved, this.#end.signal)
     this.#backups.notice()
     this.#certificates.notice()
     this.#formation.notice()

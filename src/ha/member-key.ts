@@ -97,12 +97,12 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
 }
 
 /** So that `why` knows since when, and what came of it. */
-function tellProblems(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): void {
+export function tellProblems(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): void {
   const { list } = ha.problems
   const { problems } = ha.memory.report
   if (list === problems || (list.length === 0 && problems.length === 0)) return
   change(ha.memory, { problems: list })
-  saw(ha, 'problems', { texts: list.map(({ text }) => text) })
+  saw(ha, 'problems', { texts: list.map(({ text }) => text), codes: list.map(({ code }) => code) })
 }
 
 const DAMAGED_PAGES =

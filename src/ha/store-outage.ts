@@ -1,6 +1,7 @@
 import { isStarting } from '../cluster/instance.ts'
 import { allMembersConsent, forgetFailsafe, isFailsafeActive } from './failsafe.ts'
 import { isPrimaryOrPromoting, learnTimeline, observation } from './local-server.ts'
+import { tellProblems } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
 import { testDiskDuringOutage } from './progress/watch.ts'
 import { comesUpAsPrimary } from './recovery/start.ts'
@@ -18,6 +19,8 @@ export async function storeOutage(c: Cycle): Promise<CycleResult> {
   // The agent is told to end: that says nothing about the store, and its server is stopped in good order soon.
   if (c.signal.aborted) return result('store-inaccessible')
   c.log.error('Error communicating with DCS')
+  // No member key is written now, which would journal them, and one may be the cause: a full disk under the Raft log.
+  tellProblems(c)
   void testDiskDuringOutage(c)
   const { settings, postgres, log } = c
   if (settings.paused || !postgres.isAlive()) return result('store-inaccessible')

@@ -681,3 +681,12 @@ test('a full Raft disk is named as the reason, and a problem that costs no role 
     /Why: n1 got no answer from the DCS.*\)\. n1 reported: no space for the Raft log\.$/m,
   )
 })
+
+test('a promotion that had to wait for a cycle is not the rule of a failover', () => {
+  const taken = [step(60_000, 'saw', 'leader', LOST('n1')), step(60_020, 'asked', 'acquire lock', GOT)]
+  const records = [
+    cycle(60_100, 'promotion-postponed-votes', 'wait', ...taken),
+    cycle(61_000, 'promote-with-lock', 'go'),
+  ]
+  assert.match(headline({ member: 'n2', records }), /Rule: promote-with-lock at n2/)
+})

@@ -172,7 +172,7 @@ export function decidingRule({ anchor, events, leaders }: Story): {
   readonly rule: string
   readonly text: string
 } | null {
-  const chosen = events.find(
+  const results = events.filter(
     (event) =>
       event.kind === 'result' &&
       event.member === anchor.member &&
@@ -181,6 +181,8 @@ export function decidingRule({ anchor, events, leaders }: Story): {
       (event.cycle === anchor.cycle || (leaders !== null && event.at >= anchor.at)) &&
       isNotable(event),
   )
+  // Waiting for a cycle before the promotion decided nothing.
+  const chosen = results.find(({ what }) => !what.startsWith('promotion-postponed')) ?? results[0]
   if (!chosen || isLoss(anchor) || planOf(anchor)) return null
   return {
     member: chosen.member,

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JournalEvent } from '../cluster/journal-event.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings.ts'
+import { timeline } from '../cluster/timeline.ts'
+import { EMPTY_VIEW } from '../cluster/view.ts'
+import type { CommitSettings } from '../ports/postgres-sql.ts'
+import { CommitWaits } from './commit-waits.ts'
+
+test('each change of whether commits wait is journalled once, and nothing in an asynchronous cluster', async () => {
+  const waits = new CommitWaits()
+  const look = async (mode: boolean, changes: Partial<CommitSettings> = {}): Promise<unknown> => {
+    const noted: JournalEvent[] = []
+    const ha = {
+      memory: { settings: clusterSettings({ synchronous_mode: mode }, DEFAULT_TIMING), store: { view: EMPTY_VIEW } },
+      sql: { commitSettings: async () => ({ fsync: true, standbyNames: 'n2', localCommitSources: [], ...changes }) },
+      journal: { record: (event: JournalEvent) => noted.push(event) },
+    } as unknown as Parameters<CommitWaits['look']>[0]
+    await waits.look(ha, { inRecovery: false, timeline: timeline(3) }, new AbortController().signal)
+    return noted[0]?.detail
+  }
+  assert.equal(await look(false), undefined)
+  for (const unsafe of [{ standbyNames: '' }, { localCommitSources: ['ALTER ROLE app'] }, { fsync: false }]) {
+    assert.deepEqual([await look(true), await look(true)], [{ timeline: 3, doWait: true }, undefined])
+    assert.deepEqual(await look(true, unsafe), { timeline: 3, doWait: false })
+  }
+  await look(true)
+  assert.deepEqual(await look(false), { timeline: 3, doWait: false })
+})

@@ -1,0 +1,31 @@
+import { syncMode } from '../cluster/settings.ts'
+import { doCommitsWait } from '../diagnostics/status/commit-safety.ts'
+import { type Ha, saw } from '../ha/world.ts'
+import type { Observation } from '../ports/postgres-sql.ts'
+
+type Scope = Pick<Ha, 'memory' | 'sql' | 'journal'>
+
+/**
+ * Journals whether the commits of this primary wait for a standby, whenever that changes. After a failover nothing else tells which
+ * settings were in force when its diverged commits were made.
+ */
+export class CommitWaits {
+  #noted: { readonly timeline: number; readonly doWait: boolean } | null = null
+  #isLooking = false
+
+  /** Never waited for: a server that hangs holds up this look alone. */
+  async look(ha: Scope, seen: Pick<Observation, 'inRecovery' | 'timeline'> | null, signal: AbortSignal): Promise<void> {
+    const { settings, store } = ha.memory
+    const isOff = syncMode(settings) === 'off'
+    if (this.#isLooking || !seen || seen.inRecovery || !store.view || (isOff && !this.#noted?.doWait)) return
+    this.#isLooking = true
+    const found = await ha.sql.commitSettings?.(signal).finally(() => {
+      this.#isLooking = false
+    })
+    if (!found) return
+    const now = { timeline: seen.timeline, doWait: !isOff && doCommitsWait(found, { view: store.view, settings }) }
+    if (now.timeline === this.#noted?.timeline && now.doWait === this.#noted.doWait) return
+    this.#noted = now
+    saw(ha, 'commits wait for a standby', now)
+  }
+}
