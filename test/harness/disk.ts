@@ -6,11 +6,13 @@ import { command } from './shell.ts'
 /** Images are in memory, so that a busy disk of the machine is not an unplanned fault. The owner's pid follows. */
 const IMAGE_PREFIX = '/dev/shm/matriarch-disk-'
 
+const newImageName = (): string => `${IMAGE_PREFIX}${process.pid}-${process.hrtime.bigint()}`
+
 /** An ext4 file system on a loop device, which can hang, turn read-only or fail. Needs root. */
 export class Disk {
   readonly #path: string
   #device: string
-  readonly #image: number
+  #image: number
   #freezes = 0
   #isMounted = false
   #queue: Promise<unknown> = Promise.resolve()
@@ -23,7 +25,7 @@ export class Disk {
 
   /** @param path an existing directory @throws where this machine has no loop devices or no ext4 */
   static async mount(path: string, sizeMb: number): Promise<Disk> {
-    const file = `${IMAGE_PREFIX}${process.pid}-${process.hrtime.bigint()}`
+    const file = newImageName()
     const image = openSync(file, 'wx', 0o600)
     ftruncateSync(image, sizeMb * 2 ** 20)
     const device = await command(['losetup', '--find', '--show', file]).finally(() => unlinkSync(file))
@@ -69,10 +71,16 @@ export class Disk {
     return this.#whileMounted(async () => {
       await command(['umount', this.#path])
       this.#isMounted = false
-      // A mount namespace made meanwhile keeps the old file system alive, read-only if it was. A new device starts afresh.
-      const former = this.#device
-      this.#device = (await command(['losetup', '--find', '--show', `/proc/${process.pid}/fd/${this.#image}`])).trim()
+      // A mount namespace made meanwhile keeps the old file system alive, and that must not share blocks with the new one.
+      const [former, formerImage, file] = [this.#device, this.#image, newImageName()]
+      this.#image = openSync(file, 'wx', 0o600)
+      this.#device = await command(['cp', '--sparse=always', `/proc/${process.pid}/fd/${formerImage}`, file])
+        .then(async () => (await command(['losetup', '--find', '--show', file])).trim())
+        .finally(() => unlinkSync(file))
       await command(['losetup', '--detach', former])
+      closeSync(formerImage)
+      // As a boot does after an error. Exit code 1 says that it has replayed the journal or repaired something.
+      await command(['sh', '-c', 'e2fsck -p "$0" >&2 || [ $? = 1 ]', this.#device])
       await this.#mount()
     })
   }
