@@ -1,7 +1,10 @@
-import { syncMode } from '../../cluster/settings.ts'
-import type { Cycle } from '../world.ts'
+import { type ClusterSettings, syncMode } from '../../cluster/settings.ts'
+import type { ClusterView } from '../../cluster/view.ts'
 
-type Cluster = Pick<Cycle, 'view' | 'settings'>
+interface Cluster {
+  readonly view: ClusterView
+  readonly settings: ClusterSettings
+}
 
 /** Synchronous mode is on and somebody maintains the `sync` key. */
 export function isSyncActive(c: Cluster): boolean {
