@@ -68,10 +68,6 @@ export function withStandbyCommands(c: Pick<Cycle, 'settings'>, upstream: Upstre
   }
 }
 
-export function upstreamName(upstream: Upstream): string {
-  return upstream.kind === 'member' ? upstream.member.name : upstream.name
-}
-
 /** Where a rewind or reinitialization would copy from: the remote primary in a standby cluster, else the leader. */
 export function divergenceSource(c: Pick<Cycle, 'view' | 'settings' | 'name'>): Upstream | null {
   if (c.settings.standbyCluster) return remoteMember(c)

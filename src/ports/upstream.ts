@@ -13,4 +13,8 @@ export type Upstream =
     }
   | { readonly kind: 'remote'; readonly name: string; readonly standbyCluster: StandbyCluster }
 
+export function upstreamName(upstream: Upstream): string {
+  return upstream.kind === 'member' ? upstream.member.name : upstream.name
+}
+
 export type StandbyRole = 'replica' | 'standby_leader'

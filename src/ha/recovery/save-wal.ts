@@ -1,6 +1,5 @@
 import { divergedCommitsText, savedWalText } from '../../cluster/diverged-wal.ts'
-import type { Upstream } from '../../ports/upstream.ts'
-import { upstreamName } from '../upstream.ts'
+import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { did, type Ha } from '../world.ts'
 
 /**

@@ -5,7 +5,7 @@ import type { WalSearch } from '../../cluster/missing-wal.ts'
 import { type Timeline, timelineHex } from '../../cluster/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
-import type { Upstream } from '../../ports/upstream.ts'
+import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { askUpstream } from '../ask-upstream.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import { SENDS_WAL } from '../connection.ts'
@@ -60,7 +60,7 @@ async function search(
 ): Promise<WalSearch> {
   const { config, commands, dataDirectory } = parts
   const ancestry = await new UpstreamQuestions(parts).historyOf(leader, signal)
-  if (typeof ancestry === 'string') return { kind: 'unknown', reason: `${nameOf(leader)}: ${ancestry}` }
+  if (typeof ancestry === 'string') return { kind: 'unknown', reason: `${upstreamName(leader)}: ${ancestry}` }
   const control = await dataDirectory.controlData(signal)
   const wal = await readLocalWal(dataDirectory, control)
   const restoreCommand = await configuredValue('restore_command', config(), commands, signal)
@@ -82,10 +82,6 @@ async function search(
     return { kind: 'removed', said, archiveDoubt: archive, isDelayed: delay !== '0', bound }
   }
   return { kind: 'archived' }
-}
-
-function nameOf(upstream: Upstream): string {
-  return upstream.kind === 'member' ? upstream.member.name : upstream.name
 }
 
 /** After a copy or a rewind the label says where recovery begins, until PostgreSQL has read the checkpoint there. */
@@ -123,7 +119,7 @@ async function askSources(
   const sql = `START_REPLICATION PHYSICAL ${printLsn(begin)} TIMELINE ${timeline}`
   let said = ''
   for (const source of sources) {
-    const name = nameOf(source)
+    const name = upstreamName(source)
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return { kind: 'unknown', reason: `${name} has no address` }
     const session = { connect_timeout: '3', ...keywords, replication: 'true' }
@@ -148,10 +144,11 @@ async function askArchive(
   if (first !== false) return first
   const [row] = (await askUpstream(parts, leader, { sql: LAST_ARCHIVED }, signal)) ?? []
   const known = row && nullableText(row, 'name')
-  if (!known || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(known)) return `${nameOf(leader)} names no file that it has archived`
+  if (!known || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(known))
+    return `${upstreamName(leader)} names no file that it has archived`
   const control = await restore(parts, command, known, signal)
   if (control !== true)
-    return control || `restore_command also fails for ${known}, which ${nameOf(leader)} has archived`
+    return control || `restore_command also fails for ${known}, which ${upstreamName(leader)} has archived`
   return (await restore(parts, command, name, signal)) || null
 }
 
