@@ -15,6 +15,7 @@ import {
   judgeCertificates,
   readCertificateFiles,
 } from '../config/certificates.ts'
+import { Mutex } from '../ha/mutex.ts'
 import type { CertificateChange, CertificateDesk, HostCertificates } from '../ports/certificates.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
@@ -37,7 +38,7 @@ export class CertificateKeeper implements CertificateDesk {
   readonly #parts: Parts
   #loaded: { readonly uses: readonly CertificateUse[]; readonly texts: FileTexts } = { uses: [], texts: new Map() }
   #judgedAt = LONG_AGO
-  #turn: Promise<unknown> = Promise.resolve()
+  readonly #changes = new Mutex()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -75,9 +76,7 @@ export class CertificateKeeper implements CertificateDesk {
   }
 
   change(change: CertificateChange, signal: AbortSignal): Promise<string | null> {
-    const mine = this.#turn.then(() => this.#change(change, signal)).catch(errorText)
-    this.#turn = mine
-    return mine
+    return this.#changes.run(() => this.#change(change, signal)).catch(errorText)
   }
 
   async #change(change: CertificateChange, signal: AbortSignal): Promise<string | null> {

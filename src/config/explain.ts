@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject, printJson } from '../cluster/json.ts'
+import { at } from './document-path.ts'
 import { isEnforced } from './enforced-parameters.ts'
 import { DYNAMIC, KEYS } from './keys/all.ts'
 import type { Change } from './keys/key.ts'
@@ -76,10 +77,6 @@ interface Leaf {
 function leaves(value: Json, path: readonly string[]): Leaf[] {
   if (!isObject(value) || Object.keys(value).length === 0) return path.length === 0 ? [] : [{ path, value }]
   return Object.entries(value).flatMap(([key, one]) => leaves(one, [...path, key]))
-}
-
-function at(document: JsonObject, path: readonly string[]): Json | undefined {
-  return path.reduce<Json | undefined>((value, key) => (isObject(value) ? value[key] : undefined), document)
 }
 
 function originOf(

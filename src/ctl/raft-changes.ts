@@ -1,5 +1,5 @@
 import { later } from '../cluster/time.ts'
-import type { Budget } from '../ports/clock.ts'
+import { withBudget } from '../ports/clock.ts'
 import { CtlError } from './errors.ts'
 import type { RaftStatus, Session } from './session.ts'
 
@@ -10,15 +10,8 @@ const PAUSE_MS = 300
 
 type Action = 'add' | 'remove' | 'transfer'
 
-async function ask<T>(session: Session, question: (budget: Budget) => Promise<T>): Promise<T> {
-  const { clock, signal } = session
-  const deadline = later(clock.now(), ASK_MS)
-  const time = clock.deadline(deadline, signal)
-  return question({ deadline, signal: time.signal }).finally(time.done)
-}
-
-export function raftStatus(session: Session): Promise<RaftStatus> {
-  return ask(session, (budget) => session.raft.status(budget))
+export function raftStatus({ clock, signal, raft }: Session): Promise<RaftStatus> {
+  return withBudget(clock, ASK_MS, signal, (budget) => raft.status(budget))
 }
 
 /** A change has several steps, and each must be settled before the next. */
@@ -36,7 +29,7 @@ export async function changeRaftGroup(session: Session, action: Action, address:
       terminal.write(`Success: ${address} ${DONE[action]}\n`)
       return
     }
-    const answer = await ask(session, (budget) => raft.change(action, address, budget))
+    const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.change(action, address, budget))
     // Once asked, being told that it is so already means only that it is under way.
     if (answer.kind === 'refused' && !(isAsked && action !== 'transfer')) throw new CtlError(answer.reason)
     if (answer.kind === 'under way') isAsked = true
