@@ -94,12 +94,3 @@ export class Allowlist {
 function family(address: string): 'ipv4' | 'ipv6' {
   return isIP(address) === 6 ? 'ipv6' : 'ipv4'
 }
-
-/** The host of a REST URL, without brackets; `null` where the text is no URL. */
-export function hostOf(url: string): string | null {
-  try {
-    return new URL(url).hostname.replace(/^\[|\]$/g, '') || null
-  } catch {
-    return null
-  }
-}

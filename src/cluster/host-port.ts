@@ -40,3 +40,12 @@ export function tcpHost(listenAddresses: string): string {
   if (addresses.some((one) => everywhere.includes(one.toLowerCase()))) return 'localhost'
   return addresses[0] || 'localhost'
 }
+
+/** The host of a REST URL, without brackets; `null` where the text is no URL. */
+export function hostOf(url: string): string | null {
+  try {
+    return new URL(url).hostname.replace(/^\[|\]$/g, '') || null
+  } catch {
+    return null
+  }
+}

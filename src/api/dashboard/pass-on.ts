@@ -1,5 +1,5 @@
+import { hostOf } from '../../cluster/host-port.ts'
 import type { MemberRequest } from '../../ports/insight.ts'
-import { hostOf } from '../allowlist.ts'
 import { type Call, onItsOwn } from '../call.ts'
 import { type ApiResponse, jsonText, text } from '../response.ts'
 

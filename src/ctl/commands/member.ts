@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { JsonObject } from '../../cluster/json.ts'
 import { lockOwner } from '../../cluster/view.ts'
-import { hostTls } from '../../config/certificate-change.ts'
 import { printYaml } from '../../config/yaml-print.ts'
 import { canonicalAddress, type Host, newHostCertificate, parseHost } from '../../system/host-files.ts'
 import { defineCommand } from '../cli/command.ts'
@@ -10,7 +9,7 @@ import { flag, optional, required, text, word } from '../cli/options.ts'
 import { isSameValue } from '../config-edit.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { type Authority, mustBeTrusted, readAuthority, writeDirectory } from '../hosts/authority.ts'
-import { type Holder, hostOf, localHolder } from '../hosts/certificate-holders.ts'
+import { type LocalHolder, localHolder, memberHost } from '../hosts/certificate-holders.ts'
 import { type MemberRequest, planMembers } from '../hosts/member-plan.ts'
 import { changeRaftGroup, raftStatus } from '../raft-changes.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
@@ -47,7 +46,7 @@ export default defineCommand({
       own,
       file: session.config.document,
       dynamic: view.config.document,
-      running: view.members.map((member) => ({ name: member.name, address: hostOf({ member }) })),
+      running: view.members.map((member) => ({ name: member.name, address: memberHost({ member }) })),
       leader: lockOwner(view),
       group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),
     }
@@ -87,17 +86,15 @@ interface Joining {
 }
 
 function writeHost(
-  { config, clock, terminal }: Session,
-  own: Holder,
+  { clock, terminal }: Session,
+  { files: paths, authorities }: LocalHolder,
   { host, directory, authority }: Joining,
   file: JsonObject,
 ): void {
-  const paths = hostTls(config.document)
-  if (!paths) throw new Error('this host has certificates, but no files for them')
   const { certificate, key } = newHostCertificate(authority, host, clock.wallMs())
   writeDirectory(directory, {
     'patroni.yml': printYaml(file, { sortKeys: false }),
-    [basename(paths.authorities)]: own.authorities,
+    [basename(paths.authorities)]: authorities,
     [basename(paths.certificate)]: certificate,
     [basename(paths.key)]: key,
   })

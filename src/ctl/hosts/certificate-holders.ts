@@ -1,7 +1,13 @@
-import { splitHostPort } from '../../cluster/host-port.ts'
+import { hostOf, splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, parseJson } from '../../cluster/json.ts'
 import { raftAddressOf } from '../../cluster/member.ts'
-import { changeHostCertificates, hostTls, OTHER_LAYOUT, readHostCertificates } from '../../config/certificate-change.ts'
+import {
+  changeHostCertificates,
+  type HostTls,
+  hostTls,
+  OTHER_LAYOUT,
+  readHostCertificates,
+} from '../../config/certificate-change.ts'
 import { textAt } from '../../config/document-path.ts'
 import type { CertificateChange, HostCertificates } from '../../ports/certificates.ts'
 import { errorText } from '../../postgres/files.ts'
@@ -19,6 +25,10 @@ export interface Holder extends Host, HostCertificates {
   change(change: CertificateChange): Promise<void>
 }
 
+export interface LocalHolder extends Holder {
+  readonly files: HostTls
+}
+
 export interface Holders {
   readonly present: readonly Holder[]
   /** For each host that cannot take part: why. */
@@ -29,7 +39,7 @@ export interface Holders {
 const CHANGE_MS = 40_000
 
 /** This host, by its files. It needs no agent and no DCS. @throws {CtlError} */
-export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<Holder> {
+export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<LocalHolder> {
   const { document, member } = config
   if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")
   const { name } = member
@@ -40,6 +50,7 @@ export async function localHolder({ config, clock }: Pick<Session, 'config' | 'c
   }
   return {
     name,
+    files,
     address: splitHostPort(textAt(document, ['postgresql', 'connect_address']), null).host,
     ...(await readHostCertificates(files).catch(refuse)),
     async change(change) {
@@ -54,7 +65,7 @@ export async function clusterHolders(session: Session): Promise<Holders> {
   const listed = allTargets(await readSnapshot(session, clusterName(session, null), null))
   const group = session.stores.section === 'raft' ? (await raftStatus(session)).members : null
   const isAt = (target: Target, address: string): boolean =>
-    raftAddressOf(target.member.data) === address || hostOf(target) === splitHostPort(address, null).host
+    raftAddressOf(target.member.data) === address || memberHost(target) === splitHostPort(address, null).host
   // The key of a removed host stays for `ttl`.
   const targets = listed.filter((target) => group?.some(({ address }) => isAt(target, address)) ?? true)
   const found: (Holder | string)[] = []
@@ -69,9 +80,8 @@ export async function clusterHolders(session: Session): Promise<Holders> {
   }
 }
 
-export function hostOf({ member }: Pick<Target, 'member'>): string {
-  const { apiUrl } = member.data
-  return apiUrl !== null && URL.canParse(apiUrl) ? new URL(apiUrl).hostname.replace(/^\[|\]$/g, '') : ''
+export function memberHost({ member }: Pick<Target, 'member'>): string {
+  return hostOf(member.data.apiUrl ?? '') ?? ''
 }
 
 async function memberHolder(session: Session, target: Target): Promise<Holder | string> {
@@ -91,7 +101,7 @@ async function memberHolder(session: Session, target: Target): Promise<Holder | 
     return `${name}: ${isObject(body) ? 'its agent is older than 5.1; upgrade it first' : reasonOf(answer)}`
   return {
     name,
-    address: hostOf(target),
+    address: memberHost(target),
     certificate,
     authorities,
     async change({ part, pem }) {
