@@ -3,10 +3,16 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { printYaml } from '../../config/yaml-print.ts'
-import { newHostCertificate, TLS_FILES, validityFrom, writeNewDirectory } from '../../system/host-files.ts'
+import {
+  newHostCertificate,
+  synchronousCount,
+  TLS_FILES,
+  validityFrom,
+  writeNewDirectory,
+} from '../../system/host-files.ts'
 import { newAuthority, type Validity } from '../../system/x509.ts'
 import { findPostgres } from '../installed-postgres.ts'
-import { memberFile, type NewCluster, synchronousCount } from './member-file.ts'
+import { memberFile, type NewCluster } from './member-file.ts'
 import { INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from './options.ts'
 
 /** Content by relative path. */
@@ -88,7 +94,7 @@ function filesOf(cluster: NewCluster, validity: Validity): Files {
 function replicationText(cluster: NewCluster): string {
   const { replication, hosts } = cluster
   if (replication === 'asynchronous') return REPLICATION_MODES.asynchronous
-  const [count, replicas] = [synchronousCount(cluster), hosts.length - 1]
+  const [count, replicas] = [synchronousCount(hosts.length), hosts.length - 1]
   const failover =
     replication === 'quorum' ? `A failover needs ${replicas - count + 1} of them.` : 'Only those can take over.'
   return [

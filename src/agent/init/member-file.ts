@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { joinHostPort } from '../../cluster/host-port.ts'
 import type { JsonObject } from '../../cluster/json.ts'
-import { type Host, TLS_FILES } from '../../system/host-files.ts'
+import { type Host, hostNetwork, synchronousCount, TLS_FILES } from '../../system/host-files.ts'
 import type { InitOptions } from './options.ts'
 
 /** What is the same on all hosts. */
@@ -15,11 +15,6 @@ const SYNCHRONOUS_MODE = { asynchronous: false, synchronous: true, quorum: 'quor
 const REPLICATION_USER = 'replicator'
 /** `StateDirectory` of the systemd unit. */
 const STATE_DIR = '/var/lib/matriarch'
-
-/** Every majority of the hosts, which Raft needs anyway, then includes one that has each commit. */
-export function synchronousCount({ hosts }: Pick<NewCluster, 'hosts'>): number {
-  return Math.floor(hosts.length / 2)
-}
 
 /** The `patroni.yml` of one host. */
 export function memberFile(cluster: NewCluster, { name, address }: Host): JsonObject {
@@ -57,7 +52,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
         synchronous_mode: SYNCHRONOUS_MODE[cluster.replication],
         ...(cluster.replication === 'asynchronous'
           ? {}
-          : { synchronous_mode_strict: true, synchronous_node_count: synchronousCount(cluster) }),
+          : { synchronous_mode_strict: true, synchronous_node_count: synchronousCount(hosts.length) }),
         fast_failover: cluster.fastFailover,
         rebuild_replicas: true,
         maximum_lag_on_failover: 1048576,
@@ -86,7 +81,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
 }
 
 function accessRules({ hosts, clients }: NewCluster): readonly string[] {
-  const members = ['samehost', ...hosts.map(({ address }) => `${address}/${address.includes(':') ? 128 : 32}`)]
+  const members = ['samehost', ...hosts.map(({ address }) => hostNetwork(address))]
   return [
     'local all all peer',
     ...members.map((from) => `hostssl replication ${REPLICATION_USER} ${from} scram-sha-256`),

@@ -4,7 +4,7 @@ import { slotName } from '../../cluster/slot-name.ts'
 import { parseInteger, textItems } from '../../cluster/values.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
-import type { Host } from '../../system/host-files.ts'
+import { type Host, hostNetwork, synchronousCount } from '../../system/host-files.ts'
 import type { RaftMember } from '../session.ts'
 
 /*
@@ -48,7 +48,7 @@ export function planMembers(facts: MemberFacts, { leaving: named, joining }: Mem
   const rules = Array.isArray(listed) ? textItems(listed) : []
   const hosts = hostsIn(rules)
   if (!hosts.includes(own.address) || at(facts.file, HBA) !== undefined)
-    return `expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for ${network(own.address)} and whose files have no pg_hba`
+    return `expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for ${hostNetwork(own.address)} and whose files have no pg_hba`
   const known = [...hosts, ...group.map(voterHost)]
   const address = running.find(({ name }) => name === named)?.address ?? named
   const leaving = address !== null && known.includes(address) ? address : null
@@ -58,7 +58,7 @@ export function planMembers(facts: MemberFacts, { leaving: named, joining }: Mem
   if (refusal) return refusal
   const kept = rules.filter((rule) => leaving === null || leaving === joining?.address || !isFor(rule, leaving))
   const changed = joining && !isRepeated ? kept.flatMap((rule) => withCopy(rule, own.address, joining.address)) : kept
-  const { patch, notes } = synchronousCount(dynamic, hosts.length, hostsIn(changed).length)
+  const { patch, notes } = countChange(dynamic, hosts.length, hostsIn(changed).length)
   const next = mergePatch(dynamic, { ...patch, postgresql: { pg_hba: changed } })
   const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
   const voters = group.filter((one) => voterHost(one) !== leaving)
@@ -74,20 +74,19 @@ export function planMembers(facts: MemberFacts, { leaving: named, joining }: Mem
 const FEW_HOSTS = 'With fewer than three hosts, the loss of any one stops all writes. Add a host'
 
 const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host
-const network = (address: string): string => `${address}/${address.includes(':') ? 128 : 32}`
 const fields = (rule: string): readonly string[] => rule.trim().split(/\s+/)
-const isFor = (rule: string, address: string): boolean => fields(rule)[3] === network(address)
+const isFor = (rule: string, address: string): boolean => fields(rule)[3] === hostNetwork(address)
 
 function hostsIn(rules: readonly string[]): readonly string[] {
   const found = rules.map(fields).flatMap(([, database, , from = '']) => {
     const [address = ''] = from.split('/')
-    return database === 'replication' && from === network(address) ? [address] : []
+    return database === 'replication' && from === hostNetwork(address) ? [address] : []
   })
   return [...new Set(found)]
 }
 
 function withCopy(rule: string, own: string, joining: string): readonly string[] {
-  return isFor(rule, own) ? [rule, rule.replace(network(own), network(joining))] : [rule]
+  return isFor(rule, own) ? [rule, rule.replace(hostNetwork(own), hostNetwork(joining))] : [rule]
 }
 
 function unknownHost(named: string, { running }: MemberFacts, known: readonly string[]): string {
@@ -124,13 +123,13 @@ function whyNotJoin({ name, address }: Host, leaving: string | null, { running, 
     : null
 }
 
-/** As `matriarch init` chooses it: every majority of the hosts then includes one that has each commit. Another number is the user's. */
-function synchronousCount(
+/** `synchronous_node_count` follows the hosts only while it is what `matriarch init` would choose. Another number is the user's. */
+function countChange(
   dynamic: JsonObject,
   before: number,
   after: number,
 ): { readonly patch: JsonObject; readonly notes: readonly string[] } {
-  const countFor = (hosts: number): number => Math.max(1, Math.floor(hosts / 2))
+  const countFor = (hosts: number): number => Math.max(1, synchronousCount(hosts))
   const [present, wanted] = [parseInteger(dynamic['synchronous_node_count']) ?? 1, countFor(after)]
   if (!dynamic['synchronous_mode'] || present === wanted || before === after) return { patch: {}, notes: [] }
   if (present !== countFor(before))
