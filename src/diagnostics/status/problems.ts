@@ -165,20 +165,22 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
 
 const SLOT_HELD_MOST = 10 ** 10
 
+function reportedProblems({ report }: HeardMember, facts: ClusterFacts): readonly Found[] {
+  const common = new Set(commonProblems(facts).map(({ code }) => code))
+  return report.problems
+    .filter(({ code }) => !common.has(code))
+    .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
+    .map(({ code, text }) => ({
+      topic: code,
+      severity: code === 'slot_unmanaged' ? 'warning' : 'error',
+      text,
+      todo: '',
+    }))
+}
+
 const MEMBER_CHECKS: readonly MemberCheck[] = [
   stallProblems,
-  ({ report }, facts) =>
-    report.problems
-      .filter(({ code }) => !commonProblems(facts).some((common) => common.code === code))
-      .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
-      .map(
-        ({ code, text }): Found => ({
-          topic: code,
-          severity: code === 'slot_unmanaged' ? 'warning' : 'error',
-          text,
-          todo: '',
-        }),
-      ),
+  reportedProblems,
   notRunning,
   ({ report }) =>
     report.state === 'unknown'
