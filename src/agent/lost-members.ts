@@ -67,7 +67,7 @@ export class LostMembers {
   }
 }
 
-/** By `matriarchctl raft remove`, which says that nobody waits for this member. */
+/** The operator has removed this member with `matriarchctl raft remove`, so the agent no longer reports it as lost. */
 function isRemoved(raftAddress: string | undefined, group: RaftGroup | null): boolean {
   return raftAddress !== undefined && group !== null && !group.members.some(({ address }) => address === raftAddress)
 }

@@ -13,7 +13,7 @@ import type { HandoverReason } from './routing.ts'
 
 /** What the agent noticed. `null` instead of details: the name says it all. */
 export type Seen = {
-  /** The leader key changed hands, as this member saw it. `null`: nobody has it. `wasShutDown`: `from` stopped PostgreSQL cleanly. */
+  /** The leader key changed hands, as this member saw it. `null`: no member holds the key. `wasShutDown`: the old leader stopped PostgreSQL cleanly. */
   readonly leader: {
     readonly from: string | null
     readonly to: string | null
@@ -79,7 +79,7 @@ export type Asked = {
   readonly 'renew lock': StoreAnswer
 }
 
-/** `asSynchronous`: the `sync` key named this member, and nobody had asked for a failover. */
+/** `asSynchronous`: the `sync` key named this candidate, and no operator's request for a failover was pending. */
 type StoreAnswer =
   | { readonly answer: 'done'; readonly tookMs: number; readonly asSynchronous?: true }
   | { readonly answer: 'refused' | 'unknown'; readonly reason: string }

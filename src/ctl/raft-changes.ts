@@ -23,7 +23,7 @@ export async function changeRaftGroup(session: Session, action: Action, address:
   while (clock.now() < end && !signal.aborted) {
     const status = await raftStatus(session)
     const member = status.members.find((one) => one.address === address)
-    // Somebody who comes back with an empty disk is in the list, under what he was before: the group must be asked.
+    // A member that returns with an empty disk is still listed as what it was before, so the command must ask the group.
     const isThere = { add: member?.isVoter === true && isAsked, remove: !member && isAsked, transfer: member?.isLeader }
     if (isThere[action]) {
       terminal.write(`Success: ${address} ${DONE[action]}\n`)

@@ -30,7 +30,7 @@ export interface MemberRequest {
 }
 
 export interface MemberPlan {
-  /** `null`: nobody leaves, or an earlier run has removed it. */
+  /** The address of the host that leaves. `null`: the command only adds a host, or an earlier run has removed the old one. */
   readonly leaving: string | null
   readonly leavingVoters: readonly string[]
   readonly dynamic: JsonObject

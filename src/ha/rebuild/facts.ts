@@ -24,8 +24,8 @@ export function getsWal(seen: Observation): boolean {
 }
 
 /**
- * Whom to ask for the WAL of a standby that waits for some.
- * @returns `null`: it does not wait, nobody could send any, or its history has to be repaired first
+ * The servers that this standby's agent asks for the WAL that the standby waits for.
+ * @returns `null`: the standby does not wait, it has no running leader or no upstream, or its history has to be repaired first
  */
 export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequest | null {
   const { postgres, memory } = c

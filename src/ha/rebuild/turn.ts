@@ -7,7 +7,7 @@ import type { Member } from '../../cluster/member.ts'
  */
 
 export type Turn =
-  /** `claim`: nobody is in the way, and the DCS does not show this member's claim yet. */
+  /** `claim`: no other member copies or has a claim, and the DCS does not show this member's claim yet. */
   { readonly kind: 'go' | 'claim' } | { readonly kind: 'wait'; readonly member: string; readonly keepsClaim: boolean }
 
 export const CLAIM_KEY = 'rebuild_claim'

@@ -132,7 +132,7 @@ async function askSources(
   return said
 }
 
-/** @returns `true`: it has the segment; `null`: it has not; else why nobody can tell */
+/** @returns `true`: the archive has the segment; `null`: the archive lacks it; else why this standby's agent cannot tell */
 async function askArchive(
   parts: Parts,
   command: string,

@@ -8,7 +8,7 @@ export interface RetainingSlot {
   readonly type: 'physical' | 'logical'
   readonly position: Lsn
   readonly isActive: boolean
-  /** Temporary, or a copy that PostgreSQL synchronizes: nobody else can change it. */
+  /** The slot is temporary, or a copy that PostgreSQL synchronizes, so the agent cannot change it. */
   readonly isServers: boolean
   /** Commits or logical consumers of this server wait for it. */
   readonly isAwaited: boolean
