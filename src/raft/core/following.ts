@@ -12,6 +12,7 @@ export function onAppend(state: State, from: NodeId, body: Body & { kind: 'appen
   const { log } = state
   const { prevIndex, prevTerm, entries, commit } = body
   if (prevIndex < log.committed) {
+    log.checkCommitted([{ index: prevIndex, term: prevTerm }, ...entries])
     send(state, from, { kind: 'append-accepted', index: log.committed })
     return
   }
@@ -28,8 +29,8 @@ export function onAppend(state: State, from: NodeId, body: Body & { kind: 'appen
 
 export function onHeartbeat(state: State, from: NodeId, { commit, round }: Body & { kind: 'heartbeat' }): void {
   const { log } = state
-  // The leader names no more than what it knows us to have.
-  log.committed = Math.max(log.committed, Math.min(commit, log.lastIndex))
+  // A reverted disk may have brought back entries that the leader has replaced. One of its own term rules that out.
+  if (log.matches(commit, state.hardState.term)) log.committed = Math.max(log.committed, commit)
   send(state, from, { kind: 'heartbeat-answer', round })
 }
 

@@ -112,8 +112,14 @@ export class RaftLog {
     for (const entry of entries.slice(firstNew)) this.append(entry)
   }
 
+  /** @throws {Error} if the leader has other entries than those committed here, as after a voter's disk was reverted */
+  checkCommitted(leaders: readonly Pick<Entry, 'index' | 'term'>[]): void {
+    const lost = leaders.find(({ index, term }) => index <= this.committed && (this.term(index) ?? term) !== term)
+    if (lost) throw new Error(lostEntry(lost.index))
+  }
+
   #truncate(from: number): void {
-    if (from <= this.committed) throw new Error(`entry ${from} is committed and would be overwritten`)
+    if (from <= this.committed) throw new Error(lostEntry(from))
     this.#entries.length = from - this.firstIndex
     this.#memberships = this.#memberships.filter(({ index }) => index < from)
     this.#stable = Math.min(this.#stable, from - 1)
@@ -185,6 +191,10 @@ export class RaftLog {
   #noteMembership({ index, body }: Entry): void {
     if (body.kind === 'membership') this.#memberships.push({ index, membership: body.membership })
   }
+}
+
+function lostEntry(index: number): string {
+  return `entry ${index} is committed here, but the leader has another one; see "A reverted disk" in docs/raft.md`
 }
 
 function sizeOf({ body }: Entry): number {

@@ -83,11 +83,13 @@ export function accepted(progress: Progress, index: number): boolean {
  */
 export function rejected(progress: Progress, index: number, agreed: number): boolean {
   if (progress.state === 'replicating') {
-    if (index <= progress.match) return false
+    if (index < progress.match) return false
     probe(progress)
     return true
   }
   if (progress.state === 'snapshot' || progress.next - 1 !== index) return false
+  // It lacks what it once confirmed: its disk was reverted. Should the answer only be late, knowing less does no harm.
+  if (index <= progress.match) progress.match = 0
   progress.next = Math.max(Math.min(index, agreed + 1), progress.match + 1)
   progress.asked = false
   return true

@@ -320,3 +320,55 @@ test('a leader whose removal reached nobody else is elected once more, and sees 
   assert.deepEqual(group.of(B).status.membership.voters, [B])
   assert.ok(group.of(B).isLeader)
 })
+
+test('a follower whose disk was reverted to a snapshot catches up under the same leader', () => {
+  for (const isNoticed of [false, true]) {
+    const group = new Group([A, B, C])
+    group.elect(A)
+    group.propose(A, 'before')
+    const copy = group.disks.get(C) as Restored
+    group.propose(A, 'forgotten')
+    group.disks.set(C, copy)
+    group.start(C)
+    if (isNoticed) group.of(A).reportLost(C)
+    group.propose(A, 'after')
+    group.tick(4)
+    assert.deepEqual(group.applied.get(C), ['before', 'forgotten', 'after'])
+  }
+})
+
+test('a reverted disk brings back entries that were overwritten, and a heartbeat does not commit them', () => {
+  const group = new Group([A, B, C])
+  group.elect(A)
+  group.cut.add(A)
+  group.propose(A, 'never committed')
+  const copy = group.disks.get(A) as Restored
+  group.tick(9, [B])
+  group.tick(9, [C])
+  group.tick(9, [B])
+  const leader = group.of(B).isLeader ? B : C
+  group.cut.clear()
+  group.tick(10)
+  group.disks.set(A, copy)
+  group.start(A)
+  group.tick(4)
+  group.propose(leader, 'kept')
+  group.tick(4)
+  assert.deepEqual(group.applied.get(A), ['kept'])
+})
+
+test('a member notices that the group has lost an entry that it has applied', () => {
+  const group = new Group([A, B, C])
+  group.elect(A)
+  const copy = group.disks.get(C) as Restored
+  group.cut.add(B)
+  group.propose(A, 'only on A and C')
+  group.cut.clear()
+  group.cut.add(A)
+  group.disks.set(C, copy)
+  group.start(C)
+  group.tick(9, [B])
+  assert.ok(group.of(B).isLeader)
+  group.cut.clear()
+  assert.throws(() => group.tick(4, [B]), /entry 3 is committed here, but the leader has another one/)
+})

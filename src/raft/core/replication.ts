@@ -67,6 +67,8 @@ function sendSnapshot(state: State, to: NodeId, progress: Progress): false {
 }
 
 export function onAccepted(state: State, from: NodeId, progress: Progress, index: number): void {
+  // That follower has committed entries which the group has lost. It counts for nothing.
+  if (index > state.log.lastIndex) return
   const isNews = accepted(progress, index)
   if (!isNews || !advanceCommit(state)) while (sendAppend(state, from, progress, false));
   if (state.transferTo === from && progress.match === state.log.lastIndex) send(state, from, { kind: 'campaign-now' })

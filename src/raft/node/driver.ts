@@ -75,7 +75,11 @@ export class Driver {
 
   step(message: Message): void {
     if (this.#isIdle()) return
-    this.replica.step(message)
+    try {
+      this.replica.step(message)
+    } catch (error) {
+      this.#fail(error)
+    }
     this.kick()
   }
 

@@ -59,9 +59,14 @@ export const PLANTS: readonly Plant[] = [
     seeds: 60,
   },
   {
-    name: 'a heartbeat names what the follower may not have',
-    file: `${CORE}/heartbeat.js`,
-    edits: [['Math.min(match, state.log.committed)', 'state.log.committed']],
+    name: 'a heartbeat commits what the follower may not have',
+    file: `${CORE}/following.js`,
+    edits: [
+      [
+        'if (log.matches(commit, state.hardState.term))',
+        'log.committed = log.lastIndex; if (log.matches(commit, state.hardState.term))',
+      ],
+    ],
     seeds: 60,
   },
   {
