@@ -7,6 +7,8 @@ export class Wire {
   readonly #sockets = new Set<Socket>()
   #server: Server | null = null
   #isSilent = false
+  /** No byte passes on a connection whose first bytes contain this text. */
+  barred: string | null = null
 
   /** Nothing gets through before `open`. */
   constructor(port: number, target: number) {
@@ -45,6 +47,11 @@ export class Wire {
 
   #join(near: Socket): void {
     const far = createConnection({ port: this.#target, host: '127.0.0.1' })
+    let greeting = ''
+    near.once('data', (bytes) => {
+      greeting = bytes.toString('latin1')
+    })
+    const isBarred = (): boolean => this.barred !== null && greeting.includes(this.barred)
     for (const [from, to] of [
       [near, far],
       [far, near],
@@ -52,7 +59,7 @@ export class Wire {
       this.#sockets.add(from)
       from.setNoDelay(true)
       // Few and small messages: nothing has to be held back for a reader who is slow.
-      from.on('data', (bytes) => to.write(bytes))
+      from.on('data', (bytes) => isBarred() || to.write(bytes))
       from.on('error', () => to.destroy())
       from.on('close', () => {
         this.#sockets.delete(from)

@@ -4,6 +4,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { Wire } from '../../../test/harness/wire.ts'
 import { budget, freePorts, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
 import { Session } from '../client/session.ts'
 import type { Message, Ready } from '../core/types.ts'
@@ -28,6 +29,8 @@ async function until(what: string, holds: () => boolean): Promise<void> {
 class Group {
   readonly folder = mkdtempSync(join(tmpdir(), 'raft-node-'))
   readonly nodes = new Map<number, RaftNode>()
+  /** Where a member listens, if not at its own port. */
+  readonly binds = new Map<number, number>()
   readonly #ports: readonly number[]
 
   constructor(t: TestContext, ports: readonly number[]) {
@@ -41,7 +44,7 @@ class Group {
   async attempt(port: number) {
     const selfAddress = `127.0.0.1:${port}`
     const partners = this.#ports.filter((one) => one !== port).map((one) => `127.0.0.1:${one}`)
-    const bind = { host: '127.0.0.1', port }
+    const bind = { host: '127.0.0.1', port: this.binds.get(port) ?? port }
     return RaftNode.start({ selfAddress, bind, partners, dataDir: this.folder, password: null, tls: null }, deps)
   }
 
@@ -345,4 +348,29 @@ test('a member that two founders count on follows the first, and takes neither e
   await until('the first snapshot is applied', () => node.replica.group !== null)
   assert.equal(node.replica.group, 'first')
   assert.equal(node.replica.raft.log.lastIndex, 1)
+})
+
+test('a member whose link to the leader is broken reads and writes by way of the third one', async (t) => {
+  const free = await freePorts(6)
+  const wires = free.slice(0, 3).map((port, i) => new Wire(port, free[i + 3] ?? 0))
+  const group = new Group(t, free.slice(0, 3))
+  t.after(() => Promise.all(wires.map((wire) => wire.cut())))
+  for (const [i, wire] of wires.entries()) {
+    group.binds.set(wire.port, free[i + 3] ?? 0)
+    await wire.open()
+    await group.start(wire.port)
+  }
+  await until('three have a vote', () => group.allArrived)
+  const nodeAt = ({ port }: Wire) => group.nodes.get(port) as RaftNode
+  const leader = wires.find((wire) => nodeAt(wire).replica.raft.isLeader) as Wire
+  const cutOff = wires.find((wire) => wire !== leader) as Wire
+  leader.barred = `:${cutOff.port}#`
+  cutOff.barred = `:${leader.port}#`
+  const connections = (wire: Wire) => nodeAt(wire).membership.members.filter((one) => one.isConnected).length
+  await until('both have given the link up', () => connections(leader) === 2 && connections(cutOff) === 2)
+
+  await put(nodeAt(cutOff), 'k', '1')
+  assert.equal(await get(nodeAt(leader), 'k'), '1')
+  await put(nodeAt(leader), 'k', '2')
+  assert.equal(await get(nodeAt(cutOff), 'k'), '2')
 })

@@ -48,6 +48,7 @@ export class RaftNode implements KeyAccess {
   #firstGroup: string | null = null
   readonly #end = new AbortController()
   readonly #leaderListeners = new Set<(leader: NodeId | null) => void>()
+  #detours = 0
   #tasks: readonly Promise<void>[] = []
   /** Aborted whenever somebody else leads: what waits for the former leader need not. */
   #leadership = new AbortController()
@@ -221,8 +222,9 @@ export class RaftNode implements KeyAccess {
       }
     }
     const limits = this.#whileSameLeader(budget)
-    const address = addressOf(leader)
-    const called = await this.#mesh.call(address, printRequest({ do: 'submit', command, hops: 0 }), limits.budget)
+    const address = this.#wayTo(addressOf(leader))
+    const hops = address === addressOf(leader) ? 0 : 1
+    const called = await this.#mesh.call(address, printRequest({ do: 'submit', command, hops }), limits.budget)
     limits.done()
     if (called.kind !== 'answer') return { kind: 'unknown', reason: `raft: ${called.reason}` }
     const answer = parseSubmitAnswer(called.body)
@@ -230,6 +232,15 @@ export class RaftNode implements KeyAccess {
     // Who has written reads his own write here, too.
     await this.#untilApplied(answer.index, budget)
     return { kind: 'result', result: answer.result }
+  }
+
+  /** The leader itself, or without a connection to it each connected member in turn, which passes a request on. */
+  #wayTo(leader: string): string {
+    if (this.#mesh.isConnected(leader)) return leader
+    const { self, members } = this.membership
+    const others = members.filter(({ address, isConnected }) => isConnected && address !== self)
+    this.#detours += 1
+    return others[this.#detours % others.length]?.address ?? leader
   }
 
   #own(command: Command, budget: Budget): Promise<Submitted> {

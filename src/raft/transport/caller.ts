@@ -56,6 +56,11 @@ export class Caller {
     return true
   }
 
+  /** For a text that this peer does not answer, so that its silence means nothing. */
+  sendUnanswered(text: string): void {
+    if (this.#isUp) this.#link?.send(text)
+  }
+
   noteSent(): void {
     this.#unansweredSince ??= this.#options.clock.now()
   }

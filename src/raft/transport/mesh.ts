@@ -85,10 +85,17 @@ export class Mesh {
     })
   }
 
-  /** Messages may be lost; whoever sends them knows that. @returns whether there was a connection to take it */
+  /**
+   * Messages may be lost or doubled. Without a connection to the receiver, every connected member is asked to pass the
+   * message on, so that one broken link cuts no member off. @returns whether the receiver's own connection took it
+   */
   send(message: Message): boolean {
-    const address = addressOf(message.to)
-    return this.#caller(address).send(printPacket({ kind: 'raft', message, group: this.#group() }))
+    const group = this.#group()
+    const caller = this.#caller(addressOf(message.to))
+    if (caller.isReady) return caller.send(printPacket({ kind: 'raft', message, group }))
+    const text = printPacket({ kind: 'relay', message, group })
+    for (const other of this.#callers.values()) other.sendUnanswered(text)
+    return false
   }
 
   /** Opens connections to these addresses and keeps them open; all others are closed. */
@@ -217,6 +224,15 @@ export class Mesh {
         if (link.peer.kind !== 'member' || link.peer.id !== from) return
         this.#callers.get(addressOf(from))?.noteHeard()
         this.#options.onMessage(packet.message, packet.group ?? null)
+        return
+      }
+      case 'relay': {
+        const { from, to } = packet.message
+        const { self } = this.#options
+        if (link.peer.kind !== 'member' || self.kind !== 'member') return
+        if (to === self.id) this.#options.onMessage(packet.message, packet.group ?? null)
+        // Only its author's connection counts, so a message is passed on once.
+        else if (link.peer.id === from) this.#callers.get(addressOf(to))?.sendUnanswered(text)
         return
       }
       case 'request': {

@@ -20,12 +20,19 @@ export type Packet =
       readonly group?: string | undefined
     }
   | { readonly kind: 'answer'; readonly number: number; readonly body: JsonObject }
+  /** A Raft message on its way through a third member. */
+  | { readonly kind: 'relay'; readonly message: Message; readonly group?: string | undefined }
 
 export function printPacket(packet: Packet): string {
   switch (packet.kind) {
     case 'raft': {
       const { from, to, term, body } = packet.message
       return JSON.stringify({ r: [from, to, term, body], g: packet.group })
+    }
+    case 'relay': {
+      const { from, to, term, body } = packet.message
+      // An older release takes this for a request that it does not know. Any other form would make it hang up.
+      return JSON.stringify({ q: 0, b: {}, v: [from, to, term, body], g: packet.group })
     }
     case 'request':
       return JSON.stringify({ q: packet.number, b: packet.body, g: packet.group })
@@ -38,8 +45,12 @@ export function printPacket(packet: Packet): string {
 export function parsePacket(text: string): Packet | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { r, q, a, b, g } = json
+  const { r, v, q, a, b, g } = json
   const sender = typeof g === 'string' ? { group: g } : {}
+  if (Array.isArray(v)) {
+    const message = parseMessage(v as readonly Json[])
+    return message && { kind: 'relay', message, ...sender }
+  }
   if (isObject(b) && isCount(q)) return { kind: 'request', number: q, body: b, ...sender }
   if (isObject(b) && isCount(a)) return { kind: 'answer', number: a, body: b }
   if (!Array.isArray(r)) return null
