@@ -199,6 +199,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'disk' }) } },
     'not-writable: n1 takes connections, and for 8 s nothing has reached its disk.',
   ],
+  'the data disk of the leader is full': [
+    { members: { n1: leader({}, { disks: [{ of: 'data', free_bytes: 8192, total_bytes: 1e9 }] }) } },
+    'not-writable: n1 leads, and its data disk is full: no table can grow.',
+  ],
   'commits wait for a synchronous standby': [
     { members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'standby' }) } },
     'commits-wait: n1 leads. For 8 s no synchronous standby has confirmed a commit.',
@@ -599,7 +603,12 @@ test('a member with the log of another Raft group is one problem of the cluster,
 })
 
 describe('one fault is listed once', () => {
-  const reports = (code: string): JsonObject => ({ problems: [{ code, text: code }] })
+  const reports = (...codes: string[]): JsonObject => ({ problems: codes.map((code) => ({ code, text: code })) })
+  const retaining = (by: string, free: number): JsonObject => ({
+    ...{ of: 'data', free_bytes: free, total_bytes: 1e9, full_in_ms: 600_000 },
+    ...{ retained_by: by, retained_bytes: 5e8 },
+  })
+  const withoutRaftLog = { store_heard_ms_ago: 55_000, disks: [{ of: 'raft', free_bytes: 0, total_bytes: 1e9 }] }
   const behind = { replication_state: '', xlog: { received_location: 5, replayed_location: 5 } }
   const cases: readonly (readonly [JsonObject, string])[] = [
     [replica({ ...behind, ...reports('cannot_reach_leader') }), 'error n3: cannot_reach_leader'],
@@ -613,8 +622,26 @@ describe('one fault is listed once', () => {
       replica(reports('disk_full'), { disks: [{ of: 'data', free_bytes: 0, total_bytes: 1e9 }] }),
       'error n3: disk_full',
     ],
+    [
+      replica({}, { disks: [{ of: 'raft', free_bytes: 4e7, total_bytes: 1e9 }] }),
+      'warning n3: the disk of its Raft log has 40 MB free of 1.0 GB',
+    ],
+    [replica({ ...behind, ...reports('raft_storage') }, withoutRaftLog), 'error n3: raft_storage'],
+    [
+      replica(reports('wal_retained'), { disks: [retaining('slot n2', 4e8)] }),
+      'warning n3: the disk of its data has 400 MB free of 1.0 GB, and is full in 10 min if it goes on like this: slot n2 retains 500 MB of WAL',
+    ],
+    [
+      replica(reports('archive_fails', 'disk_full', 'wal_retained'), { disks: [retaining('the archiver', 3e7)] }),
+      'error n3: the disk of its data has 30 MB free of 1.0 GB, and is full in 10 min if it goes on like this: the archiver retains 500 MB of WAL',
+    ],
   ]
   for (const [n3, said] of cases) test(said, () => assert.deepEqual(told({ members: { n3 } }), [said]))
+
+  test('a member that cannot write its Raft log does not blame the DCS when it is the one that is asked', () => {
+    const members = { n2: replica(reports('raft_storage'), withoutRaftLog) }
+    assert.deepEqual(told({ members, facts: { storeHeardMsAgo: 55_000 } }), ['error n2: raft_storage'])
+  })
 
   test('a bad value in the dynamic configuration is not listed for each member', () => {
     const bad = reports('dynamic_configuration')

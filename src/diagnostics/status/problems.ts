@@ -5,6 +5,7 @@ import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { commandLine } from './command-line.ts'
 import { localCommitText, synchronousLossText } from './commit-safety.ts'
+import { diskProblems } from './disks.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import {
   type ClusterFacts,
@@ -20,7 +21,7 @@ import { failoverDelayText, fastFailoverNotArmed, suspensionAdvice } from './fas
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
 import { commonProblems, foreignDataText, mayRealDataBeOutside } from './outsiders.ts'
 import { absentVoters, isNeededForMajority, lostMajority, removalCommand } from './raft-group.ts'
-import type { DiskReport, SlotReport } from './report.ts'
+import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { type Topic, withoutSymptoms } from './symptoms.ts'
 import { isAsIntended, type Verdict } from './verdict.ts'
@@ -123,7 +124,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
   (facts) => commonProblems(facts).map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
   fastFailoverNotArmed,
   (facts) =>
-    hearsStore(facts) || isTellerStalled(facts)
+    hearsStore(facts) || hasTellerDiskFault(facts)
       ? null
       : (lostMajority(facts) ?? {
           severity: 'error',
@@ -172,7 +173,7 @@ function reportedProblems({ report }: HeardMember, facts: ClusterFacts): readonl
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map(({ code, text }) => ({
       topic: code,
-      severity: code === 'slot_unmanaged' ? 'warning' : 'error',
+      severity: code === 'slot_unmanaged' || code === 'wal_retained' ? 'warning' : 'error',
       text,
       todo: '',
     }))
@@ -216,7 +217,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
       : null,
   ({ report }, facts) => report.slots.flatMap((slot) => (hasGap(facts, slot.name) ? [] : (slotProblem(slot) ?? []))),
   logicalSlotProblems,
-  ({ report }) => report.disks.flatMap((disk) => diskProblem(disk) ?? []),
+  ({ report }) => diskProblems(report),
   ({ report }) =>
     report.watchdogFailed
       ? {
@@ -246,14 +247,17 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
 const CLOCKS_APART_MS = 4_000
 
 /** Then its silent DCS may be its own Raft log, and says nothing about the cluster. */
-function isTellerStalled({ members, teller }: ClusterFacts): boolean {
-  return members.some(({ name, report }) => name === teller && report !== null && hasStall(report, 'disk_stalled'))
+function hasTellerDiskFault({ members, teller }: ClusterFacts): boolean {
+  const report = members.find(({ name }) => name === teller)?.report
+  if (!report) return false
+  return hasStall(report, 'disk_stalled') || report.problems.some(({ code }) => code === 'raft_storage')
 }
 
 /** Where the teller does not hear the store either, that is said once for the cluster. */
 function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const { storeHeardMsAgo } = report
-  if (storeHeardMsAgo === null || !(hearsStore(facts) || isTellerStalled(facts)) || hearsStore(facts, name)) return null
+  if (storeHeardMsAgo === null || !(hearsStore(facts) || hasTellerDiskFault(facts)) || hearsStore(facts, name))
+    return null
   return {
     topic: 'no DCS',
     severity: 'error',
@@ -316,21 +320,6 @@ function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Foun
     severity: 'warning',
     text: `slot ${name} is inactive and holds ${bytesText(heldBytes ?? 0)} of WAL`,
     todo: 'Start its consumer, or drop it before the disk is full.',
-  }
-}
-
-const NEARLY_FULL = 0.05
-const SOON_MS = 24 * 3_600_000
-
-function diskProblem({ of, freeBytes, totalBytes, fullInMs }: DiskReport): Found | null {
-  const isFullSoon = fullInMs !== null && fullInMs < SOON_MS
-  if (freeBytes >= totalBytes * NEARLY_FULL && !isFullSoon) return null
-  const soon = isFullSoon ? `, and is full in ${spanText(fullInMs)} if it goes on like this` : ''
-  return {
-    topic: 'disk space',
-    severity: freeBytes < totalBytes * 0.01 ? 'error' : 'warning',
-    text: `the disk of ${of === 'wal' ? 'its WAL' : 'its data'} has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}${soon}`,
-    todo: 'Free up space, or PostgreSQL stops when it is full. Never delete files in pg_wal.',
   }
 }
 

@@ -12,9 +12,18 @@ export type Topic =
   | 'no stream'
   | 'behind'
   | 'disk space'
+  | 'Raft disk space'
+  | 'retained WAL'
+  | 'unarchived WAL'
 
 const CANNOT_RUN: readonly Topic[] = ['cannot_start', 'cannot_rewind', 'cannot_copy', 'data_unusable', 'disk_full']
-const CANNOT_FOLLOW: readonly Topic[] = ['cannot_reach_leader', 'cannot_rewind', 'disk_full', 'disk_stalled']
+const CANNOT_FOLLOW: readonly Topic[] = [
+  'cannot_reach_leader',
+  'cannot_rewind',
+  'disk_full',
+  'disk_stalled',
+  'raft_storage',
+]
 
 /** Each symptom with the findings on the same member that explain it. There is no cycle, so a cause is always left. */
 const EXPLAINED_BY: Readonly<Partial<Record<Topic, readonly Topic[]>>> = {
@@ -24,8 +33,13 @@ const EXPLAINED_BY: Readonly<Partial<Record<Topic, readonly Topic[]>>> = {
   'no stream': [...CANNOT_FOLLOW, 'cannot_start', 'wal_incomplete'],
   behind: [...CANNOT_FOLLOW, 'no stream'],
   'disk space': ['disk_full'],
+  'Raft disk space': ['disk_full', 'raft_storage'],
+  wal_retained: ['retained WAL', 'unarchived WAL'],
+  archive_fails: ['unarchived WAL'],
+  disk_full: ['retained WAL', 'unarchived WAL'],
+  'no DCS': ['raft_storage'],
   commits_wait: ['clients_not_admitted'],
-  dcs_write_fails: ['no DCS'],
+  dcs_write_fails: ['no DCS', 'raft_storage'],
 }
 
 /** One fault is listed once: by its cause, where that is among the findings. */

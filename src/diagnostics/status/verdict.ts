@@ -3,6 +3,7 @@ import { namesText, spanText } from '../../cluster/quantities.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
 import { lockOwner } from '../../cluster/view.ts'
+import { isDataDiskFull } from './disks.ts'
 import {
   type ClusterFacts,
   type HeardMember,
@@ -140,6 +141,9 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
           `${name} takes connections, and for ${spanText(report.stuck.forMs)} nothing has reached its disk.`,
         )
       : null,
+  ),
+  ofLeader('the data disk of the leader is full', ({ name, report }) =>
+    isDataDiskFull(report) ? say('not-writable', `${name} leads, and its data disk is full: no table can grow.`) : null,
   ),
   ofLeader('commits wait for a synchronous standby', ({ name, report }) => {
     const refusal = report.problems.find(({ code }) => code === 'clients_not_admitted')
