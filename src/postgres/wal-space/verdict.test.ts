@@ -164,3 +164,16 @@ test('a primary waits for the slots that its parameters name, connected or not',
     [true, true, true, false],
   )
 })
+
+test('a primary that waits for any standby, and has none, waits for every physical slot', () => {
+  const awaited = (synchronous: boolean): readonly boolean[] => {
+    const slots = [
+      { slot_name: 'n2', restart_lsn: '0/1', synchronous },
+      { slot_name: 'n3', restart_lsn: '0/1' },
+      { slot_name: 'cdc', restart_lsn: '0/1', slot_type: 'logical' },
+    ]
+    return readWalUsers({ in_recovery: false, standby_names: '*', slots }).slots.map(({ isAwaited }) => isAwaited)
+  }
+  assert.deepEqual(awaited(false), [true, true, false])
+  assert.deepEqual(awaited(true), [true, false, false])
+})

@@ -49,11 +49,16 @@ FROM pg_is_in_recovery() r`
 export function readWalUsers(row: SqlRow): WalUsers {
   const inRecovery = row['in_recovery'] === true
   const replayed = parseLsn(row['replayed']) ?? ZERO_LSN
+  const standbys = parseStandbyNames(textColumn(row, 'standby_names'))
+  const rows = Array.isArray(row['slots']) ? (row['slots'] as SqlRow[]) : []
+  // With `*` and too few standbys, commits wait for the next one that connects.
+  const awaitsAny = standbys?.hasStar && rows.filter((slot) => slot['synchronous']).length < standbys.count
   const awaited = [
-    ...(parseStandbyNames(textColumn(row, 'standby_names'))?.members ?? []).map(slotName),
+    ...(awaitsAny ? rows.filter((slot) => slot['slot_type'] !== 'logical').map((slot) => slot['slot_name']) : []),
+    ...(standbys?.members ?? []).map(slotName),
     ...(textColumn(row, 'standby_slots').toLowerCase().match(/\w+/g) ?? []),
   ]
-  const slots = (Array.isArray(row['slots']) ? (row['slots'] as SqlRow[]) : []).flatMap((slot): RetainingSlot[] => {
+  const slots = rows.flatMap((slot): RetainingSlot[] => {
     const name = textColumn(slot, 'slot_name')
     const position = parseLsn(slot['restart_lsn'])
     if (position === null || slot['invalidation_reason']) return []
