@@ -10,7 +10,6 @@ import { isLeftBehind, reportDeadTimeline } from './dead-timeline.ts'
 import { isLeader } from './lease.ts'
 import { correctTimeline, learnTimeline } from './local-server.ts'
 import type { Memory } from './memory.ts'
-import { reportNotStreaming } from './not-streaming.ts'
 import { CLAIM_KEY } from './rebuild/turn.ts'
 import type { OwnReport } from './state/own-report.ts'
 import { reportForeignSenders } from './sync/foreign-senders.ts'
@@ -20,7 +19,6 @@ export const NO_REPORT: OwnReport = {
   problems: [],
   archive: null,
   isLeftBehind: false,
-  withoutStreamSince: null,
   failedWrites: 0,
 }
 
@@ -113,7 +111,7 @@ async function positions(
   seen: Observation,
   signal: AbortSignal,
 ): Promise<JsonObject> {
-  change(ha.memory, { withoutStreamSince: reportNotStreaming(ha, seen), archive: reportArchiving(ha, seen) })
+  change(ha.memory, { archive: reportArchiving(ha, seen) })
   if (ha.problems.report('checksum_failures', seen.checksumFailures ? DAMAGED_PAGES : null)) ha.log.error(DAMAGED_PAGES)
   correctTimeline(ha.memory, seen)
   if (!seen.inRecovery) {

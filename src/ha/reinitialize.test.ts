@@ -93,6 +93,18 @@ test('13.3 the source is asked once more right before the data are given up', as
   assert.ok(!s.calls.some((call) => call === 'clone' || call.startsWith('stop')))
 })
 
+test('the files of a server that does not stop are not replaced', async () => {
+  const s = new Scene().leader('b')
+  await s.cycle()
+  const leader = s.ha.memory.store.lockedView?.members.find(({ name }) => name === 'b')
+  assert.ok(leader)
+  Object.assign(s.ha.copies, { fateOfOldData: async () => ({ kind: 'overwritten' }) })
+  Object.assign(s.ha.lifecycle, { stop: async () => 'failed' })
+  await reinitializeFrom(s.ha, { kind: 'member', member: leader }, never)
+  assert.ok(!s.did('clone'))
+  assert.ok(s.said('Keeping the data directory: PostgreSQL did not stop'))
+})
+
 /** Replica `a` has the logical slot `cdc`. @param record what the DCS says of that slot */
 function withSlot(record: JsonObject | null, leaderSlots: JsonObject = {}): Scene {
   const s = new Scene().leader('b').member('b', { logical_slots: leaderSlots })

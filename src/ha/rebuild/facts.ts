@@ -1,6 +1,7 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { lastSlotsWords } from '../../cluster/last-slots.ts'
 import type { RemovedWal, WalSearch } from '../../cluster/missing-wal.ts'
+import { inOneLine } from '../../cluster/values.ts'
 import { leaderMember } from '../../cluster/view.ts'
 import { observedWalEnd } from '../../cluster/wal-end.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
@@ -8,7 +9,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { streamedTimeline } from '../local-server.ts'
 import { usableSlots } from '../member-key.ts'
-import type { DataVerdict } from '../recovery/data-verdict.ts'
+import { adviceOn, type DataVerdict, mayHoldRealData } from '../recovery/data-verdict.ts'
 import { askSource, examineData } from '../recovery/examine.ts'
 import { chooseUpstream } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
@@ -17,6 +18,9 @@ import type { RebuildFacts } from './verdict.ts'
 
 export type FactScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'memory' | 'clock' | 'identity'> &
   Pick<Cycle, 'postgres' | 'recovery' | 'dataDirectory' | 'slots'>
+
+/** Leaves room for the advice within a problem's text. */
+const BEFORE_ADVICE_MAX = 160
 
 /** A WAL receiver calls itself `streaming` before its source has refused. */
 export function getsWal(seen: Observation): boolean {
@@ -70,7 +74,7 @@ export function rebuildFacts(
   data: DataVerdict,
 ): RebuildFacts {
   const { view, name, settings } = c
-  const { offeredAt, backoff, claim } = c.memory.rebuild
+  const { otherCauseAt, backoff, claim } = c.memory.rebuild
   const damaged = view.members.find(
     (one) => one.name !== name && one.data.problems.some(({ code }) => code === 'checksum_failures'),
   )
@@ -79,7 +83,7 @@ export function rebuildFacts(
     data,
     settings,
     backoff,
-    wasOffered: end !== null && end === offeredAt,
+    hadOtherCause: end !== null && end === otherCauseAt,
     lastSlots: lastSlotsWords(c, name, usableSlots(c)),
     damagedMember: damaged?.name ?? null,
     now: c.clock.now(),
@@ -88,9 +92,15 @@ export function rebuildFacts(
 }
 
 /** What `status` says where no WAL is missing. A start may take long for good reasons, and so may the replay of an archive. */
-export function otherCause({ end }: WalSearchRequest, wal: Exclude<WalSearch, RemovedWal>): string | null {
+export function otherCause(
+  { end }: WalSearchRequest,
+  wal: Exclude<WalSearch, RemovedWal>,
+  data: DataVerdict | undefined,
+): string | null {
   if (end === null || wal.kind === 'archived') return null
-  return wal.kind === 'offered'
-    ? `it does not stream although ${wal.by} has the WAL that it needs. Its PostgreSQL's log says why`
-    : `it does not stream, and nothing shows that WAL is missing: ${wal.reason}`
+  const text =
+    wal.kind === 'offered'
+      ? `it does not stream although ${wal.by} has the WAL that it needs. Its PostgreSQL's log says why`
+      : `it does not stream, and nothing shows that WAL is missing: ${wal.reason}`
+  return mayHoldRealData(data) ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}` : text
 }

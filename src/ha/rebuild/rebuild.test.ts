@@ -164,3 +164,24 @@ test('a copy that cannot be made leaves the data, and backs off with its reason'
   assert.match(await run(s, 20), /rebuild 1 changed nothing \(a trial base backup failed\)/)
   assert.deepEqual([changes(s), claim(s)], [[], undefined])
 })
+
+test('a replica that once had more WAL than the leader is not rebuilt when the leader has written past it', async () => {
+  const s = stuck()
+  Object.assign(s.server, { rewindSource: leader(500), walSearch: { kind: 'unknown', reason: 'b: ahead of the WAL' } })
+  const said = await run(s, 6)
+  Object.assign(s.server, { rewindSource: leader(5000), walSearch: REMOVED })
+  assert.match(await run(s, 20), /It may hold the real data/)
+  assert.deepEqual(changes(s), [])
+  assert.match(said, /ahead of the WAL\. It may hold the real data: it has more WAL than the leader/)
+})
+
+test('the new copy is not made from a clonefrom replica that gets no WAL either', async () => {
+  for (const [state, source] of [
+    [{}, "from leader 'b'"],
+    [{ replication_state: 'streaming' }, "from replica 'c'"],
+  ] as const) {
+    const s = stuck().member('c', { tags: { clonefrom: true }, ...state })
+    await run(s, 8)
+    assert.ok(s.said(`bootstrapped ${source}`), source)
+  }
+})

@@ -8,8 +8,8 @@ import { observation } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import type { Memory } from '../memory.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { patienceMs, tellNotStreaming } from '../not-streaming.ts'
-import { type CopyScope, chooseCloneSource, cloneAndFollow, fateOfOldData, obstacleToCopy } from '../recovery/clone.ts'
+import { type CopyScope, chooseCloneSource } from '../recovery/clone.ts'
+import { type Replacement, replaceData } from '../recovery/replace-data.ts'
 import type { Rebuild, Stuck } from '../state/rebuild.ts'
 import { freshCycle } from '../view-loading.ts'
 import { type Cycle, did, holdsLock } from '../world.ts'
@@ -17,8 +17,10 @@ import { type FactScope, getsWal, otherCause, proveData, rebuildFacts, walWanted
 import { afterRebuild, judgeRebuild } from './verdict.ts'
 
 const NOT_STUCK = { stuck: null, found: null, claim: null, text: null } as const
-export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, offeredAt: null, backoff: null }
+export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, otherCauseAt: null, backoff: null }
 
+/** Before the first search. PostgreSQL tries every 5 s; after a failover a standby needs some attempts. */
+const PATIENCE = { loops: 3, leastMs: 20_000 }
 /** A search may fetch a segment from the archive, so it is repeated the less often the longer the standby is stuck. */
 const SEARCH_PAUSE_MAX_MS = 300_000
 /** Until the cycle that looks for the claim in the DCS. */
@@ -36,11 +38,11 @@ function change(memory: Pick<Memory, 'rebuild'>, changes: Partial<Rebuild>): voi
  */
 export async function rebuildIfWalIsGone(c: RebuildScope): Promise<CycleResult | null> {
   const { memory, actions } = c
-  const told = memory.rebuild.text
   const action = actions.running
   if (action?.kind === 'reinitialize') change(memory, NOT_STUCK)
   const begun = action ? null : await watch(c)
-  if (memory.rebuild.text !== told) tellNotStreaming(c, memory.rebuild.text)
+  const { text } = memory.rebuild
+  if (c.problems.report('cannot_reach_leader', text)) c.log.error(`This member gets no WAL: ${text}`)
   return begun
 }
 
@@ -73,25 +75,28 @@ function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): v
   const { memory, clock } = c
   const { isSearching, found } = memory.rebuild
   const last = found?.at ?? stuck.since
-  const pauseMs = Math.max(patienceMs(c.settings), Math.min(elapsedMs(stuck.since, last) / 2, SEARCH_PAUSE_MAX_MS))
+  const patienceMs = Math.max(PATIENCE.loops * c.settings.loopWaitMs, PATIENCE.leastMs)
+  const pauseMs = Math.max(patienceMs, Math.min(elapsedMs(stuck.since, last) / 2, SEARCH_PAUSE_MAX_MS))
   if (isSearching || elapsedMs(last, clock.now()) < pauseMs) return
   change(memory, { isSearching: true })
   void c.copies.searchWal(wanted, c.signal).then((wal) => {
     change(memory, { isSearching: false })
     if (memory.rebuild.stuck !== stuck) return
     change(memory, { found: { wal, at: clock.now(), data: null } })
-    if (wal.kind === 'removed') c.wake()
+    c.wake()
   })
 }
 
 async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<CycleResult | null> {
   const { memory, clock } = c
   const { found } = memory.rebuild
+  const judged = memory.divergence.judged?.verdict
+  // A leader that has lost WAL writes other records at these positions, and soon seems to have all of this member's.
+  if (judged === 'more-wal' || found?.wal.kind === 'offered') change(memory, { otherCauseAt: wanted.end })
   if (!found) return null
   const { wal } = found
   if (wal.kind !== 'removed') {
-    const offered = wal.kind === 'offered' ? { offeredAt: wanted.end } : {}
-    change(memory, { ...offered, claim: null, text: otherCause(wanted, wal) })
+    change(memory, { claim: null, text: otherCause(wanted, wal, judged) })
     return null
   }
   const data = found.data ?? (await proveData(c, wanted, wal))
@@ -110,51 +115,39 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
     c.alarm.set(later(clock.now(), CLAIM_MS))
     return null
   }
-  const source = chooseCloneSource(c)?.source ?? wanted.leader
+  const source = sourceOfCopy(c) ?? wanted.leader
   return beginOrBusy(c, longAction('rebuild'), result('rebuild'), (signal) => rebuild(c, source, signal))
+}
+
+/** A `clonefrom` replica that gets no WAL either would give a copy that lacks it too, and that may be older than these data. */
+function sourceOfCopy({ name, view, random, identity }: RebuildScope): Upstream | undefined {
+  const members = view.members.filter(
+    (one) => one.name === view.leader?.name || one.data.replicationState === 'streaming',
+  )
+  return chooseCloneSource({ name, view: { ...view, members }, random, identity })?.source
 }
 
 async function rebuild(ha: RebuildScope, source: Upstream, signal: AbortSignal): Promise<void> {
   const { memory, clock } = ha
-  let outcome: Outcome | null = { isCopied: false, reason: 'it failed; see the log' }
+  let outcome: Replacement = { kind: 'copy failed' }
   try {
-    outcome = await replaceData(ha, source, signal)
+    outcome = await replaceData(ha, source, signal, { isStillDue: () => isStillDue(ha, signal) })
+    if ('reason' in outcome) did(ha, 'keep the data', { because: outcome.reason })
   } finally {
     const { backoff, claim } = memory.rebuild
+    const isCopied = outcome.kind === 'copied'
+    // It is told only if the replica still lacks WAL afterwards.
+    const reason =
+      'reason' in outcome ? outcome.reason : isCopied ? 'the new copy lacks WAL too' : 'it failed; see the log'
     change(memory, {
       ...NOT_STUCK,
-      backoff: outcome ? afterRebuild(backoff, outcome.reason, clock.now()) : backoff,
-      claim: outcome?.isCopied ? claim : null,
+      backoff: outcome.kind === 'called off' ? backoff : afterRebuild(backoff, reason, clock.now()),
+      claim: isCopied ? claim : null,
     })
-    tellNotStreaming(ha, null)
   }
 }
 
-interface Outcome {
-  readonly isCopied: boolean
-  /** What is told if the replica lacks WAL afterwards. */
-  readonly reason: string
-}
-
-/** @returns `null`: it was called off, and nothing has changed */
-async function replaceData(ha: RebuildScope, source: Upstream, signal: AbortSignal): Promise<Outcome | null> {
-  const kept = (because: string): Outcome => {
-    did(ha, 'keep the data', { because })
-    return { isCopied: false, reason: because }
-  }
-  const obstacle = await obstacleToCopy(ha, source, {}, signal)
-  if (obstacle !== null) return kept(obstacle)
-  const fate = await fateOfOldData(ha, source, {}, signal)
-  if (fate.kind === 'refused') return kept(fate.reason)
-  if (!(await isStillDue(ha, signal)) || signal.aborted) return null
-  const stop = { mode: 'immediate', checkpoint: false, limitMs: ha.settings.retryTimeoutMs } as const
-  if ((await ha.lifecycle.stop(stop, signal)) !== 'stopped') return kept('PostgreSQL did not stop')
-  if (fate.kind !== 'overwritten') await ha.copies.setOldDataAside(fate.kind)
-  const isCopied = await cloneAndFollow(ha, source, signal)
-  return { isCopied, reason: 'the new copy lacks WAL too' }
-}
-
-/** The checks before a copy may take as long as a base backup. So all is asked and judged again, just before the server is stopped. */
+/** Asks and judges everything again. */
 async function isStillDue(ha: RebuildScope, signal: AbortSignal): Promise<boolean> {
   const look = ha.postgres.state === 'running' ? await ha.sql.look(signal) : null
   const before = await freshCycle(ha, signal)

@@ -9,8 +9,8 @@ import type { Turn } from './turn.ts'
 /** A standby whose next WAL segment its sources have removed. */
 export interface RebuildFacts {
   readonly wal: RemovedWal
-  /** At this very position it once failed to stream WAL that a source still had. */
-  readonly wasOffered: boolean
+  /** It already stood at this very position before the WAL was removed, so its history may differ from the leader's. */
+  readonly hadOtherCause: boolean
   /** `replaceable` only if the leader has all the local WAL, on the same timeline. */
   readonly data: DataVerdict
   readonly settings: Pick<ClusterSettings, 'rebuildsReplicas' | 'paused' | 'standbyCluster'>
@@ -34,9 +34,9 @@ const REFUSALS = {
     wal.archiveDoubt && `the archive may have it: ${wal.archiveDoubt}. Repair the access to it`,
   'standby cluster': ({ settings }) =>
     settings.standbyCluster && 'a standby cluster makes no new copy by itself. See docs/data-safety.md',
-  'other cause': ({ wasOffered }) =>
-    wasOffered && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
   'no proof': ({ data }) => data !== 'replaceable' && adviceOn(data, '').replace(/^It/, 'it'),
+  'other cause': ({ hadOtherCause }) =>
+    hadOtherCause && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
   delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a new copy would end its view of the past',
   'last slots': ({ lastSlots }) => lastSlots,
   'checksum failures': ({ damagedMember }) =>

@@ -68,7 +68,9 @@ test('a replica that does not stream is told to reinitialize only if the leader 
     [{ kind: 'unreachable', reason: 'no' }, /real data: nothing proves/],
   ] as const) {
     const s = new Scene().leader('b')
-    Object.assign(s.server, { streams: false, canRewind: false, rewindSource: source })
+    const bound = { timeline: 1, lsn: 2000 }
+    const walSearch = { kind: 'removed', said: 'b: removed', archiveDoubt: null, isDelayed: false, bound }
+    Object.assign(s.server, { streams: false, canRewind: false, rewindSource: source, walSearch })
     const said = await problemsAfter(s, 5)
     assert.match(said, advice)
     assert.equal(said.includes('reinit'), !said.includes('real data'))

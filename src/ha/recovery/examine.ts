@@ -59,8 +59,9 @@ export async function examineData(
 export async function keepVerdictCurrent(c: Scope, source: Upstream): Promise<void> {
   const { memory, clock } = c
   const { state, judged } = memory.divergence
-  const { isLeftBehind, withoutStreamSince } = memory.report
-  const isCutOff = withoutStreamSince !== null && elapsedMs(withoutStreamSince, clock.now()) >= STRANDED_MS
+  const { isLeftBehind } = memory.report
+  const { stuck } = memory.rebuild
+  const isCutOff = stuck !== null && stuck.end !== null && elapsedMs(stuck.since, clock.now()) >= STRANDED_MS
   if (!(isCutOff || isLeftBehind || memory.start.failed || state === 'needed' || state === 'failed'))
     return judged ? noteJudged(memory, null) : undefined
   if (state === 'check' || (judged && elapsedMs(judged.at, clock.now()) < VERDICT_LASTS_MS)) return

@@ -8,7 +8,7 @@ import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { divergenceSource } from '../upstream.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
-import { type CopyScope, cloneAndFollow, fateOfOldData, obstacleToCopy } from './clone.ts'
+import { type CopyScope, fateOfOldData } from './clone.ts'
 import { historyExcerpt, lossOf, lossText } from './compare-histories.ts'
 import { staysOut } from './data-verdict.ts'
 import {
@@ -24,6 +24,7 @@ import {
 } from './divergence.ts'
 import { askSource, examineData, keepVerdictCurrent } from './examine.ts'
 import { isRepairDue, planRepair, type RepairFacts, type RepairMeans } from './repair-plan.ts'
+import { type ReplaceScope, replaceData } from './replace-data.ts'
 import { saveDivergedWal } from './save-wal.ts'
 import { noteCrashRecovery } from './start.ts'
 
@@ -233,33 +234,17 @@ function keepData(ha: Pick<Ha, 'memory' | 'journal' | 'log'>, because: string): 
   noteObstacle(ha.memory, because)
 }
 
-/** Replaces the data with a new copy; but not as long as there is nobody to copy from. */
+/** A new copy for `reinit`, or for data that have left the leader's history. */
 export async function reinitializeFrom(
-  ha: CopyScope & Pick<Ha, 'recovery'>,
+  ha: ReplaceScope,
   source: Upstream,
   signal: AbortSignal,
   basebackupOnly = false,
 ): Promise<boolean> {
-  const obstacle = await obstacleToCopy(ha, source, { basebackupOnly }, signal)
-  if (obstacle !== null) {
-    keepData(ha, obstacle)
-    return false
-  }
-  const fate = await fateOfOldData(ha, source, { basebackupOnly }, signal)
-  if (signal.aborted) return false
-  if (fate.kind === 'refused') {
-    keepData(ha, fate.reason)
-    noteRefusedCopy(ha.memory, fate.reason, ha.clock.now())
-    return false
-  }
-  const limitMs = ha.memory.settings.retryTimeoutMs
-  await ha.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs }, signal)
-  // The source may be a replica that is still on the old timeline.
-  const leader = ha.memory.store.view && leaderMember(ha.memory.store.view)
-  await saveDivergedWal(ha, leader ? { kind: 'member', member: leader } : source, 'new copy', signal)
-  if (signal.aborted) return false
-  if (fate.kind !== 'overwritten') await ha.copies.setOldDataAside(fate.kind)
-  return cloneAndFollow(ha, source, signal, { basebackupOnly })
+  const outcome = await replaceData(ha, source, signal, { basebackupOnly })
+  if ('reason' in outcome) keepData(ha, outcome.reason)
+  if (outcome.kind === 'refused') noteRefusedCopy(ha.memory, outcome.reason, ha.clock.now())
+  return outcome.kind === 'copied'
 }
 
 /**

@@ -11,8 +11,6 @@ export interface OwnReport {
   readonly archive: ArchiveMemory | null
   /** Of a replica: it has WAL of a timeline that the cluster had left before. */
   readonly isLeftBehind: boolean
-  /** Of a replica that gets no WAL although it should. */
-  readonly withoutStreamSince: Instant | null
   /** Writes of the member key that have failed in a row. */
   readonly failedWrites: number
 }

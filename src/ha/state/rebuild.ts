@@ -12,8 +12,8 @@ export interface Rebuild {
   readonly isSearching: boolean
   /** Of the last search since it is stuck. `data`: `null` until they are compared with the leader's. */
   readonly found: { readonly wal: WalSearch; readonly at: Instant; readonly data: DataVerdict | null } | null
-  /** Where it stood when a source offered WAL that it did not take. */
-  readonly offeredAt: Lsn | null
+  /** Where it stood when a source offered WAL that it did not take, or when it had more WAL than the leader. */
+  readonly otherCauseAt: Lsn | null
   /** See rebuild/turn.ts. It lasts until the new copy streams, or is stuck again. */
   readonly claim: number | null
   readonly backoff: Backoff | null

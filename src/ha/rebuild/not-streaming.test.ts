@@ -1,19 +1,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Scene } from './testing/scene.ts'
+import { Scene } from '../testing/scene.ts'
+
+const NO_STREAM = { streams: false, walSearch: { kind: 'offered', by: 'b' } }
+
+/** The search runs beside the first cycle, and wakes the second. */
+async function waitAndSearch(s: Scene): Promise<void> {
+  s.nowMs += 31_000
+  await s.cycle()
+  await s.cycle()
+}
 
 test('a replica that gets no WAL from a running leader for long says so, and no more once it streams', async () => {
   const s = new Scene().leader('b')
-  s.server.streams = false
+  Object.assign(s.server, NO_STREAM)
   await s.cycle()
   assert.deepEqual(s.problems.list, [], 'after a failover a standby needs a moment')
-  s.nowMs += 31_000
-  await s.cycle()
+  await waitAndSearch(s)
   assert.deepEqual(
     s.problems.list.map(({ code }) => code),
     ['cannot_reach_leader'],
   )
-  assert.ok(s.said('ERROR This member gets no WAL: it does not stream although b runs'))
+  assert.ok(s.said('ERROR This member gets no WAL: it does not stream although b has the WAL'))
   s.server.streams = true
   await s.cycle()
   assert.deepEqual(s.problems.list, [])
@@ -24,24 +32,22 @@ test('a replica that must not stream, or has no leader, has no such problem', as
     const s = new Scene()
     s.tags = { nofailover: true }
     scene(s)
-    s.server.streams = false
+    Object.assign(s.server, NO_STREAM)
     await s.cycle()
-    s.nowMs += 31_000
-    await s.cycle()
+    await waitAndSearch(s)
     assert.deepEqual(s.problems.list, [])
   }
 })
 
 test('a replica that waits for its apply delay is not told to make a new copy', async () => {
   const s = new Scene().leader('b')
-  s.server.streams = false
+  Object.assign(s.server, NO_STREAM)
   const seen = await s.ha.sql.observe(new AbortController().signal)
   assert.ok(seen.kind === 'observed')
   Object.assign(s.ha.sql, {
     observe: async () => ({ ...seen, observation: { ...seen.observation, replayDelayed: true } }),
   })
   await s.cycle()
-  s.nowMs += 31_000
-  await s.cycle()
+  await waitAndSearch(s)
   assert.deepEqual(s.problems.list, [])
 })
