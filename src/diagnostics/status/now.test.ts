@@ -605,8 +605,12 @@ test('a member with the log of another Raft group is one problem of the cluster,
 describe('one fault is listed once', () => {
   const reports = (...codes: string[]): JsonObject => ({ problems: codes.map((code) => ({ code, text: code })) })
   const retaining = (by: string, free: number): JsonObject => ({
-    ...{ of: 'data', free_bytes: free, total_bytes: 1e9, full_in_ms: 600_000 },
-    ...{ retained_by: by, retained_bytes: 5e8 },
+    of: 'data',
+    free_bytes: free,
+    total_bytes: 1e9,
+    full_in_ms: 600_000,
+    retained_by: by,
+    retained_bytes: 5e8,
   })
   const withoutRaftLog = { store_heard_ms_ago: 55_000, disks: [{ of: 'raft', free_bytes: 0, total_bytes: 1e9 }] }
   const behind = { replication_state: '', xlog: { received_location: 5, replayed_location: 5 } }
