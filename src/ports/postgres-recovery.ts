@@ -59,8 +59,8 @@ export interface MeasuredWal {
   readonly timeline: Timeline
   /** Why there is WAL beyond this end that recovery cannot reach; `null`: there is none. */
   readonly damage: string | null
-  /** Of the last segment that was written to. A torn record lies before it. */
-  readonly segmentsEnd: Lsn
+  /** The end of the pages that were written without a gap. A record that a crash has torn lies between `lsn` and this. */
+  readonly pagesEnd: Lsn
   /** False where every snapshot in this WAL has too many subtransactions: a standby then accepts no connection. */
   readonly opensAsStandby: boolean
 }

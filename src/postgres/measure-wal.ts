@@ -4,7 +4,7 @@ import type { MeasuredWal } from '../ports/postgres-recovery.ts'
 import type { Commands } from './command-runner.ts'
 import { C_LOCALE } from './control-data.ts'
 import type { LocalDataDirectory } from './data-directory.ts'
-import { type LocalWal, readLocalWal, runsFrom, type SegmentRun } from './diverged/local-wal.ts'
+import { endOfWrittenPages, type LocalWal, readLocalWal, runsFrom, type SegmentRun } from './diverged/local-wal.ts'
 
 const DEFAULT_PAGE_BYTES = 8192
 const PAGE_HEADER_BYTES = 24
@@ -36,7 +36,8 @@ export async function measureWal(
   if (!control?.redoLsn || (await dataDirectory.hasBackupLabel())) return null
   const wal = await readLocalWal(dataDirectory, control).catch(() => null)
   if (!wal) return null
-  const reader = new WalReader(commands, wal, Number(control.items['WAL block size']) || DEFAULT_PAGE_BYTES, signal)
+  const pageBytes = Number(control.items['WAL block size']) || DEFAULT_PAGE_BYTES
+  const reader = new WalReader(commands, wal, pageBytes, signal)
   const isStandby = control.clusterState.endsWith('in recovery') || control.clusterState === 'in archive recovery'
   const from = replayed ?? maxLsn(control.redoLsn, isStandby ? control.minRecoveryLsn : null)
   // With encrypted WAL, or a pg_waldump of another version, finding no record proves nothing.
@@ -49,12 +50,11 @@ export async function measureWal(
   if (signal.aborted) return null
   const damage =
     beyond === null ? null : `pg_wal cannot be read after ${printLsn(end)}, but goes on at ${printLsn(beyond)}`
-  const segmentsEnd = runs.at(-1)?.to ?? end
   return {
     lsn: walEnd(end),
     timeline: wal.timeline,
     damage,
-    segmentsEnd,
+    pagesEnd: await endOfWrittenPages(wal, end, pageBytes),
     opensAsStandby: reader.hasCompleteSnapshot ?? true,
   }
 }
@@ -62,6 +62,8 @@ export async function measureWal(
 interface WalRecordSize {
   readonly begin: Lsn
   readonly bytes: number
+  /** A segment switch, which takes up the rest of its segment. */
+  readonly isSwitch?: boolean
 }
 
 class WalReader {
@@ -116,7 +118,8 @@ class WalReader {
     const { stdout } = await this.#dump(run, from, ['-n', '1'])
     const match = /len \(rec\/tot\):\s*\d+\/\s*(\d+),.*?\blsn: ([0-9A-F/]+),/.exec(stdout)
     const begin = parseLsn(match?.[2])
-    return match && begin !== null ? { begin, bytes: Number(match[1]) } : null
+    const isSwitch = /^rmgr: XLOG .*desc: SWITCH/.test(stdout)
+    return match && begin !== null ? { begin, bytes: Number(match[1]), isSwitch } : null
   }
 
   #dump(
@@ -136,7 +139,7 @@ class WalReader {
 }
 
 /** Where a record ends, as PostgreSQL reports positions: after the page headers within it, and aligned. */
-export function recordEnd({ begin, bytes }: WalRecordSize, pageBytes: number, segmentBytes: number): Lsn {
+export function recordEnd({ begin, bytes, isSwitch }: WalRecordSize, pageBytes: number, segmentBytes: number): Lsn {
   let at: number = begin
   let left = bytes
   for (let room = pageBytes - (at % pageBytes); left > room; room = pageBytes - (at % pageBytes)) {
@@ -144,5 +147,6 @@ export function recordEnd({ begin, bytes }: WalRecordSize, pageBytes: number, se
     at += room
     at += at % segmentBytes === 0 ? SEGMENT_HEADER_BYTES : PAGE_HEADER_BYTES
   }
-  return lsn(Math.ceil((at + left) / ALIGNMENT_BYTES) * ALIGNMENT_BYTES)
+  const unit = isSwitch ? segmentBytes : ALIGNMENT_BYTES
+  return lsn(Math.ceil((at + left) / unit) * unit)
 }

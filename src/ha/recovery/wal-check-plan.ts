@@ -47,7 +47,7 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
   if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
   const isLost = (position: Lsn): boolean =>
-    isReliedOn(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.segmentsEnd)
+    isReliedOn(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.pagesEnd)
   const published = publishedByItself(facts)
   if (published !== null && published > wal.lsn) {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`

@@ -582,7 +582,7 @@ export class Scene {
         measureWal: async () =>
           server.wal && {
             ...server.wal,
-            segmentsEnd: lsn(0x1000000),
+            pagesEnd: lsn(0x1000000),
             opensAsStandby: true,
             lsn: walEnd(server.lsn),
             timeline: timeline(server.timeline),

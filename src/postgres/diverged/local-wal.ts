@@ -63,17 +63,27 @@ export async function readLocalWal(
   return { ...own, path, segmentBytes, segments, historyFiles, knownEnd }
 }
 
+/** Where the pages end that were written without a gap from `from` on. */
+export async function endOfWrittenPages(wal: LocalWal, from: Lsn, pageBytes: number): Promise<Lsn> {
+  const segments = runsFrom(wal, from).flatMap((run) => run.segments)
+  for (let page = lsn(Math.ceil(from / pageBytes) * pageBytes); ; page = lsn(page + pageBytes)) {
+    const offset = page % wal.segmentBytes
+    const segment = segments.findLast(({ begin }) => begin === page - offset)
+    if (!segment || !(await isWritten(join(wal.path, segment.name), page, offset))) return page
+  }
+}
+
 /** A recycled segment has a new name and its old content: `xlp_pageaddr`, at byte 8 of the page header, tells. */
-async function isWritten(path: string, begin: Lsn): Promise<boolean> {
+async function isWritten(path: string, page: Lsn, offset = 0): Promise<boolean> {
   try {
     const file = await open(path, 'r')
     const header = new BigUint64Array(2)
     try {
-      await file.read(new Uint8Array(header.buffer), 0, header.byteLength, 0)
+      await file.read(new Uint8Array(header.buffer), 0, header.byteLength, offset)
     } finally {
       await file.close()
     }
-    return header[1] === BigInt(begin)
+    return header[1] === BigInt(page)
   } catch {
     // It may hold commits. pg_waldump will say why it cannot be read.
     return true

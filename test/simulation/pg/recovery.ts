@@ -41,7 +41,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
               lsn: walEnd(at.lsn),
               timeline: at.branch.timeline,
               damage: null,
-              segmentsEnd: at.lsn,
+              pagesEnd: at.lsn,
               opensAsStandby: true,
             }
           : null
