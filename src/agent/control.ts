@@ -192,8 +192,9 @@ async function restartNow(ha: Ha, request: RestartRequest, signal: AbortSignal):
   if (begun.kind === 'busy') return { ok: false, text: `${begun.running.text} already in progress` }
   ha.wake()
   const outcome = await Promise.race([begun.ended, aborted(signal)])
-  if (outcome === 'running') return { ok: true, text: 'restarted successfully' }
-  if (outcome === 'failed') return { ok: false, text: 'restart failed' }
+  const hasFallenBack = ha.problems.list.some(({ code }) => code === 'parameters_reverted')
+  if (outcome === 'running' && !hasFallenBack) return { ok: true, text: 'restarted successfully' }
+  if (outcome === 'failed' || outcome === 'running') return { ok: false, text: 'restart failed' }
   return { ok: null, text: 'postgres is still starting' }
 }
 

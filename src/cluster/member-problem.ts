@@ -25,13 +25,20 @@ export const PROBLEMS = {
     meaning: 'PostgreSQL rejects the value of a parameter.',
     remedy: 'Correct the named parameter with `matriarchctl edit-config`, or in the file that sets it.',
   },
+  parameters_reverted: {
+    meaning:
+      'PostgreSQL did not start with changed parameters, and runs with their [last good values](operations.md#change-settings).',
+    remedy:
+      "The text has PostgreSQL's reason. Correct the parameters with `matriarchctl edit-config`, or correct the host and restart that member.",
+  },
   parameter_overridden: {
     meaning: '`postgresql.auto.conf` overrides synchronous mode or the configured access rules.',
     remedy: 'On that member, run `ALTER SYSTEM RESET` for the named parameters and reload.',
   },
   cannot_log_in: {
     meaning: 'The agent cannot log in to its own PostgreSQL. Clients may still be able to.',
-    remedy: 'Check `postgresql.authentication.superuser` and `pg_hba.conf` on that member.',
+    remedy:
+      'The text has the error. For a refused login or a TLS error, check `postgresql.authentication.superuser`, the certificates and `pg_hba.conf` on that member.',
   },
   clients_not_admitted: {
     meaning:

@@ -115,8 +115,10 @@ for (const [command, args] of Object.entries(RIGHT)) {
         world.input = ['orders', 'Yes I am aware', 'db1']
       })
       assert.ok(code === 0 || code === 1 || (command === 'status' && code === NOT_KNOWN), `${code}`)
-      for (const line of err.split('\n').filter((one) => one !== ''))
-        assert.match(line, /^(Error: |2030-05-01 10:14:\d\d,\d{3} - (WARNING|ERROR) - )\S/)
+      // A rolling restart shows its wait for the member before the next one.
+      const told = command === 'restart' ? err.replace(/^db2: no answer \(\d+ s of at most 600 s\)$/gm, '') : err
+      for (const line of told.split('\n').filter((one) => one !== ''))
+        assert.match(line, /^(Error: |2030-05-01 10:1\d:\d\d,\d{3} - (WARNING|ERROR) - )\S/)
     }
   })
 }

@@ -61,6 +61,14 @@ const pausedWith = (version: string, { leader }: { readonly leader: string | nul
 }
 const WARNING = /start its agent first: members that Patroni runs \(db2, db3\) take over without asking it/
 
+test('resume warns of an agent that cannot log in to its server, with the reason', async () => {
+  const problems = [{ code: 'cannot_log_in', text: 'the certificate does not name localhost' }]
+  const db2 = memberKey('10.20.0.12', { problems })
+  const world = testWorld({ orders: { ...pausedWith('4.1.4', { leader: 'db1' }), 'members/db2': db2 } })
+  world.answer = () => answered(200, '{}')
+  assert.match((await world.run('resume')).err, /db2: the certificate does not name localhost\. Automatic failover/)
+})
+
 test('8.9 resume: asks the leader first; one that is silent among members of Patroni is a question', async () => {
   const world = testWorld({ orders: pausedWith('4.1.4', { leader: 'db1' }) })
   world.answer = () => answered(200, '{}')

@@ -24,8 +24,11 @@ const POLL_MS = 2000
 /** A member that does not answer for so long counts as lost to us; its work may go on. */
 const SILENCE_LIMIT_MS = 300_000
 
-/** Waits until every member has finished, and tells how it goes. Those that do not are named on standard error. */
-export async function follow(session: Session, members: readonly Target[], work: Work): Promise<void> {
+/**
+ * Waits until every member has finished, and tells how it goes. Those that do not are named on standard error.
+ * @returns whether all have finished
+ */
+export async function follow(session: Session, members: readonly Target[], work: Work): Promise<boolean> {
   const { terminal, clock, log, signal } = session
   const line = new ProgressDisplay(session)
   const meters = new Map<Target, ProgressMeter>()
@@ -33,6 +36,7 @@ export async function follow(session: Session, members: readonly Target[], work:
   const heard = new Map(members.map((target) => [target, began]))
   let open = members
   let announced = ''
+  let isComplete = true
   const warned = new Set<string>()
   while (open.length > 0) {
     if (nameList(open) !== announced) terminal.write(`${work.announcement}${nameList(open)}\n`)
@@ -69,10 +73,11 @@ export async function follow(session: Session, members: readonly Target[], work:
     if (open.length > 0 && elapsed >= work.limitMs) {
       line.clear()
       giveUp(`Not finished after ${work.limitMs / 1000} seconds: ${details.join('; ')}. It goes on by itself`)
-      return
+      return false
     }
   }
   line.clear()
+  return isComplete
 
   /** A member repeats a failed attempt by itself, and would only look slow. */
   function warnOfProblems(name: string, status: JsonObject | null): void {
@@ -86,13 +91,14 @@ export async function follow(session: Session, members: readonly Target[], work:
   }
 
   function giveUp(text: string): void {
+    isComplete = false
     log.warning(text)
     session.noteFailure()
   }
 }
 
 /** @returns `null` when the member does not say */
-async function statusOf(session: Session, target: Target): Promise<JsonObject | null> {
+export async function statusOf(session: Session, target: Target): Promise<JsonObject | null> {
   const answer = await callMember(session, target, {
     method: 'GET',
     endpoint: 'patroni',

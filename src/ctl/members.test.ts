@@ -70,6 +70,9 @@ const PENDING: Keys = {
 }
 const { 'members/db3': _, ...TWO_MEMBERS } = PENDING
 
+const restarts = ({ method }: { readonly method: string }) =>
+  answered(200, method === 'POST' ? 'restarted successfully' : '{"state": "running", "replication_state": "streaming"}')
+
 test('10 restart of pending members by force', async () => {
   const world = testWorld({ orders: TWO_MEMBERS })
   world.answer = () => answered(200, 'restarted successfully')
@@ -107,9 +110,9 @@ test('10 a restart for a setting that no standby may have less of than its leade
       ['db1', 'db2', 'db3'].map((name, i) => [`members/${name}`, memberKey(`10.20.0.1${i + 1}`, more)]),
     )
     const world = testWorld({ orders: { ...ORDERS, ...keys, leader: 'db2' } })
-    world.answer = () => answered(200, 'restarted successfully')
+    world.answer = restarts
     await world.run('restart', 'orders', '--pending', '--force')
-    return world.sent.map(({ url }) => /0\.1(\d):/.exec(url)?.[1] ?? url)
+    return world.sent.filter(({ method }) => method === 'POST').map(({ url }) => /0\.1(\d):/.exec(url)?.[1] ?? url)
   }
   assert.deepEqual(await orderOf('100', '150'), ['1', '3', '2'])
   assert.deepEqual(await orderOf('150', '100'), ['2', '1', '3'])
@@ -117,17 +120,19 @@ test('10 a restart for a setting that no standby may have less of than its leade
 
 test('10 restart asks when, whether, and for which versions', async () => {
   const world = testWorld({ orders: ORDERS })
-  world.answer = () => answered(200, 'restarted successfully')
+  world.answer = restarts
   world.input = ['', 'y', '']
   const { out } = await world.run('restart', 'orders', 'db1', 'db2')
   assert.equal(
     below(out),
     `\
 When should the restart take place (e.g. 2030-05-01T11:14)  [now]: 
-Are you sure you want to restart members db1, db2? [y/N]: y
+Are you sure you want to restart members db2, db1? [y/N]: y
 Restart if the PostgreSQL version is less than provided (e.g. 9.5.2)  []: 
-Success: restart on member db1
 Success: restart on member db2
+Waiting for members to be in service again: db2
+Member db2 is in service again
+Success: restart on member db1
 `,
   )
   assert.deepEqual(world.sent[0]?.body, {})

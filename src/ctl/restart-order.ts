@@ -1,4 +1,4 @@
-import { isObject, type Json } from '../cluster/json.ts'
+import { isObject } from '../cluster/json.ts'
 import { lockOwner } from '../cluster/view.ts'
 import type { Target } from './snapshot.ts'
 
@@ -11,27 +11,27 @@ const NOT_BELOW_LEADER = [
   'max_wal_senders',
 ]
 
-type Change = 'raised' | 'lowered'
+type Change = 'raised' | 'lowered' | 'other'
 
 /**
- * Where such a setting waits for the restart: raised, the replicas come first; lowered, the leader. The other way round a replica
- * would have to be restarted again. Where some are raised and others lowered, the replicas are first.
+ * Replicas come first, so that a change that cannot start never reaches the leader. Only where such a setting is lowered, and none
+ * raised, the leader has to precede them. One replica then tries the other changes before it, and so is listed twice.
  */
 export function inRestartOrder(members: readonly Target[]): readonly Target[] {
-  const changes = new Set(members.flatMap(({ member }) => changesOf(member.data.raw['pending_restart_reason'])))
-  if (changes.size === 0) return members
-  const leadersFirst = !changes.has('raised')
+  const changes = new Set(members.flatMap(changesOf))
   const isLeader = ({ name, group }: Target): boolean => lockOwner(group.view) === name
   const leaders = members.filter(isLeader)
   const replicas = members.filter((one) => !isLeader(one))
-  return leadersFirst ? [...leaders, ...replicas] : [...replicas, ...leaders]
+  if (!changes.has('lowered') || changes.has('raised') || leaders.length === 0) return [...replicas, ...leaders]
+  const trial = replicas.filter((one) => changesOf(one).includes('other')).slice(0, 1)
+  return [...trial, ...leaders, ...replicas]
 }
 
-function changesOf(reasons: Json | undefined): Change[] {
-  if (!isObject(reasons)) return []
-  return NOT_BELOW_LEADER.flatMap((name): Change[] => {
-    const reason = reasons[name]
-    const [before, after] = isObject(reason) ? [Number(reason['old_value']), Number(reason['new_value'])] : [0, 0]
-    return after > before ? ['raised'] : after < before ? ['lowered'] : []
+function changesOf({ member }: Target): Change[] {
+  const reasons = member.data.raw['pending_restart_reason']
+  return Object.entries(isObject(reasons) ? reasons : {}).map(([name, reason]): Change => {
+    if (!NOT_BELOW_LEADER.includes(name) || !isObject(reason)) return 'other'
+    const [before, after] = [Number(reason['old_value']), Number(reason['new_value'])]
+    return after > before ? 'raised' : after < before ? 'lowered' : 'other'
   })
 }

@@ -13,6 +13,10 @@ import { confirm } from './term/prompts.ts'
  */
 export async function makeSureOfPrimary(session: Session, group: Group, force: boolean): Promise<void> {
   const { log, terminal } = session
+  for (const { name, data } of group.view.members) {
+    const refusal = data.problems.find(({ code }) => code === 'cannot_log_in')
+    if (refusal) log.warning(`${name}: ${refusal.text}. Automatic failover is not reliable until that is corrected`)
+  }
   const fault = await silentLeader(session, group)
   if (fault === null) return
   const owner = lockOwner(group.view)

@@ -189,6 +189,7 @@ function readMember({ name, role, state, lag, problems, unready_slots: slots }: 
     isHealthy: HEALTHY.has(state) && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,
     problem: parseProblems(problems).find(({ code }) => KEEPS_DOWN.test(code))?.text ?? '',
+    fallback: parseProblems(problems).find(({ code }) => code === 'parameters_reverted')?.text ?? '',
     unreadySlots: Array.isArray(slots) ? slots.map(String) : [],
     areSlotsOverdue: parseProblems(problems).some(({ code }) => code === 'slot_not_ready'),
   }

@@ -5,26 +5,19 @@ import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, required, text, variadic, withDefault } from '../cli/options.ts'
 import { CtlError } from '../errors.ts'
-import { follow, isInService, type Work } from '../follow.ts'
 import { readSnapshot } from '../reading.ts'
 import { inRestartOrder } from '../restart-order.ts'
 import { ROLE_FILTERS } from '../roles.ts'
+import { restartInTurn } from '../rolling-restart.ts'
 import { nameList, selectMembers } from '../selection.ts'
 import { checkVersionText } from '../server-version.ts'
-import type { Session } from '../session.ts'
+import type { MemberAnswer, Session } from '../session.ts'
 import { loopWaitSeconds, type Snapshot, type Target } from '../snapshot.ts'
 import { askText, confirm } from '../term/prompts.ts'
 import { exampleTime, parseScheduled } from '../time-text.ts'
 
 /** A server may have to write a long checkpoint before it stops, and to replay much before it starts. */
 const STOP_AND_START_MS = 1_200_000
-
-const COMING_BACK: Work = {
-  announcement: 'Waiting for members to be in service again: ',
-  finished: (name) => `Member ${name} is in service again`,
-  isDone: (_name, status) => isInService(status),
-  limitMs: 600_000,
-}
 
 /** Spec ctl.md 8.11. */
 export default defineCommand({
@@ -54,7 +47,7 @@ export default defineCommand({
         `No member is marked with Pending restart, none is restarted. After a change the mark comes within ${loopWaitSeconds(snapshot.groups[0])} s`,
       )
     const members = inRestartOrder(options.any ? oneOf(pending, session.random.next()) : pending)
-    if (!force) await confirmRestart(session, members, at, options.pending)
+    if (!force) await confirmRestart(session, [...new Set(members)], at, options.pending)
     const body: JsonObject = {
       ...(options.pending ? { restart_pending: true } : {}),
       ...(await versionCondition(session, options)),
@@ -63,12 +56,11 @@ export default defineCommand({
     }
     if (at && isPaused(snapshot)) throw new CtlError("Can't schedule restart in the paused state")
     const limitMs = STOP_AND_START_MS + (parseInteger(options.timeout ?? '0', 's') ?? 0) * 1000
-    const restarted: Target[] = []
-    for (const target of members) {
-      if (at && force && target.member.data.scheduledRestart) await dropSchedule(session, target)
-      if (await restart(session, target, body, limitMs)) restarted.push(target)
+    if (!at) return restartInTurn(session, members, (target) => restart(session, target, body, limitMs), wait)
+    for (const target of new Set(members)) {
+      if (force && target.member.data.scheduledRestart) await dropSchedule(session, target)
+      await restart(session, target, body, limitMs)
     }
-    if (wait && !at) await follow(session, restarted, COMING_BACK)
   },
 })
 
@@ -121,7 +113,7 @@ async function dropSchedule(session: Session, target: Target): Promise<void> {
   if (!isAnswer(answer, 200)) reportFailure(session, `flush scheduled restart for member ${target.name}`, answer)
 }
 
-async function restart(session: Session, target: Target, body: JsonObject, limitMs: number): Promise<boolean> {
+async function restart(session: Session, target: Target, body: JsonObject, limitMs: number): Promise<MemberAnswer> {
   const { terminal } = session
   const { name } = target
   const answer = await callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs })
@@ -131,5 +123,5 @@ async function restart(session: Session, target: Target, body: JsonObject, limit
     terminal.write(`Failed: another restart is already scheduled on member ${name}\n`)
     session.noteFailure()
   } else reportFailure(session, `restart for member ${name}`, answer)
-  return isAnswer(answer, 200)
+  return answer
 }

@@ -32,6 +32,7 @@ export async function perform(
         // The store may be a moment behind what the member itself knows.
         const status = await agent?.status({ signal })
         if (!status?.pending_restart || status.state !== 'running') return
+        if (status.problems?.some(({ code }) => code === 'parameters_reverted')) return
         await agent?.restart({ restart_pending: true }, { signal })
         onRestart()
       })

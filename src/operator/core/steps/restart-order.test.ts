@@ -18,3 +18,13 @@ test('replicas restart before the leader', () => {
 test('the leader restarts first where a limit is lowered that a standby may not go below', () => {
   assert.equal(nextRestart([waiting('b', false, '100'), waiting('a', true, '100')])?.name, 'a')
 })
+
+test('replicas try all other changes before the leader restarts for a lowered limit', () => {
+  const both = (name: string, isLeader: boolean): WaitingMember => ({
+    name,
+    isLeader,
+    reasons: [...waiting(name, isLeader, '100').reasons, { parameter: 'huge_pages', from: 'try', to: 'on' }],
+  })
+  assert.equal(nextRestart([both('a', true), both('b', false)])?.name, 'b')
+  assert.equal(nextRestart([both('a', true), waiting('b', false, '100')])?.name, 'a')
+})

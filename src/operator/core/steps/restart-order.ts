@@ -16,12 +16,13 @@ const NOT_BELOW_PRIMARY = new Set([
 
 /**
  * Whose PostgreSQL restarts next. The leader is the last one, so that it has somebody to hand over to if it does not come back; the
- * first one where a limit is lowered that its standbys may not go below.
+ * first one where a limit is lowered that its standbys may not go below, once the replicas have started with all other changes.
  */
 export function nextRestart(waiting: readonly WaitingMember[]): WaitingMember | undefined {
   const leader = waiting.find(({ isLeader }) => isLeader)
-  const isLowered = leader?.reasons.some(isLowering)
-  return isLowered ? leader : (waiting.find(({ isLeader }) => !isLeader) ?? leader)
+  const replicas = waiting.filter(({ isLeader }) => !isLeader)
+  if (!leader?.reasons.some(isLowering)) return replicas[0] ?? leader
+  return replicas.find(({ reasons }) => !reasons.every(isLowering)) ?? leader
 }
 
 export function isLowering({ parameter, from, to }: WaitingMember['reasons'][number]): boolean {

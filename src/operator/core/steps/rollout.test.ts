@@ -132,6 +132,15 @@ test('a parameter with which PostgreSQL does not start stops the restarts after 
   assert.equal(step({ restarts: waiting(0, 2), members }), 'wait: member db-1 does not stream yet')
 })
 
+test('no member restarts while one runs with its last good parameters', () => {
+  const members = [member(0), member(1, { fallback: 'FATAL: out of memory' }), member(2)]
+  assert.deepEqual(nextStep(facts({ restarts: waiting(0, 1, 2), members })), {
+    kind: 'wait',
+    reason: 'member db-1: FATAL: out of memory',
+    isOverdue: true,
+  })
+})
+
 test('the leader does not restart first only because it has read the configuration first', () => {
   assert.match(step({ restarts: waiting(0), isSpreading: true }), /^wait/)
 })

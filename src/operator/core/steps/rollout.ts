@@ -28,6 +28,8 @@ export interface Member {
   readonly lagBytes: number | null
   /** What its agent says is wrong. */
   readonly problem?: string
+  /** Why it runs with its last good parameters instead of the configured ones. */
+  readonly fallback?: string
   /** Logical slots for which the leader would refuse a switchover to it. */
   readonly unreadySlots?: readonly string[]
   /** For longer than a copy takes, by the word of its agent. */
@@ -150,9 +152,11 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   return handOver(facts, leaderPod, pods, reason)
 }
 
-/** Only in a cluster that is whole: a value with which PostgreSQL does not start costs one member, and no more. */
-function restart({ restarts, isSpreading }: RolloutFacts): RolloutStep {
+/** Only in a cluster that is whole: a value with which PostgreSQL does not start is tried on one member, and no more. */
+function restart({ restarts, isSpreading, members }: RolloutFacts): RolloutStep {
   if (isSpreading) return { kind: 'wait', reason: 'the members are reading the configuration' }
+  const failed = members?.find(({ fallback }) => fallback)
+  if (failed) return { kind: 'wait', reason: `member ${failed.name}: ${failed.fallback}`, isOverdue: true }
   const next = nextRestart(restarts)
   if (!next) return { kind: 'nothing' }
   return { kind: 'restart', member: next.name, parameters: next.reasons.map(({ parameter }) => parameter) }
