@@ -79,6 +79,9 @@ function filesOf(cluster: TestCluster): ServerFiles {
   }
   return {
     prepareStart: async () => ({ ...listening, options: [`--port=${cluster.port}`] }),
+    hasChangedParameters: async () => false,
+    fallBack: async () => false,
+    endFallback: () => {},
     backupConfiguration: async () => {},
     putRecoverySettings: () => writeFile(join(cluster.dataDir, 'standby.signal'), ''),
     writeServerConfiguration: async () => {},

@@ -29,6 +29,7 @@ import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } 
 import { type BinaryFacts, binaryFacts, refusedParameters } from './binary-facts.ts'
 import type { HbaGate } from './client-gate.ts'
 import { checkDirectories } from './directories.ts'
+import { LastGoodParameters } from './last-good.ts'
 import { parseRecoveryFile, printAccessFile } from './layout.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
@@ -62,6 +63,7 @@ export class ConfigurationFiles implements ServerFiles {
   readonly #parts: ConfigurationParts
   readonly #binary: BinaryFacts
   readonly watch: RecoveryWatch
+  readonly lastGood: LastGoodParameters
   /** What the server runs with or will start with; `null` before it was computed. */
   effective: ServerParameters | null = null
   /** Remembered for the next time postgresql.conf is written. */
@@ -92,6 +94,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.#parts = parts
     this.#binary = binaryFacts(parts.commands)
     this.watch = new RecoveryWatch(parts)
+    this.lastGood = new LastGoodParameters(parts)
   }
 
   /** With the overlay for the role. */
@@ -123,7 +126,7 @@ export class ConfigurationFiles implements ServerFiles {
     const { majorVersion: version, syncNames } = this
     const settings = this.#parts.settings()
     const computed = serverParameters({ config: this.config(role), settings, role, version, syncNames })
-    return { ...computed, parameters: this.#withoutRefused(computed.parameters) }
+    return { ...computed, parameters: this.lastGood.appliedTo(this.#withoutRefused(computed.parameters)) }
   }
 
   /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */
@@ -170,6 +173,21 @@ export class ConfigurationFiles implements ServerFiles {
     await this.writeAccess(role)
     await this.#parts.gate.beforeStart(this.#hbaPath, this.#isSynchronousPrimary(role) && !this.custom)
     return { options: commandLineOptions(parameters), ...listeningBy(parameters) }
+  }
+
+  async hasChangedParameters(): Promise<boolean> {
+    return !this.custom && this.lastGood.differFrom(this.inForce.parameters)
+  }
+
+  async fallBack(role: Role, reason: string, signal: AbortSignal): Promise<boolean> {
+    if (this.custom) return false
+    const control = await this.#parts.dataDirectory.controlData(signal)
+    const parameters = { configured: this.compute(role).parameters, tried: this.inForce.parameters }
+    return this.lastGood.fallBack(parameters, control?.items ?? {}, reason)
+  }
+
+  endFallback(): void {
+    this.lastGood.end()
   }
 
   async preparePromotion(signal: AbortSignal): Promise<void> {

@@ -61,7 +61,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   get pendingRestart(): PendingRestart {
-    return this.#files.pendingRestart
+    return { ...this.#files.pendingRestart, ...this.#files.lastGood.pendingRestart }
   }
 
   get syncOverride(): string | null {
@@ -130,8 +130,9 @@ export class Configuration implements ServerConfiguration {
     } catch (error) {
       log.error(`The configuration of the running server could not be taken over: ${errorText(error)}`)
     }
-    sql.onObserved = async ({ configurationLoadedAt: loadedAt = null, inRecovery }, until) => {
+    sql.onObserved = async ({ postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery }, until) => {
       if (inRecovery && this.#hasJustReloaded()) return
+      if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
       await this.#overrides.check(loadedAt, until)
       await this.#noticeReload(loadedAt, until)
     }
@@ -271,7 +272,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   #tellForeign(expected: PendingRestart): void {
-    const foreign = Object.keys(this.pendingRestart).filter((name) => !(name in expected))
+    const foreign = Object.keys(this.#files.pendingRestart).filter((name) => !(name in expected))
     if (foreign.length > 0)
       this.#parts.log.info(
         `PostgreSQL configuration parameters requiring restart (${foreign.join(', ')}) seem to be changed bypassing ` +

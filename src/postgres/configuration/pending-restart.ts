@@ -55,6 +55,8 @@ export async function askPendingRestart(
     const name = textColumn(row, 'name')
     const value = await configuredValue(name, config, commands, signal)
     const shown = value === null ? '?' : humanForm(textColumn(row, 'vartype'), nullableText(row, 'unit'), value)
+    // PostgreSQL keeps the flag of a parameter that was added and removed again.
+    if (shown === textColumn(row, 'current')) continue
     reasons[name] = { old_value: textColumn(row, 'current'), new_value: shown }
   }
   return { ...reasons, ...(await otherFile(sql, config, signal)) }

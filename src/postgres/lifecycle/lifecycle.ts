@@ -66,7 +66,7 @@ export class Lifecycle implements ServerLifecycle {
   ): Promise<StartOutcome> {
     const { server, files } = this.#parts
     if (server.role === 'replica') await awaitLoweredMinima(files.pendingRestart, this.#parts, signal)
-    return this.#restart({ ...request, callback }, signal)
+    return this.#restart({ ...request, callback, needsReason: true }, signal)
   }
 
   /** @param request its `callback` is `on_restart` */
@@ -139,8 +139,10 @@ export class Lifecycle implements ServerLifecycle {
     const { server, files, callbacks, log } = this.#parts
     const { role, timeoutMs } = request
     const changesRole = callbacks.attempted && isRoleChange(server.role, role)
+    let isOwed = changesRole
     const tell = (): void => {
-      if (changesRole) callbacks.fire('on_role_change', role)
+      if (isOwed) callbacks.fire('on_role_change', role)
+      isOwed = false
     }
     try {
       await files.putRecoverySettings(request.upstream, signal)

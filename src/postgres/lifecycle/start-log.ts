@@ -70,7 +70,8 @@ export class StartLog {
       const start = Math.max(this.#sizesBefore.get(path) ?? 0, size - TAIL_BYTES)
       if (start < size) log += `\n${await text(createReadStream(path, { start, end: size })).catch(() => '')}`
     }
-    return fatalLine(log)
+    // The postmaster's first checks of its parameters bypass the log, and have no severity.
+    return fatalLine(log) ?? /^postgres: .{1,200}/m.exec(this.#tail)?.[0] ?? null
   }
 
   close(): void {

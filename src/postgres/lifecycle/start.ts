@@ -35,6 +35,11 @@ export interface LifecycleParts extends Context {
 export interface ServerFiles {
   /** `null`: it must not, or cannot, be started now; the log says why. */
   prepareStart(role: Role, signal: AbortSignal): Promise<LaunchPlan | null>
+  /** Whether the last launch had other parameters than the last server that ran. */
+  hasChangedParameters(): Promise<boolean>
+  /** Until `endFallback`, launches get the last good parameters. @returns false: there are none to fall back to */
+  fallBack(role: Role, reason: string, signal: AbortSignal): Promise<boolean>
+  endFallback(): void
   /** Copies the configuration files to `.backup` (spec 2.1). */
   backupConfiguration(): Promise<void>
   /** Builds the recovery settings for `upstream` and puts them in place: remembered, signal file (spec 2.8). */
@@ -56,7 +61,9 @@ export interface ServerStart extends LaunchRequest {
   readonly callback: boolean
   /** A custom bootstrap: the state is `starting after custom bootstrap`. */
   readonly customBootstrap?: boolean
-  /** Called when the process exists. */
+  /** Somebody waits for the result, and needs PostgreSQL's reason for a failure. */
+  readonly needsReason?: boolean
+  /** Called for each process that is launched. */
   readonly launched?: () => void
 }
 
@@ -80,7 +87,7 @@ const ENDED_AT_START =
 export interface Startup {
   /** The callback that is owed when the server accepts connections; `silent`: something else tells it. */
   pending: 'on_start' | 'on_restart' | 'silent' | null
-  /** Of a start that follows a failed one. Other starts have no process between the server and its log. */
+  /** Of a launch that follows a failed one. Other starts have no process between the server and its log. */
   log?: StartLog | null
 }
 
@@ -111,17 +118,46 @@ export async function startServer(
   server.enters(request.customBootstrap ? 'starting after custom bootstrap' : 'starting')
 
   launch.since = parts.clock.now()
-  startup.log?.close()
-  const isRetry = parts.problems.list.some(({ code }) => code === 'cannot_start')
-  startup.log = isRetry ? await StartLog.before(parts.config().postgresql.dataDir) : null
-  const postmasterStarted = await launchServer(parts, role, launch, { ...request, retryLog: startup.log }, signal)
-  if (postmasterStarted !== true) {
-    server.enters('start failed')
-    if (postmasterStarted !== false) cannotStart(parts, postmasterStarted)
-    return 'failed'
+  return launchWithFallback(parts, startup, { ...request, role }, launch, signal)
+}
+
+/**
+ * Every start tries the configured parameters first. The fallback is part of the same start, because a leader gives up its lock
+ * after a failed one. It takes two failures: the first may be chance, or a standby that has just learned its primary's limits.
+ */
+async function launchWithFallback(
+  parts: LifecycleParts,
+  startup: Startup,
+  request: ServerStart & { readonly role: Role },
+  launch: Launch,
+  signal: AbortSignal,
+): Promise<StartOutcome> {
+  const { files, problems, server, clock, config } = parts
+  const attempt = async (readsLog: boolean): Promise<StartOutcome | 'exited'> => {
+    startup.log?.close()
+    startup.log = readsLog ? await StartLog.before(config().postgresql.dataDir) : null
+    const isLaunched = await launchServer(parts, request.role, launch, { ...request, retryLog: startup.log }, signal)
+    if (isLaunched !== true) {
+      server.enters('start failed')
+      if (isLaunched !== false) cannotStart(parts, isLaunched)
+      return 'failed'
+    }
+    request.launched?.()
+    return waitUntilRunning(parts, startup, request.timeoutMs, launch, signal)
   }
-  request.launched?.()
-  return waitUntilRunning(parts, startup, request.timeoutMs, launch, signal)
+  files.endFallback()
+  let outcome = await attempt(problems.list.some(({ code }) => code === 'cannot_start'))
+  if (outcome === 'exited' && !startup.log && (request.needsReason || (await files.hasChangedParameters())))
+    outcome = await attempt(true)
+  if (outcome !== 'exited') return outcome
+  const fatal = (await startup.log?.failure(clock, signal)) ?? null
+  if (await files.fallBack(request.role, fatal ?? 'its log says why', signal)) {
+    outcome = await attempt(false)
+    if (!server.isAlive()) files.endFallback()
+    if (outcome !== 'exited') return outcome
+  }
+  failStart(parts, fatal)
+  return 'failed'
 }
 
 /** Without a role given it is what the recovery files say; a standby leader stays one. */
@@ -195,7 +231,7 @@ async function waitUntilRunning(
   timeoutMs: number | null,
   launch: Launch,
   signal: AbortSignal,
-): Promise<StartOutcome> {
+): Promise<StartOutcome | 'exited'> {
   const { clock, log, server, config } = parts
   const limitMs = timeoutMs ?? (config().postgresql.pgCtlTimeoutMs || 60_000)
   for (;;) {
@@ -203,8 +239,7 @@ async function waitUntilRunning(
     if (launch.cancelled || signal.aborted) return 'failed'
     if (!server.isAlive()) {
       log.error('postmaster is not running')
-      await failStart(parts, startup, signal)
-      return 'failed'
+      return 'exited'
     }
     const status = server.file()?.status ?? ''
     // Servers before 10 write no status; a server that recovers without hot standby never gets ready by itself.
@@ -228,7 +263,8 @@ export async function resolveStarting(parts: LifecycleParts, startup: Startup, s
   const readiness = await sql.readiness(signal)
   if (!isStarting(server.state)) return
   if (readiness === 'accepting') becomeRunning(parts, startup)
-  else if (readiness === 'no-response' && !server.isAlive()) await failStart(parts, startup, signal)
+  else if (readiness === 'no-response' && !server.isAlive())
+    failStart(parts, (await startup.log?.failure(parts.clock, signal)) ?? null)
 }
 
 function becomeRunning(parts: LifecycleParts, startup: Startup): void {
@@ -252,11 +288,10 @@ export function cannotStart({ log, problems }: LifecycleParts, reason: string): 
   problems.report('cannot_start', `PostgreSQL cannot be started: ${steady}`)
 }
 
-async function failStart(parts: LifecycleParts, startup: Startup, signal: AbortSignal): Promise<void> {
+function failStart(parts: LifecycleParts, fatal: string | null): void {
   const customBootstrap = parts.server.state === 'starting after custom bootstrap'
   parts.server.enters('start failed')
   if (!customBootstrap) backUp(parts)
-  const fatal = await startup.log?.failure(parts.clock, signal)
   parts.problems.report('cannot_start', fatal ? `PostgreSQL does not start: ${fatal}` : ENDED_AT_START)
 }
 

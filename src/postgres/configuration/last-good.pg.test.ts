@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import type { TestMember } from '../../../test/support/member.ts'
+import { Herd } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+
+const never = new AbortController().signal
+const herd = new Herd()
+/** More reserved connections than connections. */
+const BAD = { superuser_reserved_connections: 500 }
+let member: TestMember
+
+before(async () => {
+  await leaveRoot()
+  member = await herd.primary('node-1', { parameters: { work_mem: '5MB' } })
+  member.sql.forgetObservation()
+  await member.sql.observe(never)
+})
+after(() => herd.removeAll())
+
+const restart = () => member.lifecycle.restart({ timeoutMs: null, callback: false }, never)
+const problems = (): string => member.problems.list.map(({ code, text }) => `${code}: ${text}`).join('\n')
+
+test('a server that cannot start with a change runs with the last good value, and keeps what was reloaded', async () => {
+  member.change({ parameters: { ...BAD, work_mem: '7MB' } })
+  await member.configuration.apply({ force: false }, never)
+  assert.equal(await restart(), 'running')
+  await member.configuration.apply({ force: true }, never)
+  assert.equal(await member.ask('SHOW superuser_reserved_connections'), '3')
+  assert.equal(await member.ask('SHOW work_mem'), '7MB')
+  assert.match(problems(), /^parameters_reverted: .* changed superuser_reserved_connections, .*must be less than/)
+  assert.deepEqual(member.configuration.pendingRestart, {
+    superuser_reserved_connections: { old_value: '3', new_value: '500' },
+  })
+  member.change({ parameters: {} })
+  await member.configuration.apply({ force: false }, never)
+  assert.deepEqual([problems(), member.configuration.pendingRestart], ['', {}])
+})
+
+test('a change that is taken back before the restart is no longer pending', async () => {
+  for (const [parameters, pending] of [
+    [{ huge_pages: 'on' }, ['huge_pages']],
+    [{}, []],
+  ] as const) {
+    member.change({ parameters })
+    await member.configuration.apply({ force: false }, never)
+    assert.deepEqual(Object.keys(member.configuration.pendingRestart), pending)
+  }
+})
+
+test('the next agent falls back too, when the change came while the server was down', async () => {
+  await member.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  member.close()
+  member = await herd.member('node-1', { at: member, parameters: BAD })
+  await member.adopt()
+  assert.equal(await member.lifecycle.startAsPrimary({ timeoutMs: null }, never), 'running')
+  assert.match(problems(), /^parameters_reverted: /)
+})
+
+test("a server that cannot start with TLS stays down, with PostgreSQL's reason", async () => {
+  member.change({ parameters: { ssl: 'on', ssl_cert_file: 'missing.crt', shared_buffers: '9MB' } })
+  await member.configuration.apply({ force: false }, never)
+  assert.equal(await restart(), 'failed')
+  assert.match(problems(), /^cannot_start: .*FATAL: could not load server certificate file "missing.crt"[^\n]*$/)
+})
