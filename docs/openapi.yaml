@@ -3495,8 +3495,8 @@ components:
                 properties:
                   cause:
                     description: >-
-                      disk_stalled, not_responding, unreachable, wal_stalled, commits_wait, replay_stuck, crash_loop,
-                      connections_full or probe_unavailable. Later versions may add causes
+                      disk_stalled, not_responding, login_fails, unreachable, wal_stalled, commits_wait, replay_stuck,
+                      crash_loop, connections_full or probe_unavailable. Later versions may add causes
                     type: string
                   for_ms: {type: integer, minimum: 0}
                   confirmed: {type: boolean, description: 'A second signal agrees, or the cause needs none'}

@@ -7,6 +7,8 @@ export const STALL_CAUSES = [
   'disk_stalled',
   /** The postmaster does not answer a new local connection. */
   'not_responding',
+  /** Every new session ends in a FATAL error that is the server's own: it has lost shared memory or files. */
+  'login_fails',
   /** No standby replies to this primary, and the other members cannot connect to its port. */
   'unreachable',
   /** Commits wait for a WAL flush that does not advance, although no test write has failed. */
@@ -51,8 +53,14 @@ export interface ProgressVerdict {
 
 export const PROGRESSING: ProgressVerdict = { stalls: [], failover: null }
 
-const BLOCK_WRITES: readonly StallCause[] = ['disk_stalled', 'not_responding', 'wal_stalled', 'commits_wait']
-const BLOCK_REPLAY: readonly StallCause[] = ['disk_stalled', 'not_responding', 'replay_stuck']
+const BLOCK_WRITES: readonly StallCause[] = [
+  'disk_stalled',
+  'not_responding',
+  'login_fails',
+  'wal_stalled',
+  'commits_wait',
+]
+const BLOCK_REPLAY: readonly StallCause[] = ['disk_stalled', 'not_responding', 'login_fails', 'replay_stuck']
 
 /** The stall that keeps a new client of this primary from committing. */
 export function writeStall({ stalls }: ProgressVerdict): Stall | null {

@@ -5,6 +5,7 @@ import { type FailoverBlocker, STALL_CAUSES, type StallCause } from '../cluster/
 const CAUSES: Readonly<Record<StallCause, string>> = {
   disk_stalled: 'disk stalled',
   not_responding: 'PostgreSQL not responding',
+  login_fails: 'PostgreSQL refusing every login',
   unreachable: 'PostgreSQL port unreachable',
   wal_stalled: 'WAL flush stalled',
   commits_wait: 'commits waiting for a synchronous standby',

@@ -6,6 +6,7 @@ import { isPrimary, isPrimaryOrPromoting } from './local-server.ts'
 import { deleteLock, renewLockWithStatus } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { enforcePrimary } from './primary-role.ts'
+import { restartForLostMemory } from './progress/lost-memory.ts'
 import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion.ts'
 import { follow } from './recovery/follow.ts'
@@ -15,9 +16,10 @@ import { storeOutage } from './store-outage.ts'
 import { type Cycle, holdsLock, logLockOwner } from './world.ts'
 
 /** Somebody has the lock (spec ha.md 7.1). */
-export function locked(c: Cycle): Promise<CycleResult> {
+export async function locked(c: Cycle): Promise<CycleResult> {
   logLockOwner(c)
-  return holdsLock(c) ? withLock(c) : withoutLock(c)
+  const outcome = await (holdsLock(c) ? withLock(c) : withoutLock(c))
+  return (c.storeFailed ? null : restartForLostMemory(c)) ?? outcome
 }
 
 async function withLock(c: Cycle): Promise<CycleResult> {

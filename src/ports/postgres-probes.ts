@@ -10,6 +10,8 @@ export interface ServerProbes {
   isDiskTestPending(): boolean
   /** Begins a new local connection, unless one is under way. */
   testConnection(): void
+  /** Begins a complete login as the agent's superuser, unless one is under way. */
+  testLogin(): void
   /** Whether the PostgreSQL of another member answers a new connection. An error is an answer. `null`: the test cannot run. */
   reaches(connUrl: string, budget: Budget): Promise<boolean | null>
 }
@@ -20,6 +22,18 @@ export interface ProbeReadings {
   readonly process: 'sleeping' | 'running' | 'stopped' | 'blocked'
   readonly disk: ProbeState
   readonly connection: ProbeState
+  /** Absent: the last login did not fail, or for a reason that other signals show. */
+  readonly login?: LoginFailure
+}
+
+/** Consecutive logins that have failed by the same fault. */
+export interface LoginFailure {
+  /** `other`: perhaps not the server's, such as a password, pg_hba.conf, TLS or a setting. */
+  readonly fault: 'shared memory' | 'files' | 'other'
+  /** Of the first and of the last of them. */
+  readonly since: Instant
+  readonly at: Instant
+  readonly error: string
 }
 
 export interface ProbeState {
@@ -43,6 +57,7 @@ export const NO_PROBES: ServerProbes = {
   testDisk: () => {},
   isDiskTestPending: () => false,
   testConnection: () => {},
+  testLogin: () => {},
   reaches: async () => null,
 }
 

@@ -210,7 +210,8 @@ function describe(error: unknown): Unreachable {
   const code = error instanceof pg.DatabaseError || error instanceof LoginRefused ? error.code : undefined
   const reason = errorText(error) || (error as { code?: string }).code || 'connection failed'
   const noListener = isRefusal(error) ? { noListener: true as const } : {}
-  return { kind: 'unreachable', reason, ...(code === undefined ? {} : { sqlState: code }), ...noListener }
+  const origin = error instanceof pg.DatabaseError ? { detail: error.detail ?? '', sourceFile: error.file ?? '' } : {}
+  return { kind: 'unreachable', reason, ...(code === undefined ? {} : { sqlState: code }), ...origin, ...noListener }
 }
 
 /** The server answered that this user may not come in, whatever the reason: `invalid_authorization`, `invalid_catalog_name`. */

@@ -24,6 +24,7 @@ const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
 export class LocalProbes implements ServerProbes {
   readonly #context: Pick<Context, 'clock' | 'config' | 'commands'>
   readonly #server: WatchedServer
+  readonly #sql: SqlSessions
   readonly #disk: Probe
   readonly #connection: Probe
 
@@ -31,6 +32,7 @@ export class LocalProbes implements ServerProbes {
     const { clock, config, commands } = context
     this.#context = context
     this.#server = server
+    this.#sql = sql
     this.#disk = new Probe(
       () => clock.now(),
       () => probeDisk(commands, config().postgresql.dataDir, server.life),
@@ -53,11 +55,13 @@ export class LocalProbes implements ServerProbes {
   read(): ProbeReadings | null {
     const postmaster = this.#server.current()
     if (postmaster === null || postmaster.singleUser) return null
+    const login = this.#sql.logins.failure
     return {
       at: this.#context.clock.now(),
       process: PROCESS_STATES[processStat(postmaster.pid)?.state ?? ''] ?? 'sleeping',
       disk: this.#disk.state,
       connection: this.#connection.state,
+      ...(login ? { login } : {}),
     }
   }
 
@@ -71,6 +75,10 @@ export class LocalProbes implements ServerProbes {
 
   testConnection(): void {
     this.#connection.start()
+  }
+
+  testLogin(): void {
+    void this.#sql.testLogin()
   }
 
   async reaches(connUrl: string, budget: Budget): Promise<boolean | null> {

@@ -3,7 +3,7 @@ import type { Timeline } from '../cluster/timeline.ts'
 import { parseInteger } from '../cluster/values.ts'
 import { isGivenUp } from '../http/failure.ts'
 import type { SessionList } from '../ports/activity.ts'
-import { budgetOf, withBudget } from '../ports/clock.ts'
+import { type Budget, budgetOf, withBudget } from '../ports/clock.ts'
 import type {
   CommitSettings,
   Observation,
@@ -13,12 +13,12 @@ import type {
 } from '../ports/postgres-sql.ts'
 import { COMMIT_SETTINGS, readCommitSettings } from './commit-settings.ts'
 import { CONTROL_FILE_MINIMA } from './configuration/control-file-minima.ts'
-import { isLoginRefused } from './connection.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import type { Context } from './context.ts'
 import { readControlData } from './control-data.ts'
 import { userKeywords } from './credentials.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
+import { Logins } from './logins.ts'
 import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from './observation.ts'
 import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
 import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from './replay-blockers.ts'
@@ -51,7 +51,7 @@ const STARTED_WITH_LESS = `SELECT name
 /** A transaction that writes WAL, waits for no standby, and is allowed to everybody. */
 export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFORM pg_catalog.txid_current(); END;$$`
 
-type Look = ObservationOutcome & { readonly final?: boolean; readonly refused?: boolean }
+type Look = ObservationOutcome & { readonly final?: boolean }
 
 /** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
 export class SqlSessions implements ServerSql {
@@ -64,6 +64,8 @@ export class SqlSessions implements ServerSql {
   /** Of the REST server. */
   readonly #restapi: SqlConnection
   readonly timelines: TimelineSession
+  readonly logins: Logins
+  #isTestingLogin = false
   /** As the server was started to listen; `null`: it was found running. */
   #listening: Listening | null = null
   /** Identity of the postmaster that was told to stop. */
@@ -85,6 +87,7 @@ export class SqlSessions implements ServerSql {
     }
     this.#context = { ...context, connector: this.connector }
     this.#server = server
+    this.logins = new Logins(context, server)
     this.heartbeat = this.#monitor('heartbeat')
     this.#restapi = this.#monitor('restapi')
     this.timelines = new TimelineSession(this.#context, {
@@ -98,6 +101,7 @@ export class SqlSessions implements ServerSql {
     server.onGone = () => {
       this.close()
       this.forgetObservation()
+      this.logins.note(null)
     }
   }
 
@@ -219,7 +223,6 @@ export class SqlSessions implements ServerSql {
   async #observeNow(signal: AbortSignal): Promise<ObservationOutcome> {
     const server = this.#server
     const first = await this.#lookWith(this.heartbeat, signal)
-    this.#tellRefusal(first)
     if (first.kind === 'observed' || first.final) return first
     const second = await this.#lookWith(this.heartbeat, signal)
     if (second.kind === 'observed' || server.state !== 'running') return second
@@ -228,14 +231,24 @@ export class SqlSessions implements ServerSql {
     return second
   }
 
-  /** A server that lets the agent in no more goes on; only nobody can lead it. */
-  #tellRefusal(outcome: Look): void {
-    const { log, problems } = this.#context
-    if (outcome.kind === 'observed') return void problems.report('cannot_log_in', null)
-    if (!outcome.refused) return
-    const user = this.superuserKeywords['user'] ?? 'postgres'
-    const text = `the agent cannot log in to its own PostgreSQL as ${user}: ${outcome.reason}. See postgresql.authentication.superuser in its file, and pg_hba.conf`
-    if (problems.report('cannot_log_in', text)) log.error(text)
+  /** The kept sessions do not show whether a new one gets in. */
+  async testLogin(): Promise<void> {
+    if (this.#isTestingLogin || this.#server.state !== 'running') return
+    this.#isTestingLogin = true
+    const connection = this.connector.connection(this.#monitorKeywords('login check'))
+    try {
+      await this.#open(connection, budgetOf(this.#context.clock, OPEN_LIMIT_MS, this.#server.life))
+    } finally {
+      connection.close()
+      this.#isTestingLogin = false
+    }
+  }
+
+  async #open(connection: SqlConnection, budget: Budget): Promise<SqlOutcome | null> {
+    const wasOpen = connection.isOpen
+    const failure = await connection.open(budget)
+    if (!wasOpen) this.logins.note(failure?.kind === 'rows' ? null : failure)
+    return failure
   }
 
   async #lookWith(connection: SqlConnection, signal: AbortSignal): Promise<Look> {
@@ -248,7 +261,7 @@ export class SqlSessions implements ServerSql {
     const { clock } = this.#context
     const startedAt = clock.now()
     const budget = budgetOf(clock, LOOK_LIMIT_MS, signal)
-    const failure = await connection.open(budget)
+    const failure = await this.#open(connection, budget)
     const outcome = failure ?? (await connection.query(observationQuery(connection.serverVersion), [], budget))
     if (outcome.kind === 'rows') {
       const observation = outcome.rows[0] ? readObservation(outcome.rows[0], startedAt) : null
@@ -260,7 +273,6 @@ export class SqlSessions implements ServerSql {
     return {
       kind: 'unreachable',
       reason: failureText(outcome),
-      refused: isLoginRefused(outcome),
       ...(outcome.sqlState === undefined ? { silent: isLate } : { sqlState: outcome.sqlState }),
       final: isCancelled || isLate || failureText(outcome) === SHUTTING_DOWN,
     }
@@ -370,16 +382,19 @@ export class SqlSessions implements ServerSql {
 
   // -- the heartbeat
 
-  #monitor(name: string): SqlConnection {
-    const keywords = (): ConnectionKeywords => ({
+  #monitorKeywords(name: string): () => ConnectionKeywords {
+    return () => ({
       ...this.superuserKeywords,
       application_name: `Patroni ${name}`,
       fallback_application_name: 'Patroni',
       options: MONITOR_OPTIONS,
       connect_timeout: '3',
     })
+  }
+
+  #monitor(name: string): SqlConnection {
     const { connector, log } = this.#context
-    return connector.connection(keywords, () => {
+    return connector.connection(this.#monitorKeywords(name), () => {
       log.info(`establishing a new patroni ${name} connection to postgres`)
       return null
     })
@@ -400,7 +415,9 @@ export class SqlSessions implements ServerSql {
     let pauseMs = REOPEN_MS
     while (isWanted() && !this.heartbeat.isOpen) {
       this.#logins += 1
-      const failure = await this.heartbeat.open(budgetOf(clock, OPEN_LIMIT_MS, life)).finally(() => (this.#logins -= 1))
+      const failure = await this.#open(this.heartbeat, budgetOf(clock, OPEN_LIMIT_MS, life)).finally(
+        () => (this.#logins -= 1),
+      )
       if (failure === null) return
       const reason = failure.kind === 'rows' ? '' : failureText(failure)
       if (reason !== told && isWanted()) log.warning(`The heartbeat connection to postgres failed: ${reason}`)

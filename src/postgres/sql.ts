@@ -15,6 +15,10 @@ export type SqlFailure =
       readonly reason: string
       readonly sqlState?: string
       readonly noListener?: true
+      /** DETAIL of the server's error. */
+      readonly detail?: string
+      /** Where in PostgreSQL's source it was raised. */
+      readonly sourceFile?: string
     }
 
 export type SqlOutcome = { readonly kind: 'rows'; readonly rows: readonly SqlRow[] } | SqlFailure

@@ -10,7 +10,7 @@ const TOGETHER_MS = 30_000
 /** A stall ends when the server is stopped for it, a moment before the demotion is in the journal. */
 const ENDED_BY_MS = 2_000
 /** A primary can lose its role by these. */
-const DISABLING = ['disk_stalled', 'not_responding', 'unreachable', 'wal_stalled']
+const DISABLING = ['disk_stalled', 'not_responding', 'login_fails', 'unreachable', 'wal_stalled']
 const LOST_ROLE: readonly StoryKind[] = ['failover', 'demotion', 'leaderless']
 
 /** One stall of one member. */

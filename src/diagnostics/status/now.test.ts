@@ -227,6 +227,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: leader(stalled('connections_full')) } },
     'writable: n1 leads. Only open sessions can write: new connections fail with "too many clients".',
   ],
+  'the agent of the leader has only its old session': [
+    { members: { n1: leader({ problems: [{ code: 'cannot_log_in', text: 'refused' }] }) } },
+    'not-known: n1 leads. Open sessions can write, but a new login of its agent fails: see below.',
+  ],
   'the leader takes writes': [
     { keys: { history: [[3, 5, 'x', '2030-05-01T03:12:00+00:00', 'n1']] } },
     'writable: n1 leads, for 2 min.',

@@ -10,6 +10,8 @@ import type { MemberReport } from './report.ts'
 const ADVICE: Readonly<Record<StallCause, string>> = {
   disk_stalled: 'Check its storage and the kernel log (dmesg), and whether a snapshot has frozen the file system.',
   not_responding: 'Check the state of its PostgreSQL processes: T is stopped (send SIGCONT), D waits for storage.',
+  login_fails:
+    'A restart cures lost shared memory: set RemoveIPC=no in logind.conf. For missing or damaged files, check its storage.',
   unreachable: 'Check the firewall and the network in front of its port, and postgresql.connect_address.',
   wal_stalled: 'Check the storage of pg_wal, and the wait events in pg_stat_activity.',
   commits_wait: 'Check the synchronous standby. Commits continue when it catches up or is replaced.',

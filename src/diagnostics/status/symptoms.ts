@@ -29,6 +29,7 @@ const CANNOT_FOLLOW: readonly Topic[] = [
 const EXPLAINED_BY: Readonly<Partial<Record<Topic, readonly Topic[]>>> = {
   'not running': [...CANNOT_RUN, 'crash_loop', 'processes_hang', 'shutdown_waits', 'way_back', 'upgrade_stuck'],
   'no answer': ['connections_full', 'not_responding', 'disk_stalled', 'crash_loop', 'cannot_log_in', 'suspended'],
+  cannot_log_in: ['login_fails'],
   suspended: ['not_responding'],
   'no stream': [...CANNOT_FOLLOW, 'cannot_start', 'wal_incomplete'],
   behind: [...CANNOT_FOLLOW, 'no stream'],

@@ -190,6 +190,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? say('writable', `${name} leads. Only open sessions can write: new connections fail with "too many clients".`)
       : null,
   ),
+  ofLeader('the agent of the leader has only its old session', ({ name, report }) =>
+    report.problems.some(({ code }) => code === 'cannot_log_in')
+      ? say('not-known', `${name} leads. Open sessions can write, but a new login of its agent fails: see below.`)
+      : null,
+  ),
   ofLeader('the leader takes writes', ({ name }, { view, at }) => {
     const last = view.history?.records?.at(-1)
     const since = last?.leader === name && last.at !== null ? epoch(last.at) : null

@@ -64,6 +64,7 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
     disk,
     // A hung disk explains a silent server.
     (disk && !silent?.confirmed ? null : silent) ?? unreachable(signals, sample, peersFail),
+    loginStall(sample),
     disk ? null : walStall(signals, sample),
     lasting('commits_wait', signals.syncStandby, STALL_MS, 'the confirmed WAL position does not advance'),
     disk ? null : lasting('replay_stuck', signals.replay, LONG_STALL_MS, replay),
@@ -83,6 +84,12 @@ function diskStall({ io }: Signals, { at, disk }: Sample): Finding | null {
     confirmed: true,
     detail: `WAL does not advance, and a test write to the disk ${test}`,
   }
+}
+
+/** The second witness is a later login that fails in the same way. */
+function loginStall({ login }: Sample): Finding | null {
+  if (!login || login.fault === 'other' || elapsedMs(login.since, login.at) < STALL_MS) return null
+  return { cause: 'login_fails', since: login.since, confirmed: true, detail: `a new session ends with ${login.error}` }
 }
 
 function walStall({ flush }: Signals, { at, disk }: Sample): Finding | null {

@@ -8,7 +8,7 @@ import { PROGRESSING, parseProgress, progressJson } from '../../cluster/progress
 import { printStatus, type Status } from '../../cluster/status.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
-import { Probe, type ProbeOutcome, type ProbeReadings } from '../../ports/postgres-probes.ts'
+import { type LoginFailure, Probe, type ProbeOutcome, type ProbeReadings } from '../../ports/postgres-probes.ts'
 import type { Observation, ObservationOutcome, ServerActivity } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
 import { progressVerdict } from './watch.ts'
@@ -46,6 +46,8 @@ class Primary {
   process: ProbeReadings['process'] = 'sleeping'
   seen: Partial<Observation> = {}
   activity: Partial<ServerActivity> = {}
+  loginFault: LoginFailure['fault'] | null = null
+  login: LoginFailure | undefined
   refusal: ObservationOutcome | null = null
   peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed' }
 
@@ -62,7 +64,17 @@ class Primary {
     })
     const connection = new Probe(now, () => this.connection)
     Object.assign(ha.probes, {
-      read: () => ({ at: now(), process: this.process, disk: disk.state, connection: connection.state }),
+      read: () => ({
+        at: now(),
+        process: this.process,
+        disk: disk.state,
+        connection: connection.state,
+        login: this.login,
+      }),
+      testLogin: () => {
+        const fault = this.loginFault
+        this.login = fault ? { fault, since: this.login?.since ?? now(), at: now(), error: 'FATAL: no' } : undefined
+      },
       testDisk: () => disk.start(),
       isDiskTestPending: () => disk.isRunning,
       testConnection: () => connection.start(),
@@ -157,6 +169,22 @@ test('"too many clients" is an answer: it is named, and never a reason to fail o
     ['stall began', 'stall ended'],
   )
   assert.deepEqual(stalls[1]?.detail, { cause: 'connections_full', forMs: 60_000 })
+})
+
+test('a primary whose files refuse every login fails over; a refused password never does', async () => {
+  const p = new Primary({ primary_start_timeout: 0 })
+  p.loginFault = 'other'
+  assert.deepEqual([await p.run(60), p.causes, p.scene.did('restart')], [null, [], false])
+  Object.assign(p, { loginFault: 'files', login: undefined })
+  assert.deepEqual([await p.run(60), p.causes, p.scene.did('restart')], [20, ['login_fails'], false])
+})
+
+test('lost shared memory is cured by one restart, never in a pause; where that does not help, by a failover', async () => {
+  const paused = Object.assign(new Primary({ pause: true }), { loginFault: 'shared memory' })
+  assert.deepEqual([await paused.run(40), paused.causes, paused.scene.did('restart')], [null, ['login_fails'], false])
+  const p = Object.assign(new Primary(), { loginFault: 'shared memory' })
+  assert.equal(await p.run(60), 20)
+  assert.equal(p.scene.calls.filter((call) => call === 'restart').length, 1)
 })
 
 test('any progress of the WAL restarts the clock', async () => {

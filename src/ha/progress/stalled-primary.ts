@@ -111,5 +111,6 @@ async function judgeCandidates(
 function hasJustRecovered({ probes }: Pick<Cycle, 'probes'>, { cause, confirmed }: OpenStall): boolean {
   const readings = probes.read()
   if (readings === null || !confirmed || cause === 'unreachable') return false
+  if (cause === 'login_fails') return readings.login === undefined || readings.login.fault === 'other'
   return readings[cause === 'disk_stalled' ? 'disk' : 'connection'].openSince === null
 }

@@ -62,5 +62,5 @@ export function firstDeadline(stalls: readonly OpenStall[], settings: ClusterSet
 
 function leadsToFailover({ cause, confirmed }: Finding): boolean {
   if (cause === 'unreachable') return confirmed
-  return cause === 'disk_stalled' || cause === 'not_responding' || cause === 'wal_stalled'
+  return cause === 'disk_stalled' || cause === 'not_responding' || cause === 'login_fails' || cause === 'wal_stalled'
 }

@@ -21,6 +21,8 @@ export const NO_PROGRESS_SEEN: Progress = {
   crashes: NO_CRASHES,
   stalls: [],
   plan: null,
+  loginAt: null,
+  loginRestartAt: null,
 }
 
 type Reporter = Pick<Ha, 'memory' | 'clock' | 'journal' | 'log'>
@@ -30,6 +32,8 @@ type Watcher = Reporter & Pick<Ha, 'postgres' | 'probes' | 'actions'>
 const WATCHED: readonly InstanceState[] = ['running', 'stopping', 'restarting', 'stop failed', 'restart failed']
 /** Each connection costs PostgreSQL a fork. A stopped or blocked postmaster is probed at once. */
 const CONNECTION_PAUSE_MS = 10_000
+/** A little less than the default `loop_wait`, so that each of its cycles has a login. */
+const LOGIN_PAUSE_MS = 9000
 /** A cycle that comes later than this after its time means that the agent did not run. */
 const LATE_CYCLE_MS = 8000
 const OUTAGE_TEST_MS = 3000
@@ -66,6 +70,10 @@ export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: Failove
   change(memory, { plan })
 }
 
+export function noteLoginRestart(memory: Pick<Memory, 'progress'>, loginRestartAt: Instant): void {
+  change(memory, { loginRestartAt })
+}
+
 /** First in a cycle: before a query can use up its time limit, and before a crashed server is started again. */
 export function beginProgressWatch(ha: Watcher): void {
   const { memory, postgres, probes } = ha
@@ -77,6 +85,16 @@ export function beginProgressWatch(ha: Watcher): void {
   const isUnsettled = connection.last !== null && connection.last.kind !== 'passed'
   const isDue = postgres.role === 'primary' && elapsedMs(connection.settledAt, at) >= CONNECTION_PAUSE_MS
   if (isSuspect || isUnsettled || isDue) probes.testConnection()
+  if (postgres.state !== 'running' || !isLoginDue(memory.progress, readings)) return
+  change(memory, { loginAt: at })
+  probes.testLogin()
+}
+
+function isLoginDue({ loginAt, signals }: Progress, { at, login }: ProbeReadings): boolean {
+  // While no member reaches this primary, a new session counts as a sign of clients, and would prevent the failover.
+  if (signals.replies?.peers === 'fail') return false
+  const pauseMs = login && login.fault !== 'other' ? STALL_CYCLE_MS / 2 : LOGIN_PAUSE_MS
+  return loginAt === null || elapsedMs(loginAt, at) >= pauseMs
 }
 
 /** Takes the one sample of this cycle. A leader renews its lock first: this may wait for PostgreSQL and for other members. */
@@ -107,7 +125,9 @@ export async function watchProgress(
   // The disk explains the silence so far: it must not count as a second stall when the disk is back.
   if (isDiskStalled(memory)) change(memory, { signals: { ...signals, silence: null } })
   const isInDoubt = signals.flush !== null && signals.flush.since < sample.at
-  if (isPrimary && (isInDoubt || sample.process === 'stopped')) c.alarm.set(later(sample.at, STALL_CYCLE_MS))
+  const refusesLogins = sample.login !== undefined && sample.login.fault !== 'other'
+  if (isPrimary && (isInDoubt || refusesLogins || sample.process === 'stopped'))
+    c.alarm.set(later(sample.at, STALL_CYCLE_MS))
 }
 
 /**

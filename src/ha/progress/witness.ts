@@ -54,7 +54,7 @@ async function reachLeader({ clock, memory, probes }: WitnessScope, signal: Abor
 
 async function testCandidate({ clock, memory, probes }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
   // A stuck replay is no objection: a promotion ends the sessions that block it.
-  if (memory.progress.stalls.some(({ cause }) => cause === 'not_responding')) return 'failed'
+  if (memory.progress.stalls.some(({ cause }) => cause === 'not_responding' || cause === 'login_fails')) return 'failed'
   const deadline = later(clock.now(), ANSWER_MS)
   for (let readings = probes.read(); readings !== null; readings = probes.read()) {
     const { at, disk } = readings

@@ -13,6 +13,10 @@ export interface Progress {
   readonly crashes: Crashes
   readonly stalls: readonly OpenStall[]
   readonly plan: FailoverPlan | null
+  /** When the last test login began. */
+  readonly loginAt: Instant | null
+  /** When the server was last restarted because it refused logins. */
+  readonly loginRestartAt: Instant | null
 }
 
 /** What the stall rule has decided so far. */

@@ -37,6 +37,8 @@ export function simProbes(local: Local): ServerProbes {
     testDisk: () => disk.start(),
     isDiskTestPending: () => disk.isRunning,
     testConnection: () => connection.start(),
+    // The model has no fault that refuses logins alone.
+    testLogin: () => {},
     reaches: (connUrl, budget) =>
       callWorld<boolean>(
         process,

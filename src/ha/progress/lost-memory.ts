@@ -1,0 +1,24 @@
+import { elapsedMs } from '../../cluster/time.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { beginRestart, type RestartScope } from '../restart.ts'
+import { STALL_STEP_DOWN_INTERVAL_MS } from '../step-down.ts'
+import type { Cycle } from '../world.ts'
+import { noteLoginRestart } from './watch.ts'
+
+/**
+ * Restarts a server that refuses every login because its shared memory segments were removed, as systemd's RemoveIPC does. That
+ * cures it, and unlike a failover loses no commit. If it happens again soon, the stall runs into its failover. `null`: no restart.
+ */
+export function restartForLostMemory(c: RestartScope & Pick<Cycle, 'settings' | 'probes'>): CycleResult | null {
+  const { memory, settings, probes, clock, log } = c
+  const { stalls, loginRestartAt } = memory.progress
+  const stall = stalls.find(({ cause }) => cause === 'login_fails')
+  if (!stall || settings.paused || settings.primaryStallTimeoutMs === 0) return null
+  if (probes.read()?.login?.fault !== 'shared memory') return null
+  const now = clock.now()
+  if (loginRestartAt !== null && elapsedMs(loginRestartAt, now) < STALL_STEP_DOWN_INTERVAL_MS) return null
+  if (beginRestart(c, null).kind !== 'begun') return null
+  noteLoginRestart(memory, now)
+  log.warning(`Restarting PostgreSQL, which has lost its shared memory: ${stall.detail}`)
+  return result('restart-initiated')
+}
