@@ -98,7 +98,7 @@ function isWritable({ observation, status }: Picture): boolean {
   if (observation?.inRecovery !== false || status.awaitsStandbys) return false
   const stall = writeStall(status.progress ?? PROGRESSING)
   if (stall === null) return true
-  return stall.cause !== 'not_responding' && stall.cause !== 'unreachable' && stall.forMs < COMMIT_PATIENCE_MS
+  return !['not_responding', 'login_fails', 'unreachable'].includes(stall.cause) && stall.forMs < COMMIT_PATIENCE_MS
 }
 
 function isReplicaOk(picture: Picture, query: Target['query']): boolean {

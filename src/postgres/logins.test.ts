@@ -13,6 +13,8 @@ test("only lost shared memory and damaged files are the server's own fault", () 
     ['3D000', {}, 'other'],
     ['58P01', { sourceFile: 'dfmgr.c' }, 'other'],
     ['XX001', { sourceFile: 'pl_exec.c' }, 'other'],
+    ['58P01', { sourceFile: 'genfile.c' }, 'other'],
+    ['58030', { sourceFile: 'an_extension.c' }, 'other'],
     ['28P01', {}, 'other'],
     ['28000', {}, 'other'],
     ['53200', { sourceFile: 'dsm_impl.c' }, 'other'],

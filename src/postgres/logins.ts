@@ -10,6 +10,9 @@ const BROKEN_MS = 2000
 /** These have reports of their own: a start or shutdown, too many connections, a silent server. */
 const OTHER_STATES = /^(57P0[1-3]|53300)$/
 const NO_ANSWER = /^(cancelled|no (answer|connection) in time|the database system is shutting down)$/
+const DAMAGE = /^(58P01|58030|XX001|XX002)$/
+/** The storage layer. A missing library, an extension or a login trigger raises the same codes from other files. */
+const STORAGE = /^(md|bufmgr|slru|relmapper|postinit|nbtpage|heapam)\.c$/
 const ERROR_MAX = 200
 
 /**
@@ -24,9 +27,7 @@ export function loginFault(failure: SqlFailure): LoginFailure['fault'] | null {
   if (sqlState === '58P01' && sourceFile === 'dsm_impl.c') return 'shared memory'
   // PostgreSQL has one code for a database that was dropped and for one whose directory is gone.
   if (sqlState === '3D000') return /\b(base|pg_tblspc)\/\d/.test(detail) ? 'files' : 'other'
-  // A missing library, and an exception in a login trigger, may have these codes too.
-  const isConfigured = sourceFile === 'dfmgr.c' || sourceFile.startsWith('pl')
-  return /^(58P01|58030|XX001|XX002)$/.test(sqlState) && !isConfigured ? 'files' : 'other'
+  return DAMAGE.test(sqlState) && STORAGE.test(sourceFile) ? 'files' : 'other'
 }
 
 type Server = Pick<WatchedServer, 'state' | 'stateSince' | 'isAlive'>

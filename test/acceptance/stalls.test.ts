@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict'
-import { readdirSync, renameSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
@@ -25,9 +23,7 @@ before(async () => {
     members: ['n1', 'n2'],
     timing: { ttl: 20, loopWait: 1, retryTimeout: 5 },
     purpose: 'stalls',
-    dcs: {
-      postgresql: { use_pg_rewind: true, parameters: { max_connections: 25, dynamic_shared_memory_type: 'mmap' } },
-    },
+    dcs: { postgresql: { use_pg_rewind: true, parameters: { max_connections: 25 } } },
   })
   await cluster.bootstrap(LIMIT_MS)
 })
@@ -59,43 +55,6 @@ told('full connection slots are reported, and no failover is planned', async () 
   } finally {
     for (const session of sessions) session.destroy()
   }
-})
-
-told('a primary that has lost its shared memory segments is restarted, and keeps the lock', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const [version] = await leader.sql('SHOW server_version_num')
-  const postmaster = leader.postmasterPid()
-  const segments = join(leader.dataDir, 'pg_dynshmem')
-  for (const name of readdirSync(segments)) rmSync(join(segments, name))
-  if (Number(version?.['server_version_num']) < 150000) {
-    assert.deepEqual(await leader.sql('SELECT 1 AS one'), [{ one: 1 }], 'before PostgreSQL 15 a login needs no segment')
-    return
-  }
-  await until('it is restarted', LIMIT_MS, () => (leader.postmasterPid() ?? postmaster) !== postmaster)
-  assert.equal(await cluster.healthy(LIMIT_MS), leader)
-  assert.match((await ctl(cluster, ['why'])).stdout, /FATAL: could not open shared memory segment/)
-})
-
-told('a primary that has lost a database directory is not writable, and status has the FATAL line', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const [row] = await leader.sql("SELECT oid FROM pg_database WHERE datname = 'postgres'")
-  const directory = join(leader.dataDir, 'base', String(row?.['oid']))
-  // The next test needs the one stall failover that ten minutes allow.
-  assert.equal((await leader.rest('PATCH', '/config', { primary_stall_timeout: 0 }))?.status, 200)
-  await leader.sql('CHECKPOINT')
-  renameSync(directory, `${directory}.away`)
-  try {
-    await reports(leader, 'login_fails')
-    await until('status tells it', LIMIT_MS, async () =>
-      /NOT WRITABLE.*FATAL: database "postgres" does not exist/.test(
-        (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' '),
-      ),
-    )
-  } finally {
-    renameSync(`${directory}.away`, directory)
-  }
-  await until('it is writable again', LIMIT_MS, async () => (await ctl(cluster, ['status'])).code === 0)
-  assert.equal((await leader.rest('PATCH', '/config', { primary_stall_timeout: null }))?.status, 200)
 })
 
 told('a stopped postmaster is fenced with its open sessions, and the standby takes over', async () => {

@@ -57,6 +57,15 @@ test('the next agent falls back too, when the change came while the server was d
   assert.match(problems(), /^parameters_reverted: /)
 })
 
+test('new access rules and synchronous standbys stay in force during a fallback', async () => {
+  const pgHba = ['host all intruder 0.0.0.0/0 reject', ...(member.config().postgresql.pgHba ?? [])]
+  member.change({ parameters: { ...BAD, synchronous_standby_names: 'other' }, postgresql: { pgHba } })
+  assert.equal(await restart(), 'running')
+  assert.match(problems(), /^parameters_reverted: /)
+  assert.equal(await member.ask('SHOW synchronous_standby_names'), 'other')
+  assert.equal(await member.ask("SELECT auth_method FROM pg_hba_file_rules WHERE user_name = '{intruder}'"), 'reject')
+})
+
 test("a server that cannot start with TLS stays down, with PostgreSQL's reason", async () => {
   member.change({ parameters: { ssl: 'on', ssl_cert_file: 'missing.crt', shared_buffers: '9MB' } })
   await member.configuration.apply({ force: false }, never)

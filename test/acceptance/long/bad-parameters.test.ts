@@ -97,6 +97,19 @@ told('a primary that is restarted with such a change falls back, and keeps the l
   await undo(change)
 })
 
+told('all members come back from a crash while such a change is pending', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const change = { shared_buffers: '8000GB' }
+  await configure(change, true)
+  for (const member of cluster.members) member.killPostmaster()
+  await until('all members have fallen back', LIMIT_MS, async () =>
+    (await Promise.all(cluster.members.map(problems))).every((text) => text.includes('parameters_reverted')),
+  )
+  assert.equal(await cluster.healthy(LIMIT_MS), leader)
+  assert.notDeepEqual(await leader.sql('SHOW synchronous_standby_names'), [{ synchronous_standby_names: '' }])
+  await undo(change)
+})
+
 told('one command applies a lowered limit and another change on all members', async () => {
   await configure({ max_connections: 50, shared_buffers: '20MB' }, true)
   const { code, stderr } = await ctl(cluster, ['restart', 'bad', '--pending', '--force', '--wait'])
