@@ -81,6 +81,12 @@ export class Hosts {
     }
   }
 
+  /** Limits what the host sends. @returns what ends that */
+  throttle(member: Member, kbit: number): Promise<() => Promise<void>> {
+    if (!this.#network) throw new Error('a slow link needs network namespaces: leave out --loopback')
+    return this.#network.slow(this.#prefix + member.name, { kind: 'throttle', kbit })
+  }
+
   close(): void {
     for (const relay of this.#relays) relay.close()
   }

@@ -15,11 +15,12 @@ import { watchLogs } from './logs.ts'
 import { tables } from './page.ts'
 import { type Run, record, writePage } from './results.ts'
 import { EVENTS, OF_AGENTS, type Scenario } from './scenarios.ts'
+import { SLOW_WAL } from './slow-wal.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
 /** Their relays and helpers listen on loopback. */
 const ON_LOOPBACK = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
-const ALL = [...OF_AGENTS, ...EVENTS, ...ON_LOOPBACK]
+const ALL = [...OF_AGENTS, ...EVENTS, ...SLOW_WAL, ...ON_LOOPBACK]
 const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)
 
 const USAGE = `usage: npm run bench -- [options]
@@ -32,7 +33,7 @@ Each run is added to failover.jsonl, from which failover.md and failover.svg are
   --load NAME         may be repeated; default: idle and busy. large is ten times the data and WAL, and needs 50 GB
   --scenario NAME     may be repeated; default: rest and the events
                       events: ${names(EVENTS).join(', ')}
-                      idle only: ${names(OF_AGENTS).join(', ')}
+                      idle only: ${names([...OF_AGENTS, ...SLOW_WAL]).join(', ')}
                       on loopback: ${names(ON_LOOPBACK).join(', ')}
   --repeat N          runs of each scenario (default 5)
   --dcs NAME          ${STORE_KINDS.join(', ')} (default etcd3)

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto'
-import { dualWriteMs, longestGap } from '../test/harness/ledger.ts'
+import { type Acknowledged, dualWriteMs, longestGap } from '../test/harness/ledger.ts'
 import type { Member } from '../test/harness/member.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
@@ -19,6 +19,8 @@ export interface Probe {
   readonly before?: (old: Member) => Promise<void>
   /** The outage depends on the moment of the event between two renewals of the lease, so that moment is drawn. */
   readonly waitsForLease?: boolean
+  /** Runs under the writes, just before the event. It may hold them up, so the outage then counts from the event. */
+  readonly load?: (old: Member) => Promise<void>
   readonly act: (old: Member) => Promise<void>
   /** The same member may be the primary afterwards. */
   readonly inPlace?: boolean
@@ -30,7 +32,7 @@ export interface Probe {
 /** Writes to every member while something happens to the cluster. */
 export async function probe(
   { cluster, pooler, timing, hasFastFailover, options }: Bench,
-  { before, waitsForLease = false, act, inPlace = false, watchMs = 1000, after }: Probe,
+  { before, waitsForLease = false, load: extraLoad, act, inPlace = false, watchMs = 1000, after }: Probe,
 ): Promise<Figures> {
   const old = await cluster.healthy(HEAL_MS)
   await before?.(old)
@@ -43,6 +45,7 @@ export async function probe(
     writer = direct
     routed = pooler ? await RoutedWriter.start(pooler.address) : undefined
     await sleep(1500)
+    await extraLoad?.(old)
     const since = performance.now()
     await act(old)
     const first = await until('writes go on', OUTAGE_LIMIT_MS, () =>
@@ -62,9 +65,13 @@ export async function probe(
     const account = await direct.account()
     // Without stalls before and after the change of primary, as a CHECKPOINT causes on a slow disk.
     const lastOnOld = direct.acknowledged.findLast(({ node, at }) => node === old.name && at <= first.at)
+    const gapMs = (rows: readonly Acknowledged[]): number => {
+      const counted = extraLoad ? rows.map((row) => ({ ...row, at: Math.max(row.at, since) })) : rows
+      return Math.ceil(longestGap(counted, since).ms)
+    }
     return {
-      gapMs: Math.ceil(longestGap(direct.acknowledged, since).ms),
-      ...(routed ? { routerGapMs: Math.ceil(longestGap(routed.acknowledged, since).ms) } : {}),
+      gapMs: gapMs(direct.acknowledged),
+      ...(routed ? { routerGapMs: gapMs(routed.acknowledged) } : {}),
       ...(inPlace ? {} : { handoverMs: Math.ceil(first.at - (lastOnOld?.at ?? since)) }),
       dualWriteMs: Math.round(dualWriteMs(direct.acknowledged, old.name, first.node, since)),
       moved: Number(first.node !== old.name),

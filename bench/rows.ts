@@ -20,6 +20,8 @@ export const EVENT_TITLES: Readonly<Record<string, string>> = {
   'host-lost': 'host killed',
   'host-lost-quorum': 'host killed, quorum mode',
   'host-silent-quorum': 'host silent, quorum mode',
+  'host-lost-archive-hangs': 'host killed, quorum mode, restore_command hangs',
+  'host-lost-bulk-load': 'host killed, quorum mode, standbys 50 MB behind',
   'host-silent': 'host silent',
   switchover: 'switchover',
   crash: 'crash',
