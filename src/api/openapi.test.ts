@@ -138,6 +138,7 @@ const WORLDS: Readonly<Record<string, () => FakeAgent>> = {
     let leader = 'n1'
     agent.read = async () =>
       viewOf({ ...HEALTHY_KEYS, leader, failover: { leader: 'n1', scheduled_at: '2030-01-01T00:00Z' } })
+    Object.assign(agent.insight, { ask: async () => ({ kind: 'answered', status: 200, body: '{"role": "primary"}' }) })
     agent.store.writeFailover = async () => {
       leader = 'n2'
       queueMicrotask(() => agent.tell('leader'))

@@ -18,7 +18,11 @@ function cluster(keys: JsonObject = {}) {
     store.keys = { ...store.keys, ...PENDING }
     return { kind: 'done', value: undefined }
   }
-  return { agent, store }
+  const leader = { status: 200, role: 'primary' }
+  Object.assign(agent.insight, {
+    ask: async () => ({ kind: 'answered', status: leader.status, body: JSON.stringify({ role: leader.role }) }),
+  })
+  return { agent, store, leader }
 }
 
 describe('13.1 what is refused', () => {
@@ -129,6 +133,45 @@ describe('13.3 waiting for the result', () => {
     await settle()
     assert.equal(shown(await asked), '200 Successfully switched over to "n2"')
     assert.equal(clock.now(), 400)
+  })
+
+  test('success is reported only when the new leader takes writes', async () => {
+    const { agent, store, leader } = cluster()
+    const clock = new ManualClock()
+    let answer: string | null = null
+    void ask('POST /switchover', WISH, { agent, clock }).then((response) => (answer = shown(response)))
+    await settle()
+    store.keys = { ...store.keys, leader: 'n2' }
+    // A Patroni that is being promoted, and a primary that waits for its standbys.
+    for (const notYet of [
+      { status: 200, role: 'replica' },
+      { status: 503, role: 'primary' },
+    ]) {
+      Object.assign(leader, notYet)
+      agent.tell('leader')
+      await clock.advance(3_000)
+      assert.equal(answer, null)
+    }
+    leader.status = 200
+    await clock.advance(1_000)
+    assert.equal(answer, '200 Successfully switched over to "n2"')
+  })
+
+  test('a promotion that does not end is no success, and the log says what it waits for', async () => {
+    const { agent, store, leader } = cluster()
+    const clock = new ManualClock()
+    const log = keptLog()
+    const asked = ask('POST /switchover', WISH, { agent, clock, log })
+    await settle()
+    leader.status = 503
+    const problems = [{ code: 'restore_hangs', text: 'restore_command (wal-g) does not answer' }]
+    store.keys = { ...store.keys, leader: 'n2', 'members/n2': { role: 'promoted', problems } }
+    await clock.advance(20_000)
+    assert.match(shown(await asked), /^503 Switchover status unknown after 20 seconds/)
+    assert.match(
+      log.lines.at(-1) ?? '',
+      /n2 has the leader lock and takes no writes yet: its promotion has not finished\. restore_command \(wal-g\)/,
+    )
   })
 
   test('a change while the store is being read is not missed', async () => {

@@ -1,5 +1,6 @@
 import type { FailoverRequest } from '../cluster/failover-request.ts'
-import { isObject } from '../cluster/json.ts'
+import { parseRole } from '../cluster/instance.ts'
+import { isObject, parseJson } from '../cluster/json.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import {
   checkPossibility,
@@ -14,7 +15,8 @@ import {
 import { elapsedMs, later } from '../cluster/time.ts'
 import { printTimestamp } from '../cluster/timestamp.ts'
 import { textForm } from '../cluster/values.ts'
-import { type ClusterView, lockOwner } from '../cluster/view.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../cluster/view.ts'
+import { writeObstacle } from '../cluster/write-obstacle.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import { type Call, freshView, type Handler, onItsOwn, settingsOf, within } from './call.ts'
@@ -24,6 +26,9 @@ import { type ApiResponse, errorPage, storeUnavailable, text } from './response.
 const PROBE_LIMIT_MS = 4_000
 /** Without a word from the store the view is read again after this time: a watch may have broken silently. */
 const READ_AGAIN_MS = 2_000
+/** The DCS does not show the moment when a new primary admits clients. */
+const FIRST_POLL_MS = 30
+const POLL_MAX_MS = 1_000
 
 export const switchover: Handler = (request, call) => manual('switchover', request.body, call)
 export const failover: Handler = (request, call) => manual('failover', request.body, call)
@@ -116,19 +121,46 @@ async function outcome(
   const limitSeconds = 2 * Math.max(10, Math.round(status.settings.loopWaitMs / 1000))
   const deadline = later(clock.now(), limitSeconds * 1000)
   const begunMs = clock.wallMs()
+  let waitMs = READ_AGAIN_MS
+  let awaited = ''
   while (!call.signal.aborted) {
     const leftMs = elapsedMs(clock.now(), deadline)
     if (leftMs <= 0) break
-    await news.next(Math.min(leftMs, READ_AGAIN_MS))
+    await news.next(Math.min(leftMs, waitMs))
     const readMs = Math.max(1, elapsedMs(clock.now(), deadline))
     const view = await within(call, Math.min(readMs, status.settings.retryTimeoutMs), (budget) =>
       control.loadView(budget),
     )
     const progress = view ? requestProgress(view, request, leaderBefore) : null
-    if (progress?.kind === 'succeeded') return text(200, progress.text)
+    if (view && progress?.kind === 'succeeded') {
+      const because = await whyNoWrites(view, call, Math.max(1, elapsedMs(clock.now(), deadline)))
+      if (because === null) return text(200, progress.text)
+      waitMs = awaited === '' ? FIRST_POLL_MS : Math.min(waitMs * 1.3, POLL_MAX_MS)
+      awaited = `${lockOwner(view)} has the leader lock and takes no writes yet: ${because}`
+    }
     if (progress?.kind === 'failed') return text(503, `${progress.text}${refusal(call, begunMs, view)}`)
   }
+  // Programs match the text of the answer.
+  if (awaited !== '') call.log.warning(awaited)
   return text(503, statusUnknown(request.action, limitSeconds))
+}
+
+/** By the new leader's own answer, else by its member key. @returns `null`: it takes writes, or leads a standby cluster */
+async function whyNoWrites(view: ClusterView, call: Call, leftMs: number): Promise<string | null> {
+  if (settingsOf(view, call.status).standbyCluster) return null
+  const leader = leaderMember(view)?.data
+  if (!leader) return 'it has no member key'
+  const published = writeObstacle(leader.role, leader.problems)
+  const { apiUrl } = leader
+  if (apiUrl === null) return published
+  const reply = await within(call, Math.min(leftMs, POLL_MAX_MS), (budget) =>
+    call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'leader?writable=true' }, budget),
+  )
+  if (reply.kind === 'silent' || (reply.status !== 200 && reply.status !== 503)) return published
+  // Patroni ignores `writable`. Its role is `primary` once recovery has ended.
+  const said = parseJson(reply.body)
+  const isWritable = reply.status === 200 && isObject(said) && parseRole(said['role']) === 'primary'
+  return isWritable ? null : (published ?? 'GET /leader?writable=true fails there')
 }
 
 /** What the leader had against the request: by this member's journal, else by the DCS. */

@@ -91,6 +91,17 @@ export const PROBLEMS = {
     meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
     remedy: 'The PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
   },
+  restore_hangs: {
+    meaning: '`restore_command` hangs, or keeps failing with an exit code above 125.',
+    remedy:
+      'Repair the archive or the access to it. The text says whether PostgreSQL [went on without it](failover-timing.md#an-unreachable-archive).',
+  },
+  timeline_collision: {
+    meaning:
+      "The archive has another server's history under this primary's timeline ID. A restore or a replica may replay that server's WAL.",
+    remedy:
+      "Stop the other server's archiving, and move its files of that timeline out of the archive. Archive this primary's history file, and take a new backup.",
+  },
   disk_full: {
     meaning: 'The disk of the data, the WAL or the Raft log is full or nearly full. PostgreSQL stops when it is full.',
     remedy:

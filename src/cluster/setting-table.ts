@@ -134,6 +134,12 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
       'In synchronous modes, `maximum_lag_on_failover` also counts WAL that no standby has confirmed. For clients that commit with `synchronous_commit` `local` or `off`.',
     isOurs: true,
   }),
+  restore_command_timeout: setting(SECONDS, 3, {
+    meaning:
+      'Seconds that `restore_command` may hold up a standby or a promotion without delivering WAL; then the archive is skipped. 0: no limit.',
+    inFile: atLeast(0),
+    isOurs: true,
+  }),
   maximum_lag_on_syncnode: setting(BYTES, -1, {
     meaning: 'Replication lag, in bytes, above which a synchronous standby is replaced; 0 or less: never.',
     inFile: atLeast(-1),

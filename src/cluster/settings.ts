@@ -35,6 +35,8 @@ export interface ClusterSettings {
   readonly paused: boolean
   readonly maximumLagOnFailover: number
   readonly checkUnconfirmedLag: boolean
+  /** 0: no limit. */
+  readonly restoreCommandTimeoutMs: number
   /** Bytes; 0 or less: no limit. */
   readonly maximumLagOnSyncnode: number
   readonly checkTimeline: boolean
@@ -161,6 +163,7 @@ export function clusterSettings(
     paused: read('pause'),
     maximumLagOnFailover: read('maximum_lag_on_failover'),
     checkUnconfirmedLag: read('check_unconfirmed_lag'),
+    restoreCommandTimeoutMs: read('restore_command_timeout') * 1000,
     maximumLagOnSyncnode: read('maximum_lag_on_syncnode'),
     checkTimeline: read('check_timeline'),
     primaryStartTimeoutMs: SETTINGS.primary_start_timeout.read(renamed(document, 'start_timeout')) * 1000,

@@ -5,6 +5,7 @@ import { isLocked, lockOwner } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { watchAdmission } from './admission/watch.ts'
+import { archiveNeed } from './archive-need.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lease.ts'
 import { type CycleResult, isHeartbeat } from './messages.ts'
@@ -49,6 +50,7 @@ export class Loop {
       postgres.onEnded(this.wake),
       ...(ha.gate ? [watchAdmission({ ...ha, gate: ha.gate }, signal)] : []),
     ]
+    void ha.archiveWatch?.run(() => archiveNeed(ha), signal)
     this.nextRunAt = clock.now()
     try {
       while (!signal.aborted) {

@@ -130,7 +130,8 @@ export async function reserveTimeline(
   c: Pick<
     Cycle,
     'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal' | 'settings' | 'slots'
-  >,
+  > &
+    Pick<Cycle, 'archiveWatch'>,
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
   const { reserved, begun } = memory.promotion
@@ -140,7 +141,14 @@ export async function reserveTimeline(
   if (own === null) return null
   const told = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
   const seenBefore = timeline(Math.max(own, memory.store.trust.timeline))
-  const used = highestCredible(own, [clusterTimeline(view.history), view.status.timeline, seenBefore, ...told])
+  const archived = c.archiveWatch?.newestTimeline()
+  const used = highestCredible(own, [
+    clusterTimeline(view.history),
+    view.status.timeline,
+    seenBefore,
+    archived,
+    ...told,
+  ])
   const next = timeline(used + 1)
   const status = {
     ...view.status,

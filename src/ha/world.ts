@@ -4,6 +4,7 @@ import type { ClusterSettings, Timing } from '../cluster/settings.ts'
 import type { Tags } from '../cluster/tags.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import { lockOwner } from '../cluster/view.ts'
+import type { ArchiveWatch } from '../ports/archive-watch.ts'
 import type { Coordinator } from '../ports/citus.ts'
 import { type Budget, type Clock, type Random, withBudget } from '../ports/clock.ts'
 import type { Dcs } from '../ports/dcs.ts'
@@ -30,6 +31,8 @@ export interface World extends PostgresPorts {
   readonly fence: Fence
   /** Absent where no clients connect, as in a replay of an older recording. */
   readonly gate?: ClientGate
+  /** Absent where no `restore_command` can hang, as in a simulation. */
+  readonly archiveWatch?: ArchiveWatch
   readonly routers: Routers
   readonly coordinator: Coordinator
   readonly log: Log

@@ -220,6 +220,7 @@ export class Controller {
       textAt(object, 'metadata', 'annotations', UPDATE_REQUIRED),
       valueAt(member, 'problems'),
       textAt(member, 'state'),
+      textAt(member, 'role'),
       textAt(member, 'replication_state'),
     ])
     const lane = this.#seen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'

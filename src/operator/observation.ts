@@ -1,6 +1,8 @@
 import { type ClusterTopology, MatriarchClient, type TopologyMember } from '../client/client.ts'
+import { parseRole } from '../cluster/instance.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
+import { writeObstacle } from '../cluster/write-obstacle.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
@@ -92,7 +94,7 @@ export async function observe(
       return null
     })
     if (topology === null || !Array.isArray(topology.members)) continue
-    const members = topology.members.map(readMember)
+    const members = topology.members.map(readMember).map((member) => withWriteObstacle(member, items))
     const leader = asked.find((one) => members.some(({ name, isLeader }) => isLeader && name === one.name))
     const [configuration, status] = await Promise.all([
       agent.configuration({ signal }).catch(() => null),
@@ -177,6 +179,14 @@ function readPod(
 /** From the member key in the pod. An agent's topology is as old as its last cycle, up to `loop_wait`. */
 function publishedProblems(pod: JsonObject): readonly MemberProblem[] {
   return parseProblems(valueAt(memberKeyOf(pod), 'problems'))
+}
+
+/** The topology calls a member the leader as soon as it has the lock. */
+function withWriteObstacle(member: Member, pods: readonly JsonObject[]): Member {
+  if (!member.isLeader || member.isStandbyLeader) return member
+  const pod = pods.find((one) => textAt(one, 'metadata', 'name') === member.name) ?? {}
+  const role = parseRole(valueAt(memberKeyOf(pod), 'role'))
+  return { ...member, writeObstacle: writeObstacle(role, publishedProblems(pod)) }
 }
 
 function readMember({ name, role, state, lag, problems, unready_slots: slots }: TopologyMember): Member {

@@ -170,6 +170,20 @@ test('the status names the parameter of the manifest that the agents refuse, and
   )
 })
 
+test('a leader is Writable only when its promotion has ended', async (t) => {
+  const { objects } = members(t, dynamicConfiguration(site(TLS).manifest(), settings))
+  const writesWith = (role: string): Promise<string> => {
+    const status = JSON.stringify({ role, problems: [{ code: 'restore_hangs', text: 'restore_command hangs' }] })
+    const items = objects.pods.items.map((pod) => ({ ...pod, metadata: { ...pod.metadata, annotations: { status } } }))
+    return site(TLS, { ...objects, pods: { items } }).writesOfLook()
+  }
+  assert.match(
+    await writesWith('promoted'),
+    /"NotWritable","message":"shop-0 is the leader: its promotion has not finished. restore_command hangs"/,
+  )
+  assert.match(await writesWith('primary'), /"type":"Writable","status":"True"/)
+})
+
 test('while a change spreads, a new complaint is named at once, and one from before the change is not', async (t) => {
   const spec = { ...TLS, postgresql: { version: '17', parameters: { work_mem: 'lots' } } }
   const problem = { code: 'parameter_refused', text: 'no such parameter or value: work_mem' }

@@ -33,16 +33,26 @@ export class Commands {
   }
 
   /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
-  run(argv: readonly string[], options: RunOptions): Promise<RunResult> {
+  run(argv: readonly string[], options: RunOptions & AbortOptions): Promise<RunResult> {
     const keepBytes = { stdout: OUTPUT_LIMIT, stderr: OUTPUT_LIMIT }
-    return runProcess(argv, options, { clock: this.#clock, keepBytes, ownGroup: false, started: processTree })
+    return runProcess(argv, options, {
+      clock: this.#clock,
+      keepBytes,
+      ownGroup: false,
+      started: (pid) => processTree(pid, options),
+    })
   }
 }
 
-function processTree(pid: number): Started {
+interface AbortOptions {
+  /** An abort kills all that it started, at once: a shell that gets SIGTERM leaves its command running. */
+  readonly killsTree?: boolean
+}
+
+function processTree(pid: number, { killsTree }: AbortOptions): Started {
   const identity = processStat(pid)
   return {
-    terminate: () => void (identity && signalProcess(pid, 'SIGTERM')),
+    terminate: () => void (identity && (killsTree ? killTree(identity) : signalProcess(pid, 'SIGTERM'))),
     kill: () => void (identity && killTree(identity)),
   }
 }

@@ -1,3 +1,4 @@
+import type { ArchiveWatch } from '../ports/archive-watch.ts'
 import type { NodeTable } from '../ports/citus.ts'
 import { ClusterBootstrap } from './bootstrap/bootstrap.ts'
 import { CallbackRunner } from './callbacks.ts'
@@ -11,6 +12,8 @@ import { LocalDataDirectory } from './data-directory.ts'
 import { dataDirectoryModes, errorText } from './files.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { LocalProbes } from './probes.ts'
+import { ArchivedTimelines } from './restore-command/timelines.ts'
+import { RestoreWatch } from './restore-command/watch.ts'
 import { ServerRecovery } from './rewind/server-recovery.ts'
 import { StartGuard } from './rewind/start-guard.ts'
 import { SlotWitness } from './slots/slot-witness.ts'
@@ -72,7 +75,16 @@ function createPorts(context: Context, guard: StartGuard) {
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard, gate })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
-  lifecycle.preparePromotion = (signal) => files.preparePromotion(signal)
+  const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
+  const timelines = new ArchivedTimelines({ ...context, server, files })
+  const archiveWatch: ArchiveWatch = {
+    run: async (need, signal) => void (await Promise.all([restoreCalls.run(need, signal), timelines.run(signal)])),
+    newestTimeline: () => timelines.newest,
+  }
+  lifecycle.preparePromotion = async (signal) => {
+    await restoreCalls.look(signal)
+    await files.preparePromotion(signal)
+  }
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
   const walKeeper = new WalKeeper(parts)
   return {
@@ -89,5 +101,6 @@ function createPorts(context: Context, guard: StartGuard) {
     walKeeper,
     configuration,
     gate,
+    archiveWatch,
   }
 }

@@ -57,6 +57,8 @@ export function processIds(): readonly number[] {
 export const executableOf = (pid: number): string | null => link(`${pid}/exe`)
 export const workingDirectoryOf = (pid: number): string | null => link(`${pid}/cwd`)
 
+export const nameOf = (pid: number): string | null => read(`${pid}/comm`)?.trimEnd() ?? null
+
 export const argumentsOf = (pid: number): readonly string[] => read(`${pid}/cmdline`)?.split('\0') ?? []
 
 /** Command line, arguments separated by blanks: what `ps` shows. */
@@ -126,6 +128,14 @@ export function children(parent: number): readonly ProcessStat[] {
     if (stat !== null && stat.parent === parent && !isDead(stat)) found.push(stat)
   }
   return found
+}
+
+/** As `children`, of a process with one thread, without reading the whole table where the kernel has a list. It may miss one. */
+export function childrenOfOne(parent: number): readonly ProcessStat[] {
+  const listed = read(`${parent}/task/${parent}/children`)
+  if (listed === null) return children(parent)
+  const found = (listed.match(/\d+/g) ?? []).flatMap((pid) => processStat(Number(pid)) ?? [])
+  return found.filter((stat) => !isDead(stat))
 }
 
 /** Sends a signal. @returns `gone` where no such process exists, `forbidden` where it is not ours to signal. */

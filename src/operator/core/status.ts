@@ -84,8 +84,9 @@ type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts'>
 function memberFields({ members, step, restarts }: MemberFacts, wanted: number): JsonObject {
   const leader = members?.find(({ isLeader }) => isLeader)
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
+  const serves = leader?.isHealthy && !leader.writeObstacle
   return {
-    phase: wanted === 0 ? 'Stopped' : !leader?.isHealthy ? 'Unavailable' : healthy >= wanted ? 'Healthy' : 'Degraded',
+    phase: wanted === 0 ? 'Stopped' : !serves ? 'Unavailable' : healthy >= wanted ? 'Healthy' : 'Degraded',
     currentPrimary: leader?.name ?? null,
     targetPrimary: step.kind === 'switchover' ? step.to : (leader?.name ?? null),
     readyInstances: healthy,
@@ -97,6 +98,8 @@ function memberFields({ members, step, restarts }: MemberFacts, wanted: number):
 function writable(members: MemberFacts['members'], otherwise: string): Condition {
   const leader = members?.find(({ isLeader }) => isLeader)
   if (leader?.isStandbyLeader) return condition('Writable', false, `${leader.name} follows another cluster`)
+  if (leader?.writeObstacle)
+    return condition('Writable', false, `${leader.name} is the leader: ${leader.writeObstacle}`)
   return condition('Writable', leader?.isHealthy === true, leader ? `${leader.name} is the leader` : otherwise)
 }
 

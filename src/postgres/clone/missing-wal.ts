@@ -1,9 +1,7 @@
-import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, lsn, parseLsn, printLsn } from '../../cluster/lsn.ts'
 import type { WalSearch } from '../../cluster/missing-wal.ts'
 import { type Timeline, timelineHex } from '../../cluster/timeline.ts'
-import { withBudget } from '../../ports/clock.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { askUpstream } from '../ask-upstream.ts'
@@ -15,7 +13,7 @@ import type { LocalDataDirectory } from '../data-directory.ts'
 import { type Ancestry, spansFrom } from '../diverged/fork.ts'
 import { type LocalWal, readLocalWal } from '../diverged/local-wal.ts'
 import { errorText, exists, readText } from '../files.ts'
-import { substituted } from '../rewind/archive.ts'
+import { fetchFromArchive } from '../restore-command/fetch.ts'
 import { UpstreamQuestions } from '../rewind/source.ts'
 import { askOnce, failureText, nullableText } from '../sql.ts'
 
@@ -27,16 +25,9 @@ import { askOnce, failureText, nullableText } from '../sql.ts'
 type Parts = Context & { readonly dataDirectory: LocalDataDirectory }
 
 const ANSWER_LIMIT_MS = 5000
-const RESTORE_LIMIT_MS = 30_000
 /** `undefined_file`: "requested WAL segment ... has already been removed". */
 const REMOVED = '58P01'
-/** Backups and pg_rewind leave out what has this prefix. */
-const SCRATCH = 'pgsql_tmp_matriarch'
-/** The shell outlasts SIGTERM, so that the SIGKILL after it finds all that a hanging command has started. */
-const IN_DIRECTORY = 'trap : TERM; cd "$1" && /bin/sh -c "$2"; exit $?'
 const LAST_ARCHIVED = 'SELECT last_archived_wal AS name FROM pg_stat_archiver'
-/** PostgreSQL takes a greater exit code for a broken command, not for a missing file. */
-const NOT_FOUND_CODE_MAX = 125
 
 interface Segment {
   readonly name: string
@@ -152,27 +143,8 @@ async function askArchive(
   return (await restore(parts, command, name, signal)) || null
 }
 
-/** Runs restore_command as PostgreSQL does, in the data directory. @returns whether it delivers the file, or why it is broken */
-async function restore(
-  { config, commands, clock }: Parts,
-  command: string,
-  name: string,
-  signal: AbortSignal,
-): Promise<boolean | string> {
-  const { dataDir } = config().postgresql
-  const scratch = join(dataDir, SCRATCH)
-  await rm(scratch, { recursive: true, force: true })
-  await mkdir(scratch, { mode: 0o700 })
-  try {
-    const words = ['/bin/sh', '-c', IN_DIRECTORY, 'sh', dataDir, substituted(command, SCRATCH, name)]
-    const { code, failure } = await withBudget(clock, RESTORE_LIMIT_MS, signal, (budget) =>
-      commands.run(words, { signal: budget.signal }),
-    )
-    if (failure === 'cancelled') return `restore_command has not ended within ${RESTORE_LIMIT_MS / 1000} s`
-    if (code === null || code > NOT_FOUND_CODE_MAX)
-      return `restore_command has failed (${failure ?? `exit code ${code}`})`
-    return code === 0 && (await exists(join(scratch, name)))
-  } finally {
-    await rm(scratch, { recursive: true, force: true })
-  }
+/** @returns whether restore_command delivers the file, or why it is broken */
+async function restore(parts: Parts, command: string, name: string, signal: AbortSignal): Promise<boolean | string> {
+  const fetched = await fetchFromArchive(parts, { command, name }, exists, signal)
+  return fetched.kind === 'broken' ? fetched.reason : fetched.kind === 'delivered'
 }

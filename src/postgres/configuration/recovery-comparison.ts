@@ -2,6 +2,7 @@ import { parseBool, parseInteger } from '../../cluster/values.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { ConnectionKeywords } from '../conninfo.ts'
 import { parseConninfo } from '../conninfo.ts'
+import { unwrapped } from '../restore-command/wrapper.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { valueOf } from './parameters.ts'
 import { RECOVERY_NAMES, triggerFileName } from './recovery-names.ts'
@@ -81,6 +82,10 @@ function fits(name: string, current: CurrentSetting, input: ComparisonInput): bo
       const slot = receiver ? (receiver.slotName ?? '') : current.value
       return slot === (wantedValue ?? '')
     }
+    case 'restore_command':
+      // The wrapper alone is not worth a restart: it comes with the next one.
+      if (current.needsRestart) return unwrapped(current.value) === unwrapped(wantedValue ?? '')
+      return current.value === (wantedValue ?? '')
     case 'standby_mode':
       return (parseBool(current.value) ?? false) === (parseBool(wantedValue ?? null) ?? false)
     case 'recovery_min_apply_delay':

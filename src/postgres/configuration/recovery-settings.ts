@@ -5,6 +5,7 @@ import type { Upstream } from '../../ports/upstream.ts'
 import type { ConnectionKeywords } from '../conninfo.ts'
 import { printConninfo } from '../conninfo.ts'
 import { upstreamAddress, userKeywords } from '../credentials.ts'
+import { wrapped } from '../restore-command/wrapper.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 import { isChosenBySource } from './recovery-names.ts'
@@ -31,6 +32,8 @@ export function followSettings(upstream: Upstream | null, input: FollowInput): R
   const major = majorOf(version)
   const base = new Map([...input.recoveryConf].filter(([name]) => !isChosenBySource(name)))
   let values = withParameters(base, { standby_mode: 'on', recovery_target_timeline: 'latest', ...noTarget(major) })
+  const own = valueOf(base, 'restore_command')
+  if (own) values = withParameters(values, { restore_command: wrapped(own, version) })
   const slot = slotOf(upstream, input)
   const primaryConninfo = primaryConninfoFor(upstream, input, slot !== null)
   if (primaryConninfo && slot !== null) values = withParameters(values, { primary_slot_name: slot })

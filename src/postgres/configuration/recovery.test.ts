@@ -6,6 +6,7 @@ import { parseStandbyCluster } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import type { Config } from '../../config/types.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import { wrapped } from '../restore-command/wrapper.ts'
 import { parametersFrom, sortedParameters } from './parameters.ts'
 import {
   type CurrentSetting,
@@ -72,7 +73,7 @@ test('2.8 a standby of a member: its connection without password, its slot, the 
       recovery_target_time: '',
       recovery_target_timeline: 'latest',
       recovery_target_xid: '',
-      restore_command: 'cp /archive/%f "%p"',
+      restore_command: wrapped('cp /archive/%f "%p"', 150000),
     },
   )
   assert.ok(isStandby(follow(LEADER)))
@@ -262,4 +263,10 @@ test('2.10 what the operator gives in an included file is his, as long as we wan
 test('2.10 a delay is compared as a time', () => {
   const change = { recovery_min_apply_delay: { value: '300000' } }
   assert.equal(difference({ change, recoveryConf: { recovery_min_apply_delay: '5min' } }), 'none')
+})
+
+test('a standby that runs with the bare restore_command gets the wrapper by a reload, and is not restarted for it', () => {
+  const bare = { recoveryConf: { restore_command: 'x' }, change: { restore_command: { value: 'x' } } }
+  const needs = [120000, 130000, 140000].map((major) => difference({ ...bare, major }))
+  assert.deepEqual(needs, ['none', 'none', 'reload'])
 })

@@ -8,6 +8,7 @@ import { valueOf } from '../configuration/parameters.ts'
 import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { walDirectory } from '../data-directory.ts'
+import { unwrapped } from '../restore-command/wrapper.ts'
 import { commandWords } from '../shell-words.ts'
 import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
@@ -77,7 +78,7 @@ async function wantedRestoreCommand(
     majorOf(version) >= 120000
       ? await configuredValue('restore_command', config(), commands, signal)
       : valueOf(files.inForce.recoveryConf, 'restore_command')
-  return command || null
+  return command ? unwrapped(command) : null
 }
 
 /** From 13 on pg_rewind can fetch for itself, if it finds the configuration: elsewhere than in the data directory from 15 on. */

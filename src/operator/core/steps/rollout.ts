@@ -21,6 +21,8 @@ export interface Member {
   readonly isLeader: boolean
   /** It leads a standby cluster, and takes no writes. */
   readonly isStandbyLeader?: boolean
+  /** Why the leader takes no writes yet, although its PostgreSQL runs. */
+  readonly writeObstacle?: string | null
   readonly isSynchronous: boolean
   /** PostgreSQL runs; a replica streams. */
   readonly isHealthy: boolean

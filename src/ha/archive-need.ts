@@ -1,0 +1,28 @@
+import { pending } from '../cluster/failover-request.ts'
+import { maxLsn } from '../cluster/lsn.ts'
+import { isNostream } from '../cluster/tags.ts'
+import { leaderMember, lockOwner } from '../cluster/view.ts'
+import type { ArchiveNeed } from '../ports/archive-watch.ts'
+import { acknowledgedEnd } from './leadership/lost-bytes.ts'
+import { isSyncActive } from './sync/active.ts'
+import type { Ha } from './world.ts'
+
+type Known = Pick<Ha, 'name' | 'memory' | 'identity' | 'postgres'>
+
+export function archiveNeed({ name, memory, identity, postgres }: Known): ArchiveNeed {
+  const { settings, store, position, freeLock } = memory
+  const isLeftAlone = settings.paused && postgres.role !== 'promoted'
+  if (isLeftAlone || settings.standbyCluster || isNostream(identity().tags)) return 'only source'
+  const view = store.view ?? store.lockedView
+  if (!view) return 'missing WAL'
+  const owner = lockOwner(view)
+  if (owner !== null && owner !== name)
+    return leaderMember(view)?.data.state === 'running' ? 'beside a leader' : 'nothing'
+  // An operator may promote any member: then neither the `sync` key nor the votes say what it has.
+  const isElected = owner === name ? (freeLock.win ?? 'order') !== 'order' : pending(view.failover)?.leader !== null
+  // The winner rewrites the `sync` key, which has proven that it has every commit.
+  if (owner === name && isElected && isSyncActive({ view, settings }) && !settings.checkUnconfirmedLag) return 'nothing'
+  const needed = isElected ? acknowledgedEnd({ view, settings }) : view.status.lastLsn
+  const lsn = maxLsn(position.lsn, position.proof?.end ?? null)
+  return lsn < needed ? 'missing WAL' : 'nothing'
+}

@@ -1,0 +1,18 @@
+import type { Timeline } from '../cluster/timeline.ts'
+
+/**
+ * What a standby needs its WAL archive for.
+ * - `only source`: it lives on the archive, or the agent leaves it alone.
+ * - `missing WAL`: no other member leads, and it lacks WAL that the last primary acknowledged.
+ * - `beside a leader`: it can stream instead, unless the leader has removed the WAL.
+ * - `nothing`: by the DCS, it has every acknowledged commit.
+ */
+export type ArchiveNeed = 'only source' | 'missing WAL' | 'beside a leader' | 'nothing'
+
+/** Keeps a `restore_command` that hangs or fails from holding up a standby, and knows what a promotion would have asked it. */
+export interface ArchiveWatch {
+  /** Works beside the cycle until the signal aborts. Never throws. */
+  run(need: () => ArchiveNeed, signal: AbortSignal): Promise<void>
+  /** The highest timeline beyond this standby's own that the archive was seen to have. */
+  newestTimeline(): Timeline | null
+}

@@ -1,0 +1,55 @@
+import {
+  argumentsOf,
+  childrenOfOne,
+  descendants,
+  killTree,
+  nameOf,
+  type ProcessIdentity,
+  titleOf,
+} from '../process-table.ts'
+import { RETRY_PAUSE, wrappedFile } from './wrapper.ts'
+
+/** A running `restore_command`. */
+export interface RestoreCall {
+  readonly pid: number
+  /** What it fetches; `null`: it runs without the wrapper, and cannot be ended. */
+  readonly file: string | null
+}
+
+/** It is older than any session, whose title could look the same. */
+export function startupProcess(postmaster: ProcessIdentity): ProcessIdentity | null {
+  const oldestFirst = childrenOfOne(postmaster.pid).toSorted((a, b) => a.startTicks - b.startTicks)
+  return oldestFirst.find(({ pid }) => /^postgres:(?: .+:)? startup(?: |$)/.test(titleOf(pid))) ?? null
+}
+
+/** The segment that it replays or waits for. */
+export function segmentOf(startup: ProcessIdentity): string | null {
+  return /\b[0-9A-F]{8}([0-9A-F]{16})\b/.exec(titleOf(startup.pid))?.[1] ?? null
+}
+
+export function restoreCall(startup: ProcessIdentity): RestoreCall | null {
+  for (const { pid } of childrenOfOne(startup.pid)) {
+    const words = argumentsOf(pid)
+    // Newer C libraries put `--` before the line.
+    const file = words.map(wrappedFile).find((found) => found !== null) ?? null
+    // `recovery_end_command` is a child of the startup process too.
+    if (file !== null || words.some((word) => /RECOVERY(XLOG|HISTORY)/.test(word))) return { pid, file }
+  }
+  return null
+}
+
+/** By the kernel's name of the process: the command line may hold secrets. */
+export function programOf({ pid }: RestoreCall): string {
+  const names = [pid, ...descendants(pid).map((one) => one.pid)].map(nameOf)
+  return names.find((name) => name !== null && !/^(ba|da|a)?sh$/.test(name)) ?? 'sh'
+}
+
+/** Its last attempt had an exit code above 125. */
+export function isRetrying({ pid, file }: RestoreCall): boolean {
+  return file !== null && childrenOfOne(pid).some((child) => titleOf(child.pid).trim() === RETRY_PAUSE)
+}
+
+/** With the skip file in place, a wrapped call then ends with "no such file". The wrapper itself must live: its death is fatal. */
+export function endCall({ pid, file }: RestoreCall): void {
+  if (file !== null) for (const child of childrenOfOne(pid)) killTree(child)
+}

@@ -1,0 +1,53 @@
+import { mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { withBudget } from '../../ports/clock.ts'
+import type { Context } from '../context.ts'
+import { exists } from '../files.ts'
+import { substituted } from '../rewind/archive.ts'
+import { unwrapped } from './wrapper.ts'
+
+const LIMIT_MS = 30_000
+/** Backups and pg_rewind leave out what has this prefix. */
+const SCRATCH = 'pgsql_tmp_matriarch_'
+const IN_DIRECTORY = 'cd "$1" && /bin/sh -c "$2"; exit $?'
+/** PostgreSQL takes a greater exit code for a broken command, not for a missing file. */
+const NOT_FOUND_CODE_MAX = 125
+
+export type FetchParts = Pick<Context, 'config' | 'commands' | 'clock'>
+
+/** `absent`: most commands answer so during an outage too. */
+export type Fetched<T> =
+  | { readonly kind: 'delivered'; readonly value: T }
+  | { readonly kind: 'absent' }
+  | { readonly kind: 'broken'; readonly reason: string }
+
+/**
+ * Runs restore_command as PostgreSQL does, in the data directory, and keeps nothing.
+ * @param read gets the path of the delivered file
+ */
+export async function fetchFromArchive<T>(
+  { config, commands, clock }: FetchParts,
+  { command, name }: { readonly command: string; readonly name: string },
+  read: (path: string) => Promise<T>,
+  signal: AbortSignal,
+): Promise<Fetched<T>> {
+  const { dataDir } = config().postgresql
+  const folder = `${SCRATCH}${name}`
+  const scratch = join(dataDir, folder)
+  await rm(scratch, { recursive: true, force: true })
+  await mkdir(scratch, { mode: 0o700 })
+  try {
+    const words = ['/bin/sh', '-c', IN_DIRECTORY, 'sh', dataDir, substituted(unwrapped(command), folder, name)]
+    const { code, failure } = await withBudget(clock, LIMIT_MS, signal, (budget) =>
+      commands.run(words, { killsTree: true, signal: budget.signal }),
+    )
+    if (failure === 'cancelled')
+      return { kind: 'broken', reason: `restore_command has not ended within ${LIMIT_MS / 1000} s` }
+    if (code === null || code > NOT_FOUND_CODE_MAX)
+      return { kind: 'broken', reason: `restore_command has failed (${failure ?? `exit code ${code}`})` }
+    const path = join(scratch, name)
+    return code === 0 && (await exists(path)) ? { kind: 'delivered', value: await read(path) } : { kind: 'absent' }
+  } finally {
+    await rm(scratch, { recursive: true, force: true })
+  }
+}

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FULL_PATIENCE, type Patience, patienceAfter, type RestoreSample, SKIP_MS } from './patience.ts'
+
+const HANGS: RestoreSample = {
+  elapsedMs: 100,
+  need: 'nothing',
+  timeoutMs: 3000,
+  isCalling: true,
+  hasDelivered: false,
+  hasReplayed: false,
+  isStreaming: false,
+  isPromoting: false,
+}
+
+type Changes = Partial<RestoreSample> | ((ms: number) => Partial<RestoreSample>)
+
+/** @returns when a skip begins or ends, within ten minutes, and the state then */
+function nextTurn(from: Patience, changes: Changes): readonly [ms: number | null, Patience] {
+  let state = from
+  for (let ms = 100; ms <= 600_000; ms += 100) {
+    state = patienceAfter(state, { ...HANGS, ...(typeof changes === 'function' ? changes(ms) : changes) })
+    if ((state.skip === null) !== (from.skip === null)) return [ms, state]
+  }
+  return [null, state]
+}
+
+const skipsAfter = (changes: Changes): number | null => nextTurn(FULL_PATIENCE, changes)[0]
+const [, SKIPPING] = nextTurn(FULL_PATIENCE, {})
+
+test('the time that a hanging command gets depends on what the archive is needed for', () => {
+  assert.equal(skipsAfter({}), 3000)
+  assert.equal(skipsAfter({ need: 'beside a leader' }), 3000)
+  assert.equal(skipsAfter({ need: 'missing WAL' }), 30_000)
+  assert.equal(skipsAfter({ need: 'only source' }), null)
+  assert.equal(skipsAfter({ timeoutMs: 0 }), null)
+})
+
+test('calls that fail slowly add up, unless they pause or WAL arrives', () => {
+  assert.equal(
+    skipsAfter((ms) => ({ isCalling: ms % 1000 !== 0 })),
+    3300,
+  )
+  assert.equal(
+    skipsAfter((ms) => ({ isCalling: ms % 5000 < 2000 })),
+    null,
+  )
+  assert.equal(
+    skipsAfter((ms) => ({ hasDelivered: ms % 2500 === 0 })),
+    null,
+  )
+})
+
+test('a skip ends, but not during a promotion or the replay of local WAL', () => {
+  assert.equal(nextTurn(SKIPPING, {})[0], SKIP_MS)
+  assert.equal(nextTurn(SKIPPING, { hasReplayed: true, isStreaming: true })[0], SKIP_MS)
+  assert.equal(nextTurn(SKIPPING, { hasReplayed: true })[0], null)
+  assert.equal(nextTurn(SKIPPING, { isPromoting: true })[0], null)
+})
+
+test('a skip ends at once when the archive may have commits that the member lacks', () => {
+  assert.equal(nextTurn(SKIPPING, { need: 'missing WAL', isPromoting: true })[0], 100)
+  assert.equal(nextTurn(SKIPPING, { need: 'only source' })[0], 100)
+})
+
+test('a standby that cannot stream from its leader gives the archive twice the time after each skip', () => {
+  const limits = (changes: Partial<RestoreSample>): readonly (number | null)[] => {
+    let state = FULL_PATIENCE
+    return [1, 2, 3].map(() => {
+      const [ms, skipping] = nextTurn(state, changes)
+      state = nextTurn(skipping, changes)[1]
+      return ms
+    })
+  }
+  assert.deepEqual(limits({ need: 'beside a leader' }), [3000, 6000, 12_000])
+  assert.deepEqual(limits({ need: 'beside a leader', isStreaming: true }), [3000, 3000, 3000])
+  assert.deepEqual(limits({ need: 'nothing' }), [3000, 3000, 3000])
+})

@@ -1,0 +1,65 @@
+/**
+ * When a standby goes on without its archive.
+ *
+ * Invariant: the archive is skipped only after `restore_command` has used up its time without delivering WAL, and only for a while.
+ * An archive that is slow but needed gets twice the time after each skip that did not help, so it is never starved.
+ */
+import type { ArchiveNeed } from '../../ports/archive-watch.ts'
+
+export interface Patience {
+  /** Spent in calls since the archive last delivered WAL, or the calls paused. */
+  readonly waitedMs: number
+  /** For how long no call has run. */
+  readonly quietMs: number
+  /** Skips in a row after which the standby did not stream from a running leader. */
+  readonly vainSkips: number
+  /** `null`: the archive is in use. */
+  readonly skip: { readonly forMs: number; readonly limitMs: number } | null
+}
+
+export const FULL_PATIENCE: Patience = { waitedMs: 0, quietMs: 0, vainSkips: 0, skip: null }
+
+export interface RestoreSample {
+  /** Since the sample before. */
+  readonly elapsedMs: number
+  readonly need: ArchiveNeed
+  /** `restore_command_timeout`; 0: no limit. */
+  readonly timeoutMs: number
+  readonly isCalling: boolean
+  readonly hasDelivered: boolean
+  /** Replay has reached another segment. */
+  readonly hasReplayed: boolean
+  /** Counts only during a skip. */
+  readonly isStreaming: boolean
+  readonly isPromoting: boolean
+}
+
+/** PostgreSQL tries its sources every 5 s, and needs two rounds to follow a new timeline. */
+export const SKIP_MS = 15_000
+const PAUSE_MS = 1000
+const MISSING_WAL_FACTOR = 10
+
+export function limitMs({ vainSkips }: Patience, { need, timeoutMs }: RestoreSample): number {
+  if (need === 'only source' || timeoutMs <= 0) return Number.POSITIVE_INFINITY
+  if (need === 'missing WAL') return timeoutMs * MISSING_WAL_FACTOR
+  return need === 'beside a leader' ? timeoutMs * 2 ** vainSkips : timeoutMs
+}
+
+export function patienceAfter(before: Patience, sample: RestoreSample): Patience {
+  const { elapsedMs, need, isCalling, hasDelivered, hasReplayed, isStreaming, isPromoting } = sample
+  const vainSkips = need === 'beside a leader' ? before.vainSkips : 0
+  const limit = limitMs({ ...before, vainSkips }, sample)
+  const { skip } = before
+  if (skip === null) {
+    const quietMs = isCalling ? 0 : before.quietMs + elapsedMs
+    const waitedMs = hasDelivered || quietMs >= PAUSE_MS ? 0 : before.waitedMs + (isCalling ? elapsedMs : 0)
+    if (isCalling && waitedMs >= limit) return { ...FULL_PATIENCE, vainSkips, skip: { forMs: 0, limitMs: limit } }
+    return { waitedMs, quietMs, vainSkips: quietMs >= SKIP_MS ? 0 : vainSkips, skip }
+  }
+  // The archive matters more than when it was given up.
+  if (limit > skip.limitMs) return { ...FULL_PATIENCE, vainSkips }
+  // PostgreSQL asks the archive before each segment that it replays from its own disk.
+  const forMs = hasReplayed && !isStreaming ? 0 : skip.forMs + elapsedMs
+  if (forMs < SKIP_MS || isPromoting) return { ...before, vainSkips, skip: { ...skip, forMs } }
+  return { ...FULL_PATIENCE, vainSkips: need === 'beside a leader' && !isStreaming ? vainSkips + 1 : 0 }
+}

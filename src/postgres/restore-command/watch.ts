@@ -1,0 +1,198 @@
+import { readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import type { ArchiveNeed } from '../../ports/archive-watch.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { Context } from '../context.ts'
+import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import { errorText, exists } from '../files.ts'
+import { isSameProcessAlive, type ProcessIdentity } from '../process-table.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
+import type { WatchedServer } from '../watched-server.ts'
+import { endCall, isRetrying, programOf, type RestoreCall, restoreCall, segmentOf, startupProcess } from './calls.ts'
+import { FULL_PATIENCE, limitMs, type Patience, patienceAfter, type RestoreSample, SKIP_MS } from './patience.ts'
+import { SKIP_FILE } from './wrapper.ts'
+
+export interface RestoreWatchParts extends Pick<Context, 'settings' | 'clock' | 'log' | 'problems'> {
+  readonly server: Pick<WatchedServer, 'role' | 'current'>
+  readonly sql: Pick<SqlSessions, 'look'>
+  readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
+}
+
+const IDLE_MS = 500
+const BUSY_MS = 100
+const ASK_MS = 1000
+/** Also a call that may take longer is named after this time. */
+const REPORT_AFTER_MS = 10_000
+/** A failover is over before anybody looks. */
+const REPORT_FOR_MS = 60_000
+
+/** What is known of one startup process. */
+interface Recovery {
+  readonly startup: ProcessIdentity
+  readonly skipFile: string
+  patience: Patience
+  at: Instant
+  segment: string | null
+  /** The last call whose command had an exit code above 125. */
+  failingPid: number | null
+  /** The last call that was seen, since when it has delivered nothing, and what the disk had then. */
+  last: { readonly call: RestoreCall; readonly since: Instant; readonly fetched: Fetched } | null
+}
+
+interface Fetched {
+  /** Of the file that the command writes. */
+  readonly bytes: number
+  /** Of the segment in `pg_wal`, which PostgreSQL replaces with the fetched one. */
+  readonly inode: number
+}
+
+/** Samples the calls of the startup process in /proc, and carries out what `patienceAfter` decides. */
+export class RestoreWatch {
+  readonly #parts: RestoreWatchParts
+  #clusterNeed: () => ArchiveNeed = () => 'only source'
+  #recovery: Recovery | null = null
+  #looking: Promise<void> = Promise.resolve()
+  #reportedAt: Instant = LONG_AGO
+  #failure: string | null = null
+
+  constructor(parts: RestoreWatchParts) {
+    this.#parts = parts
+  }
+
+  async run(need: () => ArchiveNeed, signal: AbortSignal): Promise<void> {
+    this.#clusterNeed = need
+    while (!signal.aborted) {
+      await this.look(signal)
+      const { waitedMs, skip } = this.#recovery?.patience ?? FULL_PATIENCE
+      await this.#parts.clock.sleep(waitedMs > 0 || skip ? BUSY_MS : IDLE_MS, signal)
+    }
+    await this.#forget().catch(() => undefined)
+  }
+
+  /** Never throws. A promotion awaits it, so that an archive that is needed for it is not still skipped. */
+  look(signal: AbortSignal): Promise<void> {
+    this.#looking = this.#looking
+      .then(() => this.#look(signal))
+      .catch((error: unknown) => {
+        const text = `restore_command cannot be limited: ${errorText(error)}`
+        if (text !== this.#failure) this.#parts.log.error(text)
+        this.#failure = text
+      })
+    return this.#looking
+  }
+
+  async #look(signal: AbortSignal): Promise<void> {
+    const { clock, problems, log } = this.#parts
+    if (elapsedMs(this.#reportedAt, clock.now()) >= REPORT_FOR_MS) problems.report('restore_hangs', null)
+    const recovery = await this.#current()
+    if (!recovery) return
+    const call = restoreCall(recovery.startup)
+    const sample = await this.#sample(recovery, call, signal)
+    const before = recovery.patience
+    const after = patienceAfter(before, sample)
+    if (call && isRetrying(call)) recovery.failingPid = call.pid
+    if (call && !before.skip) this.#report(recovery, call, sample, after)
+    if (call && after.skip && !before.skip) {
+      await writeFile(recovery.skipFile, '')
+      const waited = `has delivered no WAL for ${Math.round(after.skip.limitMs / 1000)} s`
+      log.warning(`restore_command ${waited}: PostgreSQL goes on without the archive for now`)
+    }
+    if (before.skip && !after.skip) await rm(recovery.skipFile, { force: true })
+    recovery.patience = after
+    if (call && after.skip) endCall(call)
+  }
+
+  async #current(): Promise<Recovery | null> {
+    const { server, dataDirectory, clock } = this.#parts
+    if (this.#recovery && isSameProcessAlive(this.#recovery.startup)) return this.#recovery
+    await this.#forget()
+    const postmaster = server.role === 'primary' ? null : server.current()
+    const startup = postmaster && startupProcess(postmaster)
+    if (!startup) return null
+    // Of an agent that was killed, or copied from another member.
+    for (const name of await readdir(dataDirectory.path))
+      if (name.startsWith(SKIP_FILE)) await rm(join(dataDirectory.path, name), { force: true })
+    const skipFile = join(dataDirectory.path, `${SKIP_FILE}${startup.pid}`)
+    const unseen = { segment: null, failingPid: null, last: null }
+    this.#recovery = { startup, skipFile, patience: FULL_PATIENCE, at: clock.now(), ...unseen }
+    return this.#recovery
+  }
+
+  async #forget(): Promise<void> {
+    const recovery = this.#recovery
+    this.#recovery = null
+    if (recovery?.patience.skip) await rm(recovery.skipFile, { force: true })
+  }
+
+  async #sample(recovery: Recovery, call: RestoreCall | null, signal: AbortSignal): Promise<RestoreSample> {
+    const { clock, server, settings } = this.#parts
+    const { at, segment, patience } = recovery
+    const { skip, waitedMs } = patience
+    recovery.at = clock.now()
+    recovery.segment = skip ? segmentOf(recovery.startup) : null
+    const passedMs = elapsedMs(at, recovery.at)
+    const hasReplayed = segment !== null && recovery.segment !== segment
+    const isOver = skip !== null && skip.forMs + passedMs >= SKIP_MS
+    return {
+      // A call that is new may have begun just now.
+      elapsedMs: call && !skip && waitedMs === 0 ? Math.min(passedMs, BUSY_MS) : passedMs,
+      need: call || skip ? await this.#need(call) : this.#clusterNeed(),
+      timeoutMs: settings().restoreCommandTimeoutMs,
+      isCalling: call !== null,
+      hasDelivered: await this.#noteDelivery(recovery, call),
+      hasReplayed,
+      isStreaming: (isOver || hasReplayed) && (await this.#isStreaming(signal)),
+      isPromoting: server.role === 'promoted',
+    }
+  }
+
+  async #need(call: RestoreCall | null): Promise<ArchiveNeed> {
+    const { server, dataDirectory } = this.#parts
+    // Outside standby mode, "no such file" would end the recovery early.
+    const isStandby = server.role === 'promoted' || (await exists(join(dataDirectory.path, 'standby.signal')))
+    const need = call?.file === null || !isStandby ? 'only source' : this.#clusterNeed()
+    // A restored backup learns from the archive which timeline to follow.
+    return need !== 'only source' && (await dataDirectory.hasBackupLabel()) ? 'missing WAL' : need
+  }
+
+  /** @returns whether WAL has come from the archive since the last look */
+  async #noteDelivery(recovery: Recovery, call: RestoreCall | null): Promise<boolean> {
+    const { last } = recovery
+    const now = last && (await this.#fetched(last.call))
+    const hasDelivered = now !== null && (now.bytes > (last?.fetched.bytes ?? 0) || now.inode !== last?.fetched.inode)
+    const since = last && last.call.pid === call?.pid && !hasDelivered ? last.since : recovery.at
+    recovery.last = call && { call, since, fetched: await this.#fetched(call) }
+    return hasDelivered
+  }
+
+  async #fetched({ file }: RestoreCall): Promise<Fetched> {
+    const wal = walDirectory(this.#parts.dataDirectory.path)
+    const found = (name: string) => stat(join(wal, name)).catch(() => null)
+    const segment = file === null || file.endsWith('.history') ? null : await found(file)
+    return { bytes: (await found('RECOVERYXLOG'))?.size ?? 0, inode: segment?.ino ?? 0 }
+  }
+
+  async #isStreaming(signal: AbortSignal): Promise<boolean> {
+    const { clock, sql } = this.#parts
+    const seen = await withBudget(clock, ASK_MS, signal, (budget) => sql.look(budget.signal))
+    return seen.kind === 'observed' && seen.observation.walReceiver?.status === 'streaming'
+  }
+
+  /** Several calls that each fail after a moment are what a healthy archive far away looks like: only one long call is a problem. */
+  #report(recovery: Recovery, call: RestoreCall, sample: RestoreSample, after: Patience): void {
+    const { last, at, patience, failingPid } = recovery
+    const callMs = elapsedMs(last?.since ?? at, at)
+    const isLong = callMs >= (after.skip ? limitMs(patience, sample) * 0.8 : REPORT_AFTER_MS)
+    if (!isLong) return
+    const { problems, log } = this.#parts
+    this.#reportedAt = at
+    const result = after.skip ? 'PostgreSQL went on without the archive' : 'WAL replay and a promotion wait for it'
+    const fault =
+      failingPid === call.pid
+        ? 'fails with an exit code above 125: see the PostgreSQL log'
+        : `(${programOf(call)}) does not answer`
+    const text = `restore_command ${fault}. ${result}`
+    if (problems.report('restore_hangs', text) && !after.skip) log.warning(text)
+  }
+}

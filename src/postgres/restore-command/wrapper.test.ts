@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { processStat } from '../process-table.ts'
+import { endCall, programOf, restoreCall } from './calls.ts'
+import { SKIP_FILE, unwrapped, wrapped } from './wrapper.ts'
+
+const cwd = mkdtempSync(join(tmpdir(), 'mt-restore-'))
+after(() => rmSync(cwd, { recursive: true, force: true }))
+
+const SHELLS = ['/bin/sh', '/bin/bash'].filter((shell) => existsSync(shell))
+const filled = (command: string): string => command.replaceAll('%f', '00000002.history')
+const COMMANDS = [
+  `echo 'a  b' "it's" %f # a comment`,
+  'echo one; exit 74',
+  'A=1; echo "$A\\\\" `echo x` | cat &&\n false',
+  'exec echo %f',
+  'exit 125',
+]
+
+test('the wrapper changes neither what a command does nor an exit code of up to 125', () => {
+  for (const shell of SHELLS)
+    for (const command of COMMANDS) {
+      const [bare, inside] = [command, wrapped(command, 150000)].map((line) => {
+        const { status, stdout } = spawnSync(shell, ['-c', filled(line)], { cwd, encoding: 'utf8' })
+        return { status, stdout }
+      })
+      assert.deepEqual(inside, bare, `${shell}: ${command}`)
+    }
+})
+
+test('a command is wrapped once and can be read back, unless an old server would cut it off', () => {
+  for (const command of COMMANDS) {
+    const line = wrapped(command, 120000)
+    assert.deepEqual([line === command, unwrapped(line), wrapped(line, 120000)], [false, command, line])
+  }
+  const long = `echo ${'x'.repeat(850)}`
+  assert.deepEqual([wrapped(long, 120000) === long, wrapped(long, 140000) === long], [true, false])
+})
+
+test('a running call is named by its program and ends with exit code 1, as do later ones while the archive is skipped', async () => {
+  const self = processStat(process.pid)
+  assert.ok(self)
+  const skipFile = join(cwd, `${SKIP_FILE}${process.pid}`)
+  for (const shell of SHELLS) {
+    const line = filled(wrapped('PASSWORD=secret cat; echo reached', 150000))
+    const child = spawn(shell, ['-c', line], { cwd, stdio: ['pipe', 'pipe', 'ignore'] })
+    child.stdin.write('runs\n')
+    await once(child.stdout, 'data')
+    const call = restoreCall(self)
+    assert.deepEqual(call, { pid: child.pid, file: '00000002.history' })
+    assert.equal(programOf(call), 'cat')
+    writeFileSync(skipFile, '')
+    endCall(call)
+    assert.deepEqual(await once(child, 'close'), [1, null])
+
+    const { status, stdout } = spawnSync(shell, ['-c', line], { cwd, encoding: 'utf8' })
+    assert.deepEqual([status, stdout], [1, ''])
+    rmSync(skipFile)
+  }
+})
+
+test('a command that would end the server is repeated, and never taken for the end of the archive', () => {
+  for (const shell of SHELLS) {
+    const line = wrapped('[ -e tried ] && rm tried && exit 0; : > tried; no-such-program 2>/dev/null', 150000)
+    const { status, stderr } = spawnSync(shell, ['-c', line], { cwd, encoding: 'utf8' })
+    assert.deepEqual([status, stderr], [0, 'restore_command exited with 127\n'])
+  }
+})
+
+test('an immediate shutdown ends the wrapper', async () => {
+  for (const shell of SHELLS) {
+    const child = spawn(shell, ['-c', `ulimit -c 0; ${wrapped('cat', 150000)}`], { cwd, detached: true })
+    child.stdin.write('runs\n')
+    await once(child.stdout, 'data')
+    process.kill(-Number(child.pid), 'SIGQUIT')
+    assert.deepEqual(await once(child, 'exit'), [131, null])
+    child.stdin.end()
+  }
+})
