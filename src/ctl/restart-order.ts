@@ -1,4 +1,4 @@
-import { isObject } from '../cluster/json.ts'
+import { isObject, type Json } from '../cluster/json.ts'
 import { lockOwner } from '../cluster/view.ts'
 import type { Target } from './snapshot.ts'
 
@@ -27,11 +27,20 @@ export function inRestartOrder(members: readonly Target[]): readonly Target[] {
   return [...trial, ...leaders, ...replicas]
 }
 
+/** @param reasons a member's `pending_restart_reason` */
+export function loweredLimits(reasons: Json | undefined): string[] {
+  return Object.entries(isObject(reasons) ? reasons : {})
+    .filter((entry) => changeOf(entry) === 'lowered')
+    .map(([name]) => name)
+}
+
 function changesOf({ member }: Target): Change[] {
   const reasons = member.data.raw['pending_restart_reason']
-  return Object.entries(isObject(reasons) ? reasons : {}).map(([name, reason]): Change => {
-    if (!NOT_BELOW_LEADER.includes(name) || !isObject(reason)) return 'other'
-    const [before, after] = [Number(reason['old_value']), Number(reason['new_value'])]
-    return after > before ? 'raised' : after < before ? 'lowered' : 'other'
-  })
+  return Object.entries(isObject(reasons) ? reasons : {}).map(changeOf)
+}
+
+function changeOf([name, reason]: readonly [string, Json | undefined]): Change {
+  if (!NOT_BELOW_LEADER.includes(name) || !isObject(reason)) return 'other'
+  const [before, after] = [Number(reason['old_value']), Number(reason['new_value'])]
+  return after > before ? 'raised' : after < before ? 'lowered' : 'other'
 }

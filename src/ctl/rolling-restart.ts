@@ -7,15 +7,20 @@ import { nameList } from './selection.ts'
 import type { MemberAnswer, Session } from './session.ts'
 import type { Target } from './snapshot.ts'
 
+export const COME_BACK_MS = 600_000
+
 const COMING_BACK: Work = {
   announcement: 'Waiting for members to be in service again: ',
   finished: (name) => `Member ${name} is in service again`,
   isDone: (_name, status) => isInService(status),
-  limitMs: 600_000,
+  limitMs: COME_BACK_MS,
 }
 
 /** The answer of a member that `--pending` or `--pg-version` does not apply to. */
-const NOT_MEANT = 'restart conditions are not satisfied'
+export const NOT_MEANT = 'restart conditions are not satisfied'
+const FAILED = 'restart failed'
+
+export type Restart = (target: Target) => Promise<MemberAnswer>
 
 /**
  * Restarts one member after the other, each only when the one before it is back.
@@ -25,23 +30,30 @@ const NOT_MEANT = 'restart conditions are not satisfied'
 export async function restartInTurn(
   session: Session,
   members: readonly Target[],
-  restart: (target: Target) => Promise<MemberAnswer>,
+  restart: Restart,
   wait: boolean,
 ): Promise<void> {
   for (const [i, target] of members.entries()) {
     const rest = [...new Set(members.slice(i + 1))].filter((one) => one !== target)
     const answer = await restart(target)
-    const text = answer.kind === 'answered' ? answerText(answer.body) : null
-    if (text === NOT_MEANT) continue
-    const isRestarted = isAnswer(answer, 200)
-    if (text === 'restart failed') await tellReason(session, target)
-    if (rest.length === 0) {
-      if (isRestarted && wait) await follow(session, [target], COMING_BACK)
-    } else if (!isRestarted || !(await follow(session, [target], asBefore(target)))) {
-      const what = isRestarted ? 'is not back in service' : 'failed to restart'
-      throw new CtlError(`Stopped because ${target.name} ${what}. Not restarted: ${nameList(rest)}`)
-    }
+    if (rest.length > 0) {
+      const failure = await awaitReturn(session, target, answer)
+      if (failure) throw new CtlError(`Stopped because ${failure}. Not restarted: ${nameList(rest)}`)
+    } else if (textOf(answer) === FAILED) await tellReason(session, target)
+    else if (wait && isAnswer(answer, 200)) await follow(session, [target], COMING_BACK)
   }
+}
+
+/** Sees a restart through, given its answer. @returns why no other member may be stopped now */
+export async function awaitReturn(session: Session, target: Target, answer: MemberAnswer): Promise<string | null> {
+  if (textOf(answer) === NOT_MEANT) return null
+  if (textOf(answer) === FAILED) await tellReason(session, target)
+  if (!isAnswer(answer, 200)) return `${target.name} failed to restart`
+  return (await follow(session, [target], asBefore(target))) ? null : `${target.name} is not back in service`
+}
+
+export function textOf(answer: MemberAnswer): string | null {
+  return answer.kind === 'answered' ? answerText(answer.body) : null
 }
 
 /** A replica that streamed has to stream again: replay from the archive confirms no commit. Any other member has to run. */
@@ -54,7 +66,7 @@ function asBefore({ name, member, group }: Target): Work {
   }
 }
 
-async function tellReason(session: Session, target: Target): Promise<void> {
+export async function tellReason(session: Session, target: Target): Promise<void> {
   const problems = parseProblems((await statusOf(session, target))?.['problems'])
   for (const { code, text } of problems)
     if (code === 'parameters_reverted' || code === 'cannot_start') session.log.warning(`${target.name}: ${text}`)

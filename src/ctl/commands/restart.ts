@@ -3,12 +3,13 @@ import { printTimestamp, type Timestamp } from '../../cluster/timestamp.ts'
 import { parseInteger } from '../../cluster/values.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, integer, required, text, variadic, withDefault } from '../cli/options.ts'
-import { CtlError } from '../errors.ts'
-import { readSnapshot } from '../reading.ts'
+import { choice, flag, integer, optional, text, variadic, withDefault } from '../cli/options.ts'
+import { CtlError, UsageError } from '../errors.ts'
+import { clusterName, readSnapshot } from '../reading.ts'
 import { inRestartOrder } from '../restart-order.ts'
 import { ROLE_FILTERS } from '../roles.ts'
 import { restartInTurn } from '../rolling-restart.ts'
+import { rollingUpdate } from '../rolling-update.ts'
 import { nameList, selectMembers } from '../selection.ts'
 import { checkVersionText } from '../server-version.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -22,7 +23,7 @@ const STOP_AND_START_MS = 1_200_000
 /** Spec ctl.md 8.11. */
 export default defineCommand({
   description: 'Restart the PostgreSQL servers of members.',
-  arguments: { cluster: required('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
+  arguments: { cluster: optional('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
   options: {
     group: integer('--group', 'Citus group'),
     role: withDefault(choice('--role, -r', ROLE_FILTERS, 'Restart only members with this role'), 'any'),
@@ -30,6 +31,7 @@ export default defineCommand({
     scheduled: text('--scheduled', 'Timestamp of a scheduled restart in unambiguous format (e.g. ISO 8601)'),
     pgVersion: text('--pg-version', 'Restart if the PostgreSQL version is less than provided (e.g. 9.5.2)'),
     pending: flag('--pending', 'Restart if pending'),
+    rolling: flag('--rolling', 'Restart the pending or the named members, and the leader by a switchover'),
     timeout: text('--timeout', 'Return error and fail over if necessary when restarting takes longer than this.'),
     wait: flag('--wait', 'Wait until the members are in service again'),
     force: flag('--force', 'Do not ask for confirmation at any point'),
@@ -38,8 +40,21 @@ export default defineCommand({
     const { clock } = session
     const { group, role, force, wait } = options
     if (wait && options.scheduled) throw new CtlError('--wait and --scheduled are mutually exclusive options')
-    const snapshot = await readSnapshot(session, args.cluster, group)
+    if (args.cluster === null && !options.rolling) throw new UsageError("Missing argument 'CLUSTER_NAME'.")
+    if (options.rolling && (options.scheduled !== null || options.pgVersion !== null || options.any || role !== 'any'))
+      throw new CtlError('--rolling cannot be combined with --scheduled, --pg-version, --any or --role')
+    const snapshot = await readSnapshot(session, clusterName(session, args.cluster), group)
     const selected = await selectMembers(session, snapshot, { action: 'restart', names: args.members, role, force })
+    const timeout = options.timeout === null ? {} : { timeout: options.timeout }
+    const limitMs = STOP_AND_START_MS + (parseInteger(options.timeout ?? '0', 's') ?? 0) * 1000
+    if (options.rolling) {
+      const order = { names: args.members, onlyPending: options.pending || args.members.length === 0, force }
+      // A member that has become the leader meanwhile must not be restarted in place.
+      const body = { role: 'replica', ...timeout }
+      return rollingUpdate(session, snapshot, order, (target) =>
+        callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs }),
+      )
+    }
     const at = parseScheduled(await scheduleText(session, options), clock.wallMs())
     const pending = options.pending && !at ? selected.filter(({ member }) => member.data.pendingRestart) : selected
     if (options.pending && !at && pending.length === 0)
@@ -52,10 +67,9 @@ export default defineCommand({
       ...(options.pending ? { restart_pending: true } : {}),
       ...(await versionCondition(session, options)),
       ...(at ? { schedule: printTimestamp(at) } : {}),
-      ...(options.timeout === null ? {} : { timeout: options.timeout }),
+      ...timeout,
     }
     if (at && isPaused(snapshot)) throw new CtlError("Can't schedule restart in the paused state")
-    const limitMs = STOP_AND_START_MS + (parseInteger(options.timeout ?? '0', 's') ?? 0) * 1000
     if (!at) return restartInTurn(session, members, (target) => restart(session, target, body, limitMs), wait)
     for (const target of new Set(members)) {
       if (force && target.member.data.scheduledRestart) await dropSchedule(session, target)

@@ -233,7 +233,9 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           severity: 'note',
           text: `a restart of PostgreSQL is pending for ${report.pendingRestart.join(', ')}`,
           todo: 'Restart it at a convenient time.',
-          command: commandLine`matriarchctl restart ${scope} ${name} --pending`,
+          command: report.pendingRestart.some((reason) => reason.startsWith('server_version:'))
+            ? commandLine`matriarchctl restart ${scope} --rolling`
+            : commandLine`matriarchctl restart ${scope} ${name} --pending`,
         },
   ({ report }, { at }) => {
     const offMs = report.wallMs === null ? 0 : Math.abs(report.wallMs - at)

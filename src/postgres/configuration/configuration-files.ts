@@ -29,6 +29,7 @@ import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } 
 import { type BinaryFacts, binaryFacts, refusedParameters } from './binary-facts.ts'
 import type { HbaGate } from './client-gate.ts'
 import { checkDirectories } from './directories.ts'
+import { InstalledVersion } from './installed-version.ts'
 import { LastGoodParameters } from './last-good.ts'
 import { parseRecoveryFile, printAccessFile } from './layout.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
@@ -64,6 +65,7 @@ export class ConfigurationFiles implements ServerFiles {
   readonly #binary: BinaryFacts
   readonly watch: RecoveryWatch
   readonly lastGood: LastGoodParameters
+  readonly installed: InstalledVersion
   /** What the server runs with or will start with; `null` before it was computed. */
   effective: ServerParameters | null = null
   /** Remembered for the next time postgresql.conf is written. */
@@ -95,6 +97,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.#binary = binaryFacts(parts.commands)
     this.watch = new RecoveryWatch(parts)
     this.lastGood = new LastGoodParameters(parts)
+    this.installed = new InstalledVersion(parts, this.#binary)
   }
 
   /** With the overlay for the role. */

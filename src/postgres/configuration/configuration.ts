@@ -61,7 +61,10 @@ export class Configuration implements ServerConfiguration {
   }
 
   get pendingRestart(): PendingRestart {
-    return { ...this.#files.pendingRestart, ...this.#files.lastGood.pendingRestart }
+    const { pendingRestart, lastGood, installed } = this.#files
+    const { heartbeat } = this.#parts.sql
+    const update = heartbeat.isOpen ? installed.pendingRestart(heartbeat.serverVersion) : {}
+    return { ...update, ...pendingRestart, ...lastGood.pendingRestart }
   }
 
   get syncOverride(): string | null {
@@ -132,6 +135,9 @@ export class Configuration implements ServerConfiguration {
     }
     sql.onObserved = async ({ postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery }, until) => {
       if (inRecovery && this.#hasJustReloaded()) return
+      this.#files.installed
+        .refresh(server.life)
+        .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
       if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
       await this.#overrides.check(loadedAt, until)
       await this.#noticeReload(loadedAt, until)
