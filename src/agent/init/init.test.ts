@@ -30,6 +30,7 @@ test('init writes private files with shared passwords, for the PostgreSQL that i
   assert.equal(first.postgresql.bin_dir, directory)
   assert.match(first.postgresql.data_dir, /\/18\/orders$/)
   assert.equal(first.bootstrap.dcs.synchronous_mode, 'quorum')
+  assert.equal(first.bootstrap.dcs.postgresql.parameters.lc_messages, 'C')
   assert.doesNotMatch(stdout, /[\da-f]{32}/)
   assert.match(stdout, /host=\S+,\S+,2001:db8::d target_session_attrs=read-write .* connect_timeout=3 /)
   for (const name of readdirSync(join(directory, 'orders'), { recursive: true, encoding: 'utf8' }))

@@ -58,7 +58,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
         maximum_lag_on_failover: 1048576,
         postgresql: {
           use_pg_rewind: true,
-          parameters: { max_connections: 200, password_encryption: 'scram-sha-256' },
+          parameters: { max_connections: 200, password_encryption: 'scram-sha-256', lc_messages: 'C' },
           pg_hba: accessRules(cluster),
         },
       },

@@ -33,3 +33,13 @@ test('a port that is in use is named, and no other failure to listen is taken fo
     /port is in use/,
   )
 })
+
+test('a translated log has a reason too, and a client that came too early is not it', () => {
+  for (const [severity, reason, later] of [
+    ['ВАЖНО', 'не удалось создать сокеты TCP/IP', 'ВАЖНО:  система баз данных запускается'],
+    ['PANIK', 'konnte keinen gültigen Checkpoint-Datensatz finden', 'FATAL:  das Datenbanksystem startet'],
+    ['致命错误', '无法创建TCP/IP套接字', '致命错误:  数据库系统正在启动'],
+  ])
+    for (const line of [`[7] ${severity}:  ${reason}`, `7,0,${severity},XX000,"${reason}",,`])
+      assert.equal(fatalLine(`${line}\n[8] ${later}\n`), `${severity}: ${reason}`)
+})

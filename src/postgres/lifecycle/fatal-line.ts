@@ -1,12 +1,13 @@
 import { inOneLine } from '../../cluster/values.ts'
+import { HARMLESS_TRANSLATED, SEVERITY } from './translated-log.ts'
 
 const LINE_MAX = 240
 
 /** As stderr, csvlog and jsonlog write it. */
 const FORMATS = [
-  /\b(FATAL|PANIC): {2}(.*)/,
-  /,(FATAL|PANIC),\w{5},"((?:[^"]|"")*)"/,
-  /"error_severity":"(FATAL|PANIC)",(?:"state_code":"\w{5}",)?"message":"((?:[^"\\]|\\.)*)"/,
+  new RegExp(`(?<!\\w)(${SEVERITY}): {2}(.*)`),
+  new RegExp(`,(${SEVERITY}),\\w{5},"((?:[^"]|"")*)"`),
+  new RegExp(String.raw`"error_severity":"(${SEVERITY})",(?:"state_code":"\w{5}",)?"message":"((?:[^"\\]|\\.)*)"`),
 ]
 
 /** These end a session or the WAL receiver, not the server. */
@@ -26,7 +27,7 @@ function isPortInUse(message: string, log: string): boolean {
 export function fatalLine(log: string): string | null {
   for (const line of log.split('\n').toReversed()) {
     const [, severity, message] = FORMATS.map((format) => format.exec(line)).findLast(Boolean) ?? []
-    if (message === undefined || HARMLESS.test(message)) continue
+    if (message === undefined || HARMLESS.test(message) || HARMLESS_TRANSLATED.test(message)) continue
     // It is published in the DCS, and may quote a connection string or a restore_command.
     const open = message.replace(/(password\w*\s*=).*/i, '$1***').replace(/:\/\/[^/@\s]*@/g, '://***@')
     const advice = isPortInUse(message, log) ? `. ${PORT_IN_USE}` : ''
