@@ -25,7 +25,7 @@ import { replaceFile } from '../postgres/files.ts'
 import { systemClock } from '../system/clock.ts'
 import type { Arguments } from './arguments.ts'
 import { findPostgres } from './installed-postgres.ts'
-import { accessRules, binDirOf, identMaps, SETTINGS, settingsIn } from './running-server.ts'
+import { accessRules, binDirOf, hostLines, identMaps, SETTINGS, settingsIn } from './running-server.ts'
 
 const QUERY_MS = 10_000
 const USER_KEYS =
@@ -171,6 +171,7 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
       binDir: await binDirOf(dataDir),
       pgHba: of('hba_file') === join(dataDir, 'pg_hba.conf') ? await accessRules(of('hba_file'), version) : [],
       pgIdent: of('ident_file') === join(dataDir, 'pg_ident.conf') ? await identMaps(of('ident_file')) : [],
+      pgHosts: of('hosts_file') === join(dataDir, 'pg_hosts.conf') ? await hostLines(of('hosts_file')) : [],
     }
   } finally {
     connection.close()

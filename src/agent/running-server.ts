@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { readFile, readlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { JsonObject } from '../cluster/json.ts'
@@ -32,6 +33,11 @@ export async function accessRules(path: string, version: number): Promise<string
 
 export async function identMaps(path: string): Promise<string[]> {
   return (await linesOf(path, 'pg_ident.conf')).filter((line) => !line.startsWith('#'))
+}
+
+/** PostgreSQL does without this file. */
+export async function hostLines(path: string): Promise<string[]> {
+  return existsSync(path) ? (await linesOf(path, 'pg_hosts.conf')).filter((line) => !line.startsWith('#')) : []
 }
 
 async function linesOf(path: string, name: string): Promise<string[]> {

@@ -517,3 +517,9 @@ test('security settings are read as they are meant, and unused certificate files
   assert.deepEqual(warnings('etcd3: {cacert: /ca, protocol: https}'), [])
   assert.match(warnings(superuser('sslmode: prefer, sslcrl: /crl')).join(), /sslcrl.*protects nothing/)
 })
+
+test('2.4 pg_hosts has an overlay for each role, as pg_ident has', () => {
+  const { postgresql } = config('postgresql: {pg_hosts: [all], pg_hosts_standby_leader: [own]}')
+  assert.deepEqual(forRole(postgresql, 'primary').postgresql.pgHosts, ['all'])
+  assert.deepEqual(forRole(postgresql, 'standby_leader').postgresql.pgHosts, ['own'])
+})

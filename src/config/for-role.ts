@@ -6,8 +6,8 @@ import { namedParameters } from './parameter-names.ts'
 import type { PostgresqlConfig } from './types.ts'
 
 /**
- * The section `postgresql` as it counts for a role: `parameters_<role>` over `parameters`, `pg_hba_<role>` and
- * `pg_ident_<role>` instead of the general ones (spec configuration.md 2.4).
+ * The section `postgresql` as it counts for a role: `parameters_<role>` over `parameters`, `pg_hba_<role>`,
+ * `pg_ident_<role>` and `pg_hosts_<role>` instead of the general ones (spec configuration.md 2.4).
  */
 export function forRole(
   postgresql: PostgresqlConfig,
@@ -19,7 +19,10 @@ export function forRole(
   const over = section[`parameters_${suffix}`]
   const entries = isObject(over) ? Object.entries(namedParameters(over)) : []
   const free = Object.fromEntries(entries.filter(([name]) => !isEnforced(name)))
-  const lines = (key: 'pg_hba' | 'pg_ident', general: readonly string[] | null): readonly string[] | null => {
+  const lines = (
+    key: 'pg_hba' | 'pg_ident' | 'pg_hosts',
+    general: readonly string[] | null,
+  ): readonly string[] | null => {
     const own = section[`${key}_${suffix}`]
     if (own === undefined) return general
     if (typeof own === 'string' && own !== '') return [own]
@@ -31,6 +34,7 @@ export function forRole(
       parameters: withoutNulls(overlayParameters(postgresql.parameters, free)),
       pgHba: lines('pg_hba', postgresql.pgHba),
       pgIdent: lines('pg_ident', postgresql.pgIdent),
+      pgHosts: lines('pg_hosts', postgresql.pgHosts),
     },
     warnings: entries
       .filter(([name]) => isEnforced(name))

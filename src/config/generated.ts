@@ -93,12 +93,13 @@ export interface RunningServer {
   readonly binDir: string
   readonly pgHba: readonly string[]
   readonly pgIdent: readonly string[]
+  readonly pgHosts?: readonly string[]
 }
 
 const STAYS_LOCAL = new Set(
   (
     'archive_command restore_command archive_cleanup_command recovery_end_command ssl_passphrase_command hba_file ' +
-    'ident_file config_file'
+    'ident_file hosts_file config_file'
   ).split(' '),
 )
 
@@ -127,6 +128,7 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
       // Without the key the server keeps the file that it has; an empty list would let nobody in.
       ...(server.pgHba.length > 0 ? { pg_hba: server.pgHba } : {}),
       ...(server.pgIdent.length > 0 ? { pg_ident: server.pgIdent } : {}),
+      ...(server.pgHosts?.length ? { pg_hosts: server.pgHosts } : {}),
     },
     bootstrap: { dcs: { postgresql: { parameters: usable } } },
   })
@@ -148,7 +150,7 @@ function outwardAddress(listenAddresses: string): string | null {
 
 /** Settings that are asked of a server even if they have their default values. */
 export function isAlwaysTaken(name: string): boolean {
-  return isEnforced(name) || ['hba_file', 'ident_file', 'config_file', 'data_directory'].includes(name)
+  return isEnforced(name) || ['hba_file', 'ident_file', 'hosts_file', 'config_file', 'data_directory'].includes(name)
 }
 
 const SECTIONS =

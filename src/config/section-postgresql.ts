@@ -51,6 +51,7 @@ export function postgresqlConfig(postgresql: Section, place: Place): PostgresqlC
     parameters: checkedParameterNames(postgresql.section('parameters')),
     pgHba: postgresql.list('pg_hba'),
     pgIdent: postgresql.list('pg_ident'),
+    pgHosts: postgresql.list('pg_hosts'),
     customConf: postgresql.text('custom_conf'),
     recoveryConf: postgresql.mapping('recovery_conf'),
     superuser: userConfig(authentication.section('superuser')),

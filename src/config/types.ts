@@ -139,6 +139,7 @@ export interface PostgresqlConfig {
   readonly parameters: JsonObject
   readonly pgHba: readonly string[] | null
   readonly pgIdent: readonly string[] | null
+  readonly pgHosts: readonly string[] | null
   readonly customConf: string | null
   readonly recoveryConf: JsonObject
   readonly superuser: PgUser

@@ -119,6 +119,7 @@ export function configOf(name: string, root: string, port: number, binDir: strin
       'host replication all 127.0.0.1/32 md5',
     ],
     pgIdent: null,
+    pgHosts: null,
     customConf: null,
     recoveryConf: {},
     superuser: { username: 'postgres', password: 'super secret', options: {} },

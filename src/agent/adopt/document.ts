@@ -133,6 +133,7 @@ function localPart(server: FoundServer, postgresql: JsonObject, address: string)
     config_file: server.configFile,
     hba_file: join(folder, 'pg_hba.conf'),
     ident_file: join(folder, 'pg_ident.conf'),
+    hosts_file: join(folder, 'pg_hosts.conf'),
   }
   const parameters = Object.entries(at(postgresql, 'parameters')).filter(([name, value]) => places[name] !== value)
   return {

@@ -102,6 +102,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
     use_pg_rewind: ['As in the file, for all members.', { default: false }],
     pg_hba: 'As in the file, for all members.',
     pg_ident: 'As in the file, for all members.',
+    pg_hosts: 'As in the file, for all members.',
     basebackup: 'As in the file, for all members.',
     rewind: 'As in the file, for all members.',
     pg_ctl_timeout: ['As in the file, for all members.', { default: 60 }],

@@ -70,9 +70,14 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   ...forRoles('parameters', (role) => `Parameters over those, while this member is ${role}.`, 'mapping'),
   ...section('postgresql', 'reload', {
     pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is' }],
+    pg_hosts: [
+      'The lines of pg_hosts.conf, from PostgreSQL 19 on. PostgreSQL reports a wrong line only in its log.',
+      { otherwise: 'the file stays as it is' },
+    ],
     pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is' }],
   }),
   ...forRoles('pg_hba', (role) => `The lines of pg_hba.conf while this member is ${role}.`, 'strings'),
+  ...forRoles('pg_hosts', (role) => `The lines of pg_hosts.conf while this member is ${role}.`, 'strings'),
   ...forRoles('pg_ident', (role) => `The lines of pg_ident.conf while this member is ${role}.`, 'strings'),
   ...section('postgresql', 'reload', {
     custom_conf: ['A file that is included instead of `<name>.base.conf`.', { type: 'string' }],

@@ -85,7 +85,7 @@ const restapi = mapping({
 })
 
 const serverSettings: Record<string, Check> = {
-  ...all(lines, 'pg_hba pg_ident'),
+  ...all(lines, 'pg_hba pg_ident pg_hosts'),
   pg_ctl_timeout: whole(0),
   use_pg_rewind: boolean,
   ...all(toolOptions, 'rewind basebackup'),

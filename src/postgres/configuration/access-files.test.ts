@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Config } from '../../config/types.ts'
-import { isForeign, managedLines, trustLines } from './access-files.ts'
+import { accessFilesOf, isForeign, managedLines, trustLines } from './access-files.ts'
 import { parametersFrom } from './parameters.ts'
 
 function config(postgresql: object = {}): Config {
@@ -46,4 +46,14 @@ test('2.6 a file that the configuration places elsewhere is not ours to write', 
   assert.equal(managedLines('pg_hba.conf', own, parametersFrom({ hba_file: '/etc/pg_hba.conf' })), null)
   assert.equal(managedLines('pg_ident.conf', own, new Map()), null)
   assert.equal(isForeign('pg_ident.conf', own, parametersFrom({ ident_file: '/etc/pg_ident.conf' })), true)
+})
+
+test('pg_hosts.conf is managed from PostgreSQL 19 on, unless hosts_file names another file', () => {
+  assert.deepEqual(
+    [180000, 190000].map((major) => accessFilesOf(major).includes('pg_hosts.conf')),
+    [false, true],
+  )
+  const own = config({ pgHosts: ['* a.crt a.key'] })
+  assert.deepEqual(managedLines('pg_hosts.conf', own, new Map()), ['* a.crt a.key'])
+  assert.equal(managedLines('pg_hosts.conf', own, parametersFrom({ hosts_file: '/etc/hosts.conf' })), null)
 })

@@ -8,21 +8,29 @@ import { fileModeFor, readText, updateFile } from '../files.ts'
 import type { LocalAddress } from '../local-address.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 
-/** pg_hba.conf and pg_ident.conf (spec postgres.md 2.6). */
-export const ACCESS_FILES = ['pg_hba.conf', 'pg_ident.conf'] as const
-export type AccessFile = (typeof ACCESS_FILES)[number]
-const PARAMETER_OF = { 'pg_hba.conf': 'hba_file', 'pg_ident.conf': 'ident_file' } as const
+/** The files whose lines are configured (spec postgres.md 2.6). */
+const FILES = {
+  'pg_hba.conf': { parameter: 'hba_file', key: 'pgHba', since: 0 },
+  'pg_ident.conf': { parameter: 'ident_file', key: 'pgIdent', since: 0 },
+  'pg_hosts.conf': { parameter: 'hosts_file', key: 'pgHosts', since: 190000 },
+} as const
+export type AccessFile = keyof typeof FILES
 const ANY_PORT = 9
+
+/** Those that this version reads. */
+export function accessFilesOf(major: number): readonly AccessFile[] {
+  return (Object.keys(FILES) as AccessFile[]).filter((file) => major >= FILES[file].since)
+}
 
 /** Whether the configuration sends PostgreSQL to a file that is not ours to write. */
 export function isForeign(file: AccessFile, config: Config, parameters: Parameters): boolean {
-  const path = valueOf(parameters, PARAMETER_OF[file])
+  const path = valueOf(parameters, FILES[file].parameter)
   return path !== undefined && path !== join(config.postgresql.configDir, file)
 }
 
 /** The configured lines that we write; `null`: the file is left alone. */
 export function managedLines(file: AccessFile, config: Config, parameters: Parameters): readonly string[] | null {
-  const lines = file === 'pg_hba.conf' ? config.postgresql.pgHba : config.postgresql.pgIdent
+  const lines = config.postgresql[FILES[file].key]
   return lines && lines.length > 0 && !isForeign(file, config, parameters) ? lines : null
 }
 

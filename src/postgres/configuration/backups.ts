@@ -19,6 +19,7 @@ function fileNames({ postgresql, hbaIsForeign, identIsForeign }: ConfigurationFi
     ...(postgresql.customConf === null ? [`${base}.base.conf`] : []),
     ...(hbaIsForeign ? [] : ['pg_hba.conf']),
     ...(identIsForeign ? [] : ['pg_ident.conf']),
+    'pg_hosts.conf',
   ]
 }
 

@@ -12,6 +12,7 @@ test('2.4 the file has its header, include, sorted and quoted parameters, access
     ),
     hbaFile: '/pgdata/pg_hba.conf',
     identFile: null,
+    hostsFile: null,
     recovery: sortedParameters(parametersFrom({ recovery_target: '', primary_slot_name: 'node_1' })),
   })
   assert.equal(

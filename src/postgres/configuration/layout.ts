@@ -11,6 +11,7 @@ export interface MainFile {
   /** Paths to point to where the parameters do not; `null`: no line. */
   readonly hbaFile: string | null
   readonly identFile: string | null
+  readonly hostsFile: string | null
   /** From 12 on; `null`: no such section. */
   readonly recovery: readonly Parameter[] | null
 }
@@ -20,6 +21,7 @@ export function printMainFile(file: MainFile): string {
   const lines = [`include ${quoted(file.include)}`, '', ...file.parameters.map(printParameter)]
   if (file.hbaFile !== null) lines.push(`hba_file = ${quoted(file.hbaFile)}`)
   if (file.identFile !== null) lines.push(`ident_file = ${quoted(file.identFile)}`)
+  if (file.hostsFile !== null) lines.push(`hosts_file = ${quoted(file.hostsFile)}`)
   if (file.recovery !== null) lines.push('', '# recovery.conf', ...file.recovery.map(printParameter))
   return `${HEADER}${lines.join('\n')}\n`
 }
@@ -29,7 +31,7 @@ export function printRecoveryFile(settings: readonly Parameter[]): string {
   return `${HEADER}${settings.map((one) => `${printParameter(one)}\n`).join('')}`
 }
 
-/** Text of pg_hba.conf or pg_ident.conf. */
+/** Text of pg_hba.conf, pg_ident.conf or pg_hosts.conf. */
 export function printAccessFile(lines: readonly string[]): string {
   return `${HEADER}${lines.map((line) => `${line}\n`).join('')}`
 }

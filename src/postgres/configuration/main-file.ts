@@ -4,6 +4,7 @@ import type { Config } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } from '../files.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
+import { accessFilesOf } from './access-files.ts'
 import type { BinaryFacts } from './binary-facts.ts'
 import { HEADER, printMainFile, withRecoverySettings } from './layout.ts'
 import { areAllKnown, checkRecoverySettings, checkServerParameters } from './parameter-rules.ts'
@@ -72,6 +73,9 @@ export async function writeMainFile(
     parameters: checked.parameters,
     hbaFile: ownFile('hba_file', 'pg_hba.conf'),
     identFile: ownFile('ident_file', 'pg_ident.conf'),
+    hostsFile: accessFilesOf(majorOf(version)).includes('pg_hosts.conf')
+      ? ownFile('hosts_file', 'pg_hosts.conf')
+      : null,
     recovery: checkedRecovery?.parameters ?? null,
   })
   await updateFile(path, text, mode)

@@ -12,11 +12,12 @@ import { configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 const ALTERED = `SELECT pg_catalog.lower(name) AS name, setting FROM pg_catalog.pg_settings
 WHERE sourcefile LIKE '%/postgresql.auto.conf'
 UNION SELECT name, setting FROM pg_catalog.pg_file_settings
-WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IN ('hba_file', 'ident_file') ORDER BY 1`
+WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IN ('hba_file', 'ident_file', 'hosts_file') ORDER BY 1`
 
 const ACCESS_PARAMETERS = [
   ['hba_file', 'pg_hba.conf'],
   ['ident_file', 'pg_ident.conf'],
+  ['hosts_file', 'pg_hosts.conf'],
 ] as const
 
 type Altered = ReadonlyMap<string, string>

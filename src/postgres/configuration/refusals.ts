@@ -1,7 +1,7 @@
 import { inOneLine } from '../../cluster/values.ts'
 import { errorText, readText, replaceFile } from '../files.ts'
 import { nullableText, type SqlRow, textColumn } from '../sql.ts'
-import { ACCESS_FILES, type AccessFile, acceptedPath, accessPath, lastAccepted, managedLines } from './access-files.ts'
+import { type AccessFile, acceptedPath, accessFilesOf, accessPath, lastAccepted, managedLines } from './access-files.ts'
 import type { RunningParts } from './configuration.ts'
 import { withoutGate } from './gate-rules.ts'
 import { HEADER } from './layout.ts'
@@ -11,12 +11,13 @@ import { sortedParameters, valueOf } from './parameters.ts'
 import { librariesIn, MISSING_LIBRARIES, PRELOAD_PARAMETERS, withoutLibraries } from './preload-libraries.ts'
 import { isRecoverySetting } from './recovery-names.ts'
 
-/** From this version on the server shows what it thinks of each line. `parsed` is a column that is null in a line that it refuses. */
-const VIEWS: Readonly<Record<AccessFile, { readonly name: string; readonly since: number; readonly parsed: string }>> =
-  {
-    'pg_hba.conf': { name: 'pg_hba_file_rules', since: 100000, parsed: 'type' },
-    'pg_ident.conf': { name: 'pg_ident_file_mappings', since: 150000, parsed: 'map_name' },
-  }
+/** From this version on the server shows what it thinks of each line. `parsed` is a column that is null in a line that it refuses. pg_hosts.conf has no view. */
+const VIEWS: Readonly<
+  Partial<Record<AccessFile, { readonly name: string; readonly since: number; readonly parsed: string }>>
+> = {
+  'pg_hba.conf': { name: 'pg_hba_file_rules', since: 100000, parsed: 'type' },
+  'pg_ident.conf': { name: 'pg_ident_file_mappings', since: 150000, parsed: 'map_name' },
+}
 
 /** A value that only waits for a restart has the same `error`. */
 const REFUSED_SETTINGS = `SELECT s.name, f.setting, s.source = 'configuration file' AS configured,
@@ -67,7 +68,7 @@ export class Refusals {
     let broken: string | null = null
     let ignored: string | null = null
     try {
-      for (const file of ACCESS_FILES) await this.#checkAccessFile(file, signal)
+      for (const file of accessFilesOf(this.#files.majorVersion)) await this.#checkAccessFile(file, signal)
       await this.#checkSettings(signal)
       broken = await this.#brokenFiles(signal)
       ignored = await this.#leftOut(signal)
@@ -84,7 +85,9 @@ export class Refusals {
   }
 
   async #checkAccessFile(file: AccessFile, signal: AbortSignal): Promise<void> {
-    const { name, since, parsed } = VIEWS[file]
+    const view = VIEWS[file]
+    if (!view) return
+    const { name, since, parsed } = view
     const config = this.#files.config()
     if (this.#files.majorVersion < since || !managedLines(file, config, this.#files.inForce.parameters)) return
     const text = await readText(accessPath(file, config))

@@ -114,7 +114,7 @@ function walKeep(parameters: Parameters, major: ServerVersion): Record<string, s
 
 function accessFiles(parameters: Parameters, configDir: string): Record<string, string> {
   const changes: Record<string, string> = {}
-  for (const name of ['hba_file', 'ident_file']) {
+  for (const name of ['hba_file', 'ident_file', 'hosts_file']) {
     const path = valueOf(parameters, name)
     if (path && !isAbsolute(path)) changes[name] = join(configDir, path)
   }

@@ -32,7 +32,7 @@ const SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_set
   'max_replication_slots', 'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type')`
 /** What operators wrote themselves. From its own file the agent leaves out what a version does not know. */
 const FOREIGN_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
-  WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file)$' ORDER BY seqno`
+  WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file|hosts_file)$' ORDER BY seqno`
 const PORT_AND_TABLESPACES = `SELECT current_setting('port'), string_agg(spcname, ', ') FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'`
 
 /**
