@@ -55,7 +55,7 @@ export function firstConfiguration(
   }
   const given = mergePatch(own, environment)
   const superuser = at(given, 'postgresql', 'authentication', 'superuser')
-  const running = { ...server.running, superuser, pgHba: [], pgIdent: [] }
+  const running = { ...server.running, superuser, pgHba: [], pgIdent: [], pgHosts: [] }
   const made = runningConfiguration(template({ name, address }, given), running, given)
   const { log: _log, tags: _tags, ...rest } = made
   const dcs = at(made, 'bootstrap', 'dcs')
@@ -84,6 +84,7 @@ function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[
       parameters: { ...parameters, ...(server.hasChecksums ? {} : { wal_log_hints: 'on' }) },
       ...(rules.length > 0 ? { pg_hba: rules } : {}),
       ...(maps.length > 0 ? { pg_ident: maps } : {}),
+      ...(server.running.pgHosts?.length ? { pg_hosts: server.running.pgHosts } : {}),
     },
   }
 }

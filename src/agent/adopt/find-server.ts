@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs'
-import { basename, dirname } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { splitHostPort } from '../../cluster/host-port.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
@@ -10,7 +10,15 @@ import { readPostmasterFile } from '../../postgres/postmaster-file.ts'
 import { executableOf, processIds, processStat, workingDirectoryOf } from '../../postgres/process-table.ts'
 import type { SqlConnection } from '../../postgres/sql.ts'
 import { systemClock } from '../../system/clock.ts'
-import { accessRules, binDirOf, identMaps, SETTINGS, settingsIn, UnknownServerError } from '../running-server.ts'
+import {
+  accessRules,
+  binDirOf,
+  hostLines,
+  identMaps,
+  SETTINGS,
+  settingsIn,
+  UnknownServerError,
+} from '../running-server.ts'
 import type { FoundServer } from './facts.ts'
 import { unitOf } from './units.ts'
 
@@ -70,6 +78,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
   const conninfo = parseConninfo(textForm(receiver['conninfo'] ?? ''))
   const settings = settingsIn(await rowsOf(connection, SETTINGS))
   const [configFile, hbaFile, identFile] = [text('config_file'), text('hba_file'), text('ident_file')]
+  const hostsFile = settings.find(({ name }) => name === 'hosts_file')?.value ?? ''
   return {
     running: {
       settings,
@@ -78,6 +87,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
       binDir: await binDirOf(dataDir),
       pgHba: await accessRules(hbaFile, Number(about['number'])),
       pgIdent: await identMaps(identFile),
+      pgHosts: hostsFile === join(dirname(configFile), 'pg_hosts.conf') ? await hostLines(hostsFile) : [],
     },
     dataDir: text('data_directory'),
     configFile,

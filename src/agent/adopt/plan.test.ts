@@ -234,3 +234,13 @@ test('an address that the configuration may not have is refused before a file is
     '--address localhost: expected an address at which the other hosts reach this one',
   )
 })
+
+test('the lines of pg_hosts.conf go into the dynamic configuration, for all members', () => {
+  const pgHosts = ['db.example.org db.crt db.key']
+  const document = JSON.stringify(first({ ...PRIMARY, running: { ...PRIMARY.running, pgHosts } }))
+  const { bootstrap, postgresql } = JSON.parse(document) as {
+    readonly bootstrap: { readonly dcs: { readonly postgresql: JsonObject } }
+    readonly postgresql: JsonObject
+  }
+  assert.deepEqual([bootstrap.dcs.postgresql['pg_hosts'], postgresql['pg_hosts']], [pgHosts, undefined])
+})

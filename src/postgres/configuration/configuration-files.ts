@@ -15,9 +15,9 @@ import type { SqlSessions } from '../sql-sessions.ts'
 import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import {
-  ACCESS_FILES,
   type AccessFile,
   acceptedPath,
+  accessFilesOf,
   accessPath,
   isForeign,
   lastAccepted,
@@ -270,14 +270,14 @@ export class ConfigurationFiles implements ServerFiles {
     if (recovery) await this.watch.wrote(recovery, config, version)
   }
 
-  // -- pg_hba.conf and pg_ident.conf
+  // -- pg_hba.conf, pg_ident.conf and pg_hosts.conf
 
   /** @returns whether one of them is new */
   async writeAccess(role = this.#parts.server.role): Promise<boolean> {
     const { originalUmask, sql } = this.#parts
     const config = this.config(role)
     let isNew = false
-    for (const file of ACCESS_FILES) {
+    for (const file of accessFilesOf(this.majorVersion)) {
       const provisional = this.custom !== null && file === 'pg_hba.conf'
       const lines = provisional
         ? await trustLines(config, sql.address)

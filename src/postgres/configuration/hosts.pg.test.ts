@@ -36,7 +36,8 @@ test("from PostgreSQL 19 on the role's pg_hosts chooses the certificate; older v
   assert.equal(existsSync(path), hasHosts)
   assert.equal((await readFile(join(member.dataDir, 'postgresql.conf'), 'utf8')).includes('hosts_file'), hasHosts)
   assert.deepEqual([member.problems.list, member.configuration.pendingRestart], [[], {}])
-  const { username: user = '', password = '' } = member.config().postgresql.superuser
+  const { superuser } = member.config().postgresql
+  const [user, password] = [superuser.username ?? '', superuser.password ?? '']
   const keywords = { host: 'localhost', port: String(member.port), user, password, dbname: 'postgres' }
   const verifying = { ...keywords, sslmode: 'verify-full', sslrootcert: authority.own.certfile }
   await until(async () => {
@@ -44,4 +45,22 @@ test("from PostgreSQL 19 on the role's pg_hosts chooses the certificate; older v
     const outcome = await askOnce({ connector: sqlConnector(clock), clock }, verifying, question, never)
     return outcome.kind === 'rows' ? hasHosts : !hasHosts && failureText(outcome).includes('usual')
   }, 'the expected certificate is presented')
+})
+
+test('a wrong line of pg_hosts keeps PostgreSQL 19 from starting, with its reason', async (t) => {
+  const authority = new Authority()
+  t.after(() => authority.remove())
+  const member = await herd.primary('node-2')
+  const { certfile, keyfile } = authority.signed('usual')
+  const hasHosts = Number(await member.ask('SHOW server_version_num')) >= 190000
+  const parameters = {
+    ssl: 'on',
+    ssl_cert_file: certfile,
+    ssl_key_file: keyfile,
+    ...(hasHosts ? { ssl_sni: 'on' } : {}),
+  }
+  member.change({ parameters, postgresql: { pgHosts: ['only-a-name'] } })
+  const outcome = await member.lifecycle.restart({ timeoutMs: null, callback: false }, never)
+  assert.equal(outcome, hasHosts ? 'failed' : 'running')
+  assert.equal(/FATAL: .*pg_hosts\.conf/.test(member.problems.list[0]?.text ?? ''), hasHosts)
 })
