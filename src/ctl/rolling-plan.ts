@@ -27,7 +27,8 @@ export interface RollingOrder {
 
 export type RollingStep =
   | { readonly kind: 'finished' }
-  | { readonly kind: 'wait' | 'refuse'; readonly reason: string }
+  | { readonly kind: 'wait'; readonly reason: string }
+  | { readonly kind: 'refuse'; readonly reason: string }
   | { readonly kind: 'restart'; readonly member: LiveMember }
   /** Without a candidate the leader chooses. */
   | { readonly kind: 'switchover'; readonly member: LiveMember; readonly candidate: string | null }

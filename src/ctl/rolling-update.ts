@@ -27,11 +27,12 @@ const CANDIDATE_MS = 120_000
 
 type Action = Extract<RollingStep, { readonly member: LiveMember }>
 
-/** Why a step cannot be taken yet. */
-interface Delay {
-  readonly reason: string
-  readonly limitMs: number
-}
+type Outcome =
+  | { readonly kind: 'done'; readonly name: string }
+  | { readonly kind: 'failed'; readonly name: string; readonly reason: string }
+  | { readonly kind: 'delayed'; readonly reason: string; readonly limitMs: number }
+
+const delayed = (reason: string, limitMs = COME_BACK_MS): Outcome => ({ kind: 'delayed', reason, limitMs })
 
 /**
  * `restart --rolling`: restarts the replicas and switches over, which restarts the old leader. One Citus group after the other.
@@ -69,14 +70,20 @@ async function updateGroup(
   const { terminal, clock, signal } = session
   const display = new ProgressDisplay(session)
   const done = new Set<string>()
+  /** By limit, since the last step that succeeded: a long wait for a member leaves the switchover its own time. */
+  const delayedSince = new Map<number, Instant>()
   let announced = ''
-  let since: Instant = clock.now()
+  const take = (step: Action, total: number): Promise<Outcome> => {
+    const heading = `[${done.size + 1}/${total}] ${headingOf(step)}\n`
+    if (heading !== announced) terminal.write(heading)
+    announced = heading
+    return step.kind === 'restart' ? restartReplica(session, step, restart) : handOver(session, step)
+  }
   for (;;) {
     const { group, members } = await look(session, cluster, number)
     const due = members.filter((one) => !done.has(one.name) && isOrdered(one, order))
     const step = nextRollingStep(group, members, due)
     if (step.kind !== 'wait') display.clear()
-    if (step.kind === 'refuse') throw stopped(step.reason, due)
     if (step.kind === 'finished') {
       await requireApplied(
         session,
@@ -84,30 +91,27 @@ async function updateGroup(
       )
       return done.size
     }
-    let delay: Delay | null = null
-    if ('member' in step) {
-      const heading = `[${done.size + 1}/${done.size + due.length}] ${headingOf(step)}\n`
-      if (heading !== announced) terminal.write(heading)
-      announced = heading
-      const outcome = await (step.kind === 'restart' ? restartReplica(session, step, restart) : handOver(session, step))
-      if (typeof outcome === 'string')
-        throw stopped(
-          outcome,
-          due.filter((one) => one !== step.member),
-        )
-      if (outcome === null) done.add(step.member.name)
-      delay = outcome
-    } else delay = { reason: step.reason, limitMs: COME_BACK_MS }
-    if (delay === null) {
-      since = clock.now()
+    if (step.kind === 'refuse') throw stopped(step.reason, due)
+    const outcome = step.kind === 'wait' ? delayed(step.reason) : await take(step, done.size + due.length)
+    if (outcome.kind === 'failed')
+      throw stopped(
+        outcome.reason,
+        due.filter(({ name }) => name !== outcome.name),
+      )
+    if (outcome.kind === 'done') {
+      done.add(outcome.name)
+      delayedSince.clear()
       continue
     }
-    const [waited, limit] = [Math.round(elapsedMs(since, clock.now()) / 1000), delay.limitMs / 1000]
+    const { reason, limitMs } = outcome
+    const since = delayedSince.get(limitMs) ?? clock.now()
+    delayedSince.set(limitMs, since)
+    const [waited, limit] = [Math.round(elapsedMs(since, clock.now()) / 1000), limitMs / 1000]
     if (waited >= limit) {
       display.clear()
-      throw stopped(`after ${limit} s ${delay.reason}`, due)
+      throw stopped(`after ${limit} s ${reason}`, due)
     }
-    display.show([`Waiting (${waited} s of at most ${limit} s): ${delay.reason}`])
+    display.show([`Waiting (${waited} s of at most ${limit} s): ${reason}`])
     await clock.sleep(POLL_MS, signal)
     signal.throwIfAborted()
   }
@@ -143,32 +147,28 @@ function pendingText({ status }: LiveMember): string {
     .join(', ')
 }
 
-/** @returns `null`: done; a text: it has failed */
-async function restartReplica(session: Session, { member }: Action, restart: Restart): Promise<Delay | string | null> {
+async function restartReplica(session: Session, { member }: Action, restart: Restart): Promise<Outcome> {
+  const { name } = member
   const answer = await restart(member)
   const text = textOf(answer) ?? ''
   // It has become the leader, or is at the restart that an interrupted command has asked for.
-  if (text === NOT_MEANT || text.endsWith('already in progress'))
-    return { reason: `${member.name} answers: ${text}`, limitMs: COME_BACK_MS }
-  if (!isAnswer(answer, 200)) reportFailure(session, `restart for member ${member.name}`, answer)
-  return awaitReturn(session, member, answer)
+  if (text === NOT_MEANT || text.endsWith('already in progress')) return delayed(`${name} answers: ${text}`)
+  if (!isAnswer(answer, 200)) reportFailure(session, `restart for member ${name}`, answer)
+  const reason = await awaitReturn(session, member, answer)
+  return reason === null ? { kind: 'done', name } : { kind: 'failed', name, reason }
 }
 
-/** As `restartReplica`. The request never goes into the DCS, where it could take effect after this command has ended. */
-async function handOver(session: Session, step: Action & { kind: 'switchover' }): Promise<Delay | string | null> {
-  const { member, candidate } = step
-  const body = { leader: member.name, ...(candidate === null ? {} : { candidate }) }
-  const answer = await callMember(session, member, {
-    method: 'POST',
-    endpoint: 'switchover',
-    body,
-    limitMs: COME_BACK_MS,
-  })
+/** Unlike `switchover`, it writes no request into the DCS for a leader that it cannot reach. */
+async function handOver(session: Session, { member, candidate }: Action & { kind: 'switchover' }): Promise<Outcome> {
+  const { name } = member
+  const body = { leader: name, ...(candidate === null ? {} : { candidate }) }
+  const call = { method: 'POST', endpoint: 'switchover', body, limitMs: COME_BACK_MS } as const
+  const answer = await callMember(session, member, call)
   const text = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
-  if (isAnswer(answer, 412)) return { reason: `the switchover is refused: ${text}`, limitMs: CANDIDATE_MS }
-  if (!isAnswer(answer, 200)) return `the switchover has not succeeded: ${text}`
+  if (isAnswer(answer, 412)) return delayed(`the switchover is refused: ${text}`, CANDIDATE_MS)
+  if (!isAnswer(answer, 200)) return { kind: 'failed', name, reason: `the switchover has not succeeded: ${text}` }
   session.terminal.write(`${text}\n`)
-  return null
+  return { kind: 'done', name }
 }
 
 /** The old leader may have fallen back to its last good parameters, which no answer to a restart has shown. */
