@@ -558,6 +558,16 @@ test('of two standbys with the same WAL the one with the higher priority is name
   assert.match(stateOf(factsOf({ keys })).ifLeaderIsLost ?? '', /n3 takes over/)
 })
 
+test('a minor update is advised as a rolling restart, and no restart while a member has fallen back', () => {
+  const pending = { pending_restart_reason: { server_version: { old_value: '17.5', new_value: '17.6' } } }
+  const commands = (n3: ReturnType<typeof replica>): string =>
+    stateOf(factsOf({ members: { n1: leader(pending), n3 } }))
+      .problems.map(({ command }) => command)
+      .join()
+  assert.match(commands(replica()), /matriarchctl restart \S+ --rolling/)
+  assert.doesNotMatch(commands(replica({ problems: [{ code: 'parameters_reverted', text: 'FATAL' }] })), /restart/)
+})
+
 test('a name stays one word in the commands that a person copies', () => {
   const name = 'x; $(reboot)'
   const pending = { pending_restart_reason: { port: {} }, scheduled_restart: { schedule: 'soon' } }

@@ -226,17 +226,16 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           todo: 'Check the watchdog device and its permissions: see watchdog in the configuration.',
         }
       : null,
-  ({ name, report }, { scope }) =>
-    report.pendingRestart.length === 0
-      ? null
-      : {
-          severity: 'note',
-          text: `a restart of PostgreSQL is pending for ${report.pendingRestart.join(', ')}`,
-          todo: 'Restart it at a convenient time.',
-          command: report.pendingRestart.some((reason) => reason.startsWith('server_version:'))
-            ? commandLine`matriarchctl restart ${scope} --rolling`
-            : commandLine`matriarchctl restart ${scope} ${name} --pending`,
-        },
+  ({ name, report }, { scope, members }) => {
+    if (report.pendingRestart.length === 0) return null
+    const text = `a restart of PostgreSQL is pending for ${report.pendingRestart.join(', ')}`
+    const failed = members.find((one) => one.report?.problems.some(({ code }) => code === 'parameters_reverted'))
+    if (failed) return { severity: 'note', text, todo: `First correct what ${failed.name} could not start with.` }
+    const command = report.pendingRestart.some((reason) => reason.startsWith('server_version:'))
+      ? commandLine`matriarchctl restart ${scope} --rolling`
+      : commandLine`matriarchctl restart ${scope} ${name} --pending`
+    return { severity: 'note', text, todo: 'Restart it at a convenient time.', command }
+  },
   ({ report }, { at }) => {
     const offMs = report.wallMs === null ? 0 : Math.abs(report.wallMs - at)
     if (offMs < CLOCKS_APART_MS) return null

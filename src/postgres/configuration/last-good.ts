@@ -46,7 +46,7 @@ export class LastGoodParameters {
       .filter(({ name }) => name in values)
       .map(({ name, vartype, unit, setting }): [string, PendingRestart[string]] => [
         name,
-        { old_value: humanForm(vartype, unit, values[name] ?? setting), new_value: valueOf(failed, name) ?? '' },
+        { old_value: humanForm(vartype, unit, values[name] ?? setting), new_value: shown(valueOf(failed, name) ?? '') },
       ])
     return Object.fromEntries(reasons)
   }
@@ -119,6 +119,9 @@ export class LastGoodParameters {
     return { startTime: document['start_time'], good: (document['settings'] as readonly Json[]).flatMap(readSetting) }
   }
 }
+
+/** YAML's `on` arrives as `True`. */
+const shown = (value: string): string => (value === 'True' ? 'on' : value === 'False' ? 'off' : value)
 
 function readSetting(row: Json): GoodSetting[] {
   if (!isObject(row)) return []
