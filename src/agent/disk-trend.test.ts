@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
-import { DiskTrend } from './disk-trend.ts'
+import { DiskTrend, RETAINED } from './disk-trend.ts'
 
 const HOUR_MS = 3_600_000
 const GB = 1e9
@@ -47,4 +47,13 @@ test('the WAL of a new cluster that grows to its usual size is no trend', () => 
   for (let minute = 0; minute <= 12; minute += 1)
     trend.note((minute * 60_000) as Instant, 1.8 * GB - minute * 9e6, minute * 9e6)
   assert.equal(trend.fullInMs(), null)
+})
+
+test('the time that retained WAL leaves is known after two seconds, and only while it grows', () => {
+  const left = (...roomsGb: readonly number[]): number | null => {
+    const trend = new DiskTrend(RETAINED)
+    for (const [second, room] of roomsGb.entries()) trend.note((second * 1000) as Instant, room * GB)
+    return trend.fullInMs()
+  }
+  assert.deepEqual([left(102, 101), left(102, 101, 100), left(100, 100, 100)], [null, 100_000, null])
 })

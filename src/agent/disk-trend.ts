@@ -1,12 +1,34 @@
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 
 const MINUTE_MS = 60_000
-/** Less tells nothing: a checkpoint, a sort or a backup comes and goes. */
-const LEAST_MS = 10 * MINUTE_MS
-/** What fills the disk now, and what has done so all day. */
-const SPANS_MS = [30 * MINUTE_MS, 360 * MINUTE_MS]
-/** So many times as far as one looks back one may look ahead: a bulk load of ten minutes does not fill a disk tomorrow. */
-const AHEAD = 24
+
+interface Horizon {
+  /** Between two samples. */
+  readonly everyMs: number
+  /** Less tells nothing. */
+  readonly leastMs: number
+  readonly spansMs: readonly number[]
+  /** So many times as far as one looks back one may look ahead. */
+  readonly ahead: number
+}
+
+/**
+ * What fills the disk now, and what has done so all day. A checkpoint, a sort or a backup comes and goes, and a bulk load of ten
+ * minutes does not fill a disk tomorrow.
+ */
+const LASTING: Horizon = {
+  everyMs: MINUTE_MS,
+  leastMs: 10 * MINUTE_MS,
+  spansMs: [30 * MINUTE_MS, 360 * MINUTE_MS],
+  ahead: 24,
+}
+/** Retained WAL does not go by itself, and may fill a disk within a minute. */
+export const RETAINED: Horizon = {
+  everyMs: 1000,
+  leastMs: 2000,
+  spansMs: [5 * MINUTE_MS],
+  ahead: Number.POSITIVE_INFINITY,
+}
 
 interface Sample {
   readonly at: Instant
@@ -15,35 +37,40 @@ interface Sample {
   readonly boundedBytes: number
 }
 
-/** When a disk will be full if it goes on as it has: a look a minute, of the last six hours. */
+/** When a disk will be full if it goes on as it has. */
 export class DiskTrend {
   readonly #samples: Sample[] = []
+  readonly #horizon: Horizon
+
+  constructor(horizon = LASTING) {
+    this.#horizon = horizon
+  }
 
   note(at: Instant, freeBytes: number, boundedBytes = 0): void {
     const last = this.#samples.at(-1)
-    if (last && elapsedMs(last.at, at) < MINUTE_MS) return
+    if (last && elapsedMs(last.at, at) < this.#horizon.everyMs) return
     this.#samples.push({ at, freeBytes, boundedBytes })
     const [first] = this.#samples
-    if (first && elapsedMs(first.at, at) > Math.max(...SPANS_MS)) this.#samples.shift()
+    if (first && elapsedMs(first.at, at) > Math.max(...this.#horizon.spansMs)) this.#samples.shift()
   }
 
   /** From the last look on. @returns `null`: it does not fill up, or is not known long enough */
   fullInMs(): number | null {
     const last = this.#samples.at(-1)
     if (!last) return null
-    const forecasts = SPANS_MS.flatMap((spanMs) => {
+    const forecasts = this.#horizon.spansMs.flatMap((spanMs) => {
       const recent = this.#samples.filter(({ at }) => elapsedMs(at, last.at) <= spanMs)
-      return forecast(recent, last) ?? []
+      return forecast(recent, last, this.#horizon) ?? []
     })
     return forecasts.length === 0 ? null : Math.min(...forecasts)
   }
 }
 
 /** By the straight line that comes closest to all samples. */
-function forecast(samples: readonly Sample[], last: Sample): number | null {
+function forecast(samples: readonly Sample[], last: Sample, { leastMs, ahead }: Horizon): number | null {
   const [first] = samples
   const seenMs = first ? elapsedMs(first.at, last.at) : 0
-  if (!first || seenMs < LEAST_MS) return null
+  if (!first || seenMs < leastMs) return null
   const mean = (value: (sample: Sample) => number): number =>
     samples.reduce((sum, sample) => sum + value(sample), 0) / samples.length
   const level = ({ freeBytes, boundedBytes }: Sample): number => freeBytes + boundedBytes
@@ -51,5 +78,5 @@ function forecast(samples: readonly Sample[], last: Sample): number | null {
   const offset = (sample: Sample): number => elapsedMs(first.at, sample.at) - at
   const bytesPerMs = mean((sample) => offset(sample) * (level(sample) - free)) / mean((sample) => offset(sample) ** 2)
   const fullInMs = last.freeBytes / -bytesPerMs
-  return bytesPerMs < 0 && fullInMs < seenMs * AHEAD ? Math.round(fullInMs) : null
+  return bytesPerMs < 0 && fullInMs < seenMs * ahead ? Math.round(fullInMs) : null
 }

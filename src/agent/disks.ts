@@ -1,4 +1,4 @@
-import { stat, statfs } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import type { Instant } from '../cluster/time.ts'
@@ -6,8 +6,9 @@ import { parseInteger } from '../cluster/values.ts'
 import type { Config } from '../config/types.ts'
 import { raftDataDir } from '../dcs/raft/index.ts'
 import type { DiskSpace } from '../ports/insight.ts'
-import type { WalKeeper } from '../postgres/wal-space/keeper.ts'
-import { DiskTrend } from './disk-trend.ts'
+import type { WalLook } from '../postgres/wal-space/keeper.ts'
+import { readSpace } from '../postgres/wal-space/wal-disk.ts'
+import { DiskTrend, RETAINED } from './disk-trend.ts'
 
 const MB = 2 ** 20
 const GB = 10 ** 9
@@ -17,76 +18,82 @@ const ALMOST_FULL_BYTES = 64 * MB
 const DEFAULT_MAX_WAL_MB = 1024
 
 type Space = Pick<DiskSpace, 'of' | 'freeBytes' | 'totalBytes'>
-type Wal = Pick<WalKeeper, 'retention' | 'used'>
 
-/** How full the disks of the data directory, the WAL and the Raft log are. Looked at once a cycle, and never waited for. */
+/** How full the disks of the data directory, the WAL and the Raft log are. Looked at after the keeper of the WAL, and never waited for. */
 export class Disks {
   readonly #config: () => Config
   readonly #problems: MemberProblems
-  readonly #wal: Wal
   #isLooking = false
   #found: readonly DiskSpace[] = []
   readonly #trends = { data: new DiskTrend(), wal: new DiskTrend(), raft: new DiskTrend() }
+  #retained: { readonly by: string; readonly trend: DiskTrend } | null = null
 
-  constructor(config: () => Config, problems: MemberProblems, wal: Wal) {
+  constructor(config: () => Config, problems: MemberProblems) {
     this.#config = config
     this.#problems = problems
-    this.#wal = wal
   }
 
   get found(): readonly DiskSpace[] {
-    const { retention } = this.#wal
-    const ofWal = diskOfWal(this.#found)
-    return this.#found.map((disk) =>
-      retention && disk === ofWal
-        ? {
-            ...disk,
-            fullInMs: retention.fullInMs ?? disk.fullInMs,
-            retained: { by: retention.by, bytes: retention.bytes },
-          }
-        : disk,
-    )
+    return this.#found
   }
 
   /** A disk that hangs holds up this look alone, and no second one begins. */
-  async look(now: Instant): Promise<void> {
+  async look(now: Instant, wal: WalLook | null): Promise<void> {
     if (this.#isLooking) return
     this.#isLooking = true
     const { postgresql, store } = this.#config()
-    const spaces = await Promise.all([
-      spaceOf('data', postgresql.dataDir),
-      spaceOf('wal', join(postgresql.dataDir, 'pg_wal')),
-      store.kind === 'raft' ? spaceOf('raft', raftDataDir(store.section)) : null,
-    ])
+    const paths = {
+      data: postgresql.dataDir,
+      wal: join(postgresql.dataDir, 'pg_wal'),
+      raft: store.kind === 'raft' ? raftDataDir(store.section) : null,
+    }
+    const disks = await spacesOf(paths, wal)
     this.#isLooking = false
-    const disks = spaces
-      .filter((space) => space !== null)
-      .filter(({ device }, i, all) => all.findIndex((other) => other.device === device) === i)
     // The pg_wal of a new server grows to its usual size and no further: that is no trend.
     const usualBytes = (parseInteger(postgresql.parameters['max_wal_size'], 'MB') ?? DEFAULT_MAX_WAL_MB) * MB
-    const boundedBytes = Math.min(this.#wal.used.walBytes, usualBytes) + this.#wal.used.reserveBytes
-    this.#found = disks.map((disk) => {
-      const { of, freeBytes, totalBytes } = disk
-      const trend = this.#trends[of]
-      trend.note(now, freeBytes, disk === diskOfWal(disks) ? boundedBytes : 0)
-      return { of, freeBytes, totalBytes, fullInMs: trend.fullInMs() }
+    const boundedBytes = wal ? Math.min(wal.walBytes, usualBytes) + wal.reserveBytes : 0
+    const retention = wal?.retention ?? null
+    const leftMs = this.#timeLeft(now, retention)
+    this.#found = disks.map(({ hasWal, ...disk }) => {
+      const trend = this.#trends[disk.of]
+      trend.note(now, disk.freeBytes, hasWal ? boundedBytes : 0)
+      if (!hasWal || !retention) return { ...disk, fullInMs: trend.fullInMs() }
+      return { ...disk, fullInMs: leftMs ?? trend.fullInMs(), retained: { by: retention.by, bytes: retention.bytes } }
     })
     const isRaftTold = this.#problems.list.some(({ code }) => code === 'raft_storage')
     this.#problems.report('disk_full', diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftTold)))
   }
-}
 
-function diskOfWal<T extends Space>(disks: readonly T[]): T | undefined {
-  return disks.find(({ of }) => of === 'wal') ?? disks.find(({ of }) => of === 'data')
-}
-
-async function spaceOf(of: DiskSpace['of'], path: string): Promise<(Space & { readonly device: number }) | null> {
-  try {
-    const [{ bsize, bavail, blocks }, { dev }] = await Promise.all([statfs(path), stat(path)])
-    return blocks === 0 ? null : { of, freeBytes: bavail * bsize, totalBytes: blocks * bsize, device: dev }
-  } catch {
-    return null
+  #timeLeft(now: Instant, retention: WalLook['retention']): number | null {
+    if (retention === null || retention.roomBytes === null) {
+      this.#retained = null
+      return null
+    }
+    if (this.#retained?.by !== retention.by) this.#retained = { by: retention.by, trend: new DiskTrend(RETAINED) }
+    this.#retained.trend.note(now, retention.roomBytes)
+    return this.#retained.trend.fullInMs()
   }
+}
+
+/** Each file system once, named after the first path on it. The keeper has just measured that of the WAL. */
+async function spacesOf(
+  paths: Readonly<Record<Space['of'], string | null>>,
+  wal: WalLook | null,
+): Promise<readonly (Space & { readonly hasWal: boolean })[]> {
+  const kinds = ['data', 'wal', 'raft'] as const
+  const devices = await Promise.all(kinds.map((of) => deviceOf(paths[of])))
+  const spaces = kinds.map(async (of, i) => {
+    const path = paths[of]
+    if (path === null || devices[i] === null || devices.indexOf(devices[i] ?? null) < i) return []
+    const hasWal = devices[i] === devices[kinds.indexOf('wal')]
+    const space = (hasWal ? wal : null) ?? (await readSpace(path))
+    return space ? [{ of, freeBytes: space.freeBytes, totalBytes: space.totalBytes, hasWal }] : []
+  })
+  return (await Promise.all(spaces)).flat()
+}
+
+async function deviceOf(path: string | null): Promise<number | null> {
+  return path === null ? null : ((await stat(path).catch(() => null))?.dev ?? null)
 }
 
 const WORDS = {

@@ -8,13 +8,11 @@ const STARTS: readonly LongActionKind[] = ['start-primary', 'start-replica', 'st
 /** What the keeper of the WAL disk sees of the agent. */
 export function walWatch(
   { memory, actions }: Pick<Ha, 'memory' | 'actions'>,
-  wake: () => void,
-  signal: AbortSignal,
+  given: Pick<WalWatch, 'wake' | 'tell' | 'signal'>,
 ): WalWatch {
   return {
     cluster: () => ({ view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }),
     isRepairing: () => actions.running !== null && !STARTS.includes(actions.running.kind),
-    wake,
-    signal,
+    ...given,
   }
 }

@@ -14,7 +14,7 @@ import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import type { GivenUpSlots } from './given-up.ts'
 import { makeReserve, RESERVE_FILE, RESERVE_SEGMENTS, reserveBytes, shrinkReserve } from './reserve.ts'
-import { Growth, Standstills } from './standstill.ts'
+import { Standstills } from './standstill.ts'
 import {
   type Cluster,
   isBlocked,
@@ -36,14 +36,24 @@ export interface WalWatch {
   readonly isRepairing: () => boolean
   /** Runs a cycle, which publishes gaps. */
   readonly wake: () => void
+  /** After each look. `null`: there is no WAL. */
+  readonly tell: (look: WalLook | null) => void
   readonly signal: AbortSignal
 }
 
-export interface WalRetention {
+interface WalRetention {
   readonly by: string
   readonly bytes: number
-  /** `null`: it does not grow. */
-  readonly fullInMs: number | null
+  /** What may still be written; `null`: the server does not run. */
+  readonly roomBytes: number | null
+}
+
+export interface WalLook extends Pick<WalDisk, 'freeBytes' | 'totalBytes'> {
+  /** The size of `pg_wal`, and of the reserve in it. */
+  readonly walBytes: number
+  readonly reserveBytes: number
+  /** What is filling the disk; `null`: no WAL is. */
+  readonly retention: WalRetention | null
 }
 
 type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'> & {
@@ -71,20 +81,18 @@ const EVICTION_MS = 100
 export class WalKeeper implements GivenUpSlots {
   condemned: readonly string[] = []
   readonly dropped = new Map<string, Lsn>()
-  /** What is filling the disk; `null`: no WAL is. */
-  retention: WalRetention | null = null
-  /** The size of `pg_wal`, and of the reserve in it. */
-  used = { walBytes: 0, reserveBytes: 0 }
+  #retention: WalRetention | null = null
   readonly #parts: Parts
   readonly #connection: SqlConnection
   readonly #standstills = new Standstills()
-  readonly #growth = new Growth()
   /** Physical slots that were given up, and how far, until their users are beyond that. */
   readonly #advanced = new Map<string, Lsn>()
   /** Repairs that run, or that changed nothing and rest. */
   readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly pauseMs: number }>()
   #last: WalFacts | null = null
   #isLooking = false
+  /** Since the last look the agent has archived all that it can. With `archive_library` that is nothing. */
+  #isHandedOver = false
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -127,19 +135,23 @@ export class WalKeeper implements GivenUpSlots {
     const disk = await readWalDisk(this.#directory)
     if (!disk) {
       this.#rest()
+      watch.tell(null)
       return Number.POSITIVE_INFINITY
     }
     const walBytes = disk.segments.length * disk.segmentBytes
-    this.used = { walBytes, reserveBytes: await reserveBytes(this.#directory) }
+    const reserved = await reserveBytes(this.#directory)
     const { bytes, refusal } = threshold(watch.cluster().settings.minFreeWalBytes, disk)
     if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
     // Where all of the WAL is small beside the free space, no part of it can matter.
     const mayMatter = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
     if (!mayMatter) this.#rest()
-    if (this.retention && server.state !== 'running') this.retention = { ...this.retention, fullInMs: null }
+    if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
     const verdict = mayMatter && server.state === 'running' ? await this.#oppose(disk, watch) : null
-    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch)
-    else if ((mayMatter || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk)
+    watch.tell({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
+    const isHandedOver = this.#isHandedOver
+    this.#isHandedOver = false
+    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch, isHandedOver)
+    else if ((mayMatter || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk, reserved)
     if (verdict?.needsCheckpoint) this.#checkpoint(disk, watch.signal)
     return disk.freeBytes
   }
@@ -149,7 +161,7 @@ export class WalKeeper implements GivenUpSlots {
     this.#standstills.clear()
     this.#last = null
     this.condemned = []
-    this.retention = null
+    this.#retention = null
     for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
   }
 
@@ -176,11 +188,12 @@ export class WalKeeper implements GivenUpSlots {
     return verdict
   }
 
-  #report({ users, view }: WalFacts, { holder, heldBytes, roomBytes, isFilling }: WalVerdict): void {
-    const { clock, problems, log, config } = this.#parts
+  #report({ users, view, disk }: WalFacts, { holder, heldBytes, roomBytes, isFilling }: WalVerdict): void {
+    const { problems, log, config } = this.#parts
     const by = holder && holderName(holder)
-    const rate = this.#growth.note(by, heldBytes, clock.now())
-    this.retention = by && isFilling ? { by, bytes: heldBytes, fullInMs: rate && Math.round(roomBytes / rate) } : null
+    // With the rest of the current segment the room shrinks evenly, not in steps.
+    const left = roomBytes + disk.segmentBytes - (users.end % disk.segmentBytes)
+    this.#retention = by && isFilling ? { by, bytes: heldBytes, roomBytes: left } : null
     const text = holder && isFilling ? retentionText(holder) : null
     if (problems.report('wal_retained', text)) log.warning(String(text))
     for (const [name, at] of this.#advanced)
@@ -220,31 +233,30 @@ export class WalKeeper implements GivenUpSlots {
     })
   }
 
-  #keepReserve({ freeBytes, segmentBytes }: WalDisk): void {
+  #keepReserve({ freeBytes, segmentBytes }: WalDisk, reserved: number): void {
     const bytes = RESERVE_SEGMENTS * segmentBytes
-    if (this.used.reserveBytes >= bytes || freeBytes < bytes + 3 * segmentBytes) return
+    if (reserved >= bytes || freeBytes < bytes + 3 * segmentBytes) return
     void this.#repair(`Writing the reserve ${RESERVE_FILE}`, () => makeReserve(this.#directory, bytes).then(() => null))
   }
 
   /** The reserve is spent only when that can end the shortage. Clients would else use it up, and leave nothing for a recovery. */
-  async #onFullDisk(disk: WalDisk, verdict: WalVerdict | null, watch: WalWatch): Promise<void> {
-    const { log } = this.#parts
+  async #onFullDisk(disk: WalDisk, verdict: WalVerdict | null, watch: WalWatch, isHandedOver: boolean): Promise<void> {
     const cluster = watch.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
-    const isArchived = unarchived === null || !this.#hasArchiver
-    if (unarchived !== null && !this.#hasArchiver) {
+    if (unarchived !== null && !this.#hasArchiver && !isHandedOver) {
       if (cluster.settings.paused || watch.isRepairing()) return
-      if (!(await this.#repair('Archiving the WAL of the stopped primary', () => this.#archive(watch)))) return
+      // The looks go on while archive_command takes its time.
+      return void this.#repair('Archiving the WAL of the stopped primary', () => this.#archive(watch))
     }
-    const facts = this.#last && { ...this.#last, ...cluster, disk, unarchived: isArchived ? null : unarchived }
+    const facts = this.#last && { ...this.#last, ...cluster, disk, unarchived: isHandedOver ? null : unarchived }
     if (facts && !verdict?.needsCheckpoint && isBlocked(facts)) return
     // Clients may use up the first half before a checkpoint has made room. The second is for the recovery after that.
     const half = (RESERVE_SEGMENTS / 2) * disk.segmentBytes
-    const { reserveBytes: had } = this.used
+    const had = await reserveBytes(this.#directory)
     const kept = had > half || this.#takesWrites ? half : 0
     if (had <= kept) return
     await shrinkReserve(this.#directory, kept)
-    log.warning(`The disk of the WAL is full: ${bytesText(had - kept)} of the reserve are released`)
+    this.#parts.log.warning(`The disk of the WAL is full: ${bytesText(had - kept)} of the reserve are released`)
   }
 
   get #takesWrites(): boolean {
@@ -261,25 +273,24 @@ export class WalKeeper implements GivenUpSlots {
     const isDone = await withBudget(this.#parts.clock, REPAIR_LIMIT_MS, signal, (budget) =>
       archiveReadySegments(this.#parts, budget.signal, (failed) => !failed && !this.#hasArchiver && !isRepairing()),
     )
+    this.#isHandedOver = isDone
     return isDone ? null : 'archive_command fails, or was interrupted'
   }
 
   /**
    * Runs a repair unless it runs already or rests.
    * @param attempt returns why it changed nothing
-   * @returns whether it has worked now
    */
-  async #repair(what: string, attempt: () => Promise<string | null>): Promise<boolean> {
+  async #repair(what: string, attempt: () => Promise<string | null>): Promise<void> {
     const { clock, log } = this.#parts
     const before = this.#repairs.get(what)
-    if (before && (before.againAt === null || clock.now() < before.againAt)) return false
+    if (before && (before.againAt === null || clock.now() < before.againAt)) return
     const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSES_MS.most) : PAUSES_MS.first
     this.#repairs.set(what, { againAt: null, pauseMs })
     const failure = await attempt().catch(errorText)
-    if (failure === null) return this.#repairs.delete(what)
+    if (failure === null) return void this.#repairs.delete(what)
     this.#repairs.set(what, { againAt: later(clock.now(), pauseMs), pauseMs })
     log.warning(`${what} changed nothing: ${failure}. The next attempt waits for ${spanText(pauseMs)}`)
-    return false
   }
 
   #query(sql: string, parameters: readonly string[], signal: AbortSignal): Promise<SqlOutcome> {

@@ -39,22 +39,3 @@ export class Standstills {
     this.#marks.clear()
   }
 }
-
-const RATE_SPAN_MS = 300_000
-const RATE_LEAST_MS = 2000
-
-/** How fast the WAL that one holder retains has grown in the last minutes. */
-export class Growth {
-  #holder: string | null = null
-  #samples: { readonly at: Instant; readonly bytes: number }[] = []
-
-  /** @returns bytes per millisecond; `null`: it does not grow, or is not known long enough */
-  note(holder: string | null, bytes: number, at: Instant): number | null {
-    const recent = this.#samples.filter((one) => elapsedMs(one.at, at) <= RATE_SPAN_MS && one.bytes <= bytes)
-    this.#samples = [...(holder === this.#holder ? recent : []), { at, bytes }]
-    this.#holder = holder
-    const [first = { at, bytes }] = this.#samples
-    const ms = elapsedMs(first.at, at)
-    return ms >= RATE_LEAST_MS && bytes > first.bytes ? (bytes - first.bytes) / ms : null
-  }
-}

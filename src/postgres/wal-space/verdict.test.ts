@@ -6,7 +6,7 @@ import { invalidSettings, invalidSettingText } from '../../cluster/setting-table
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { EMPTY_VIEW } from '../../cluster/view.ts'
-import { Growth, Standstills } from './standstill.ts'
+import { Standstills } from './standstill.ts'
 import { isBlocked, judgeWal, threshold, type WalFacts } from './verdict.ts'
 import { type RetainingSlot, readWalUsers } from './wal-users.ts'
 import { holderName } from './words.ts'
@@ -143,15 +143,6 @@ test('a slot that is pulled backwards, or that the agent advances, has made no p
   assert.deepEqual([stillMs(90, 20), stillMs(91, 30)], [20, 0])
 })
 
-test('growth is measured for one holder, and begins again when it shrinks', () => {
-  const growth = new Growth()
-  const rate = (holder: string, bytes: number, at: number): number | null => growth.note(holder, bytes, at as Instant)
-  assert.deepEqual(
-    [rate('a', 100, 0), rate('a', 8100, 4000), rate('a', 50, 8000), rate('b', 9000, 12_000)],
-    [null, 2, null, null],
-  )
-})
-
 test('a primary waits for the slots that its parameters name, connected or not', () => {
   const slots = ['db_2', 'cdc_guard', 'star', 'other'].map((name) => ({
     slot_name: name,
@@ -176,4 +167,12 @@ test('a primary that waits for any standby, and has none, waits for every physic
   }
   assert.deepEqual(awaited(false), [true, true, false])
   assert.deepEqual(awaited(true), [true, false, false])
+})
+
+test('no restartpoint is forced on a former primary, which would remove what it has not archived', () => {
+  const needs = (archivesAsStandby: boolean): boolean => {
+    const given = facts({ slot: { position: lsn(END) }, unarchived: 50 * SEGMENT })
+    return judgeWal({ ...given, users: { ...given.users, inRecovery: true, archivesAsStandby } }).needsCheckpoint
+  }
+  assert.deepEqual([needs(false), needs(true)], [false, true])
 })

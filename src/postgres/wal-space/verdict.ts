@@ -92,6 +92,8 @@ export function judgeWal(facts: WalFacts): WalVerdict {
   const needed = afterCheckpoint.find((holder) => !mayGo(holder))?.position ?? users.end
   const isWorth = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
   const holder = all.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
+  // A restartpoint does not wait for the archiver, unless archive_mode is `always`.
+  const risksArchive = users.inRecovery && !users.archivesAsStandby && all.some(({ kind }) => kind === 'archiver')
   const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
   return {
     roomBytes,
@@ -99,7 +101,8 @@ export function judgeWal(facts: WalFacts): WalVerdict {
     heldBytes,
     isFilling: heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes),
     giveUp: all.filter(mayGo).filter(({ position }) => isWorth(needed - position, roomBytes)),
-    needsCheckpoint: !settings.paused && isWorth((afterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
+    needsCheckpoint:
+      !settings.paused && !risksArchive && isWorth((afterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
   }
 }
 

@@ -11,16 +11,22 @@ export interface WalDisk {
   readonly segments: readonly number[]
 }
 
+/** Of the file system of a path; `null`: it does not say. */
+export async function readSpace(path: string): Promise<Pick<WalDisk, 'freeBytes' | 'totalBytes'> | null> {
+  const found = await statfs(path).catch(() => null)
+  return found?.blocks ? { freeBytes: found.bavail * found.bsize, totalBytes: found.blocks * found.bsize } : null
+}
+
 /** @returns `null`: there is no WAL, or it cannot be read */
 export async function readWalDisk(directory: string): Promise<WalDisk | null> {
   try {
-    const [{ bsize, bavail, blocks }, names] = await Promise.all([statfs(directory), readdir(directory)])
+    const [space, names] = await Promise.all([readSpace(directory), readdir(directory)])
     const files = names.filter((name) => /^[0-9A-F]{24}$/.test(name)).sort()
     const segmentBytes = (await stat(join(directory, files.at(-1) ?? 'none'))).size
     // A copy or a restore may be writing the file.
-    if (blocks === 0 || segmentBytes < 2 ** 20 || !Number.isInteger(Math.log2(segmentBytes))) return null
+    if (!space || segmentBytes < 2 ** 20 || !Number.isInteger(Math.log2(segmentBytes))) return null
     const segments = files.map((name) => startOf(name, segmentBytes))
-    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, segmentBytes, segments }
+    return { ...space, segmentBytes, segments }
   } catch {
     return null
   }
