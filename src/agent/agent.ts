@@ -21,6 +21,7 @@ import type { Ha, Identity } from '../ha/world.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
 import { lockDataDirectory } from '../postgres/data-lock.ts'
+import type { WalLook } from '../postgres/wal-space/keeper.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
@@ -43,6 +44,7 @@ import { isGoodForReaders } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
 import { StoreProbe } from './store-probe.ts'
+import { passTornRecord } from './torn-record.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
 import { ownServer, upgradeKeeper } from './upgrade/side.ts'
 import { walWatch } from './wal-watch.ts'
@@ -96,7 +98,7 @@ export class Agent {
     this.#routing = new Routing({ clock, random, ...server.ports, facts, isLedByAnother, virtualAddress })
     server.ports.postgres.onChange = this.#routing.noticeServer
     server.ports.postgres.onEnded(this.#routing.noticeServer)
-    this.#disks = new Disks(() => settings.config, problems, server.ports.walKeeper)
+    this.#disks = new Disks(() => settings.config, problems)
     this.#formation = formationOf({
       config,
       clock,
@@ -367,12 +369,15 @@ export class Agent {
     this.#hasRun = true
     this.#fastFailover.afterCycle()
     this.#routing.noticeCluster()
-    void this.#disks.look(this.#parts.clock.now())
-    void this.#parts.server.ports.walKeeper.notice(walWatch(this.#ha, this.#loop.wake, this.#end.signal))
+    const tell = (wal: WalLook | null): void => void this.#disks.look(this.#parts.clock.now(), wal)
+    const watch = walWatch(this.#ha, { wake: this.#loop.wake, tell, signal: this.#end.signal })
+    void this.#parts.server.ports.walKeeper.notice(watch)
     void this.#parts.server.ports.recovery.divergedWal.saved.refresh()
     const { copies, sql } = this.#parts.server.ports
     void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))
     void this.#commitWaits.look(this.#ha, sql.lastObserved, this.#end.signal)
+    const members = isLeader(this.#ha) ? (this.#ha.memory.store.view?.members ?? []) : []
+    void passTornRecord(sql, { members, seen: sql.lastObserved, log: this.#ha.log }, this.#end.signal)
     this.#backups.notice()
     this.#certificates.notice()
     this.#formation.notice()

@@ -224,6 +224,17 @@ const CASES: readonly Case[] = [
     didNot: ['release'],
   },
   {
+    title: '5.1 a promotion that failed on a full disk is not tried again at once',
+    scene: (s) => {
+      s.leader('a').stopped('in archive recovery')
+      s.remembers('promotion', { failed: true })
+      s.remembers('report', { problems: [{ code: 'disk_full', text: 'the disk is full' }] })
+      Object.assign(s.ha.postgres, { stateSince: s.nowMs - 1000 })
+    },
+    rule: 'promotion-waits-for-room',
+    didNot: ['release', 'follow'],
+  },
+  {
     title: '5.1 with primary_start_timeout 0 it fails over where somebody can take over',
     scene: (s) => {
       s.config({ primary_start_timeout: 0 }).primary().stopped('in production').peer('b')

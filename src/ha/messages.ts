@@ -20,6 +20,7 @@ const TEXTS = {
   'still-starting': (seconds: number) => `PostgreSQL is still starting up, ${seconds} seconds until timeout`,
   // 3.6 after a recovery attempt
   'lock-removed-start-failed': () => 'removed leader key after trying and failing to start postgres',
+  'promotion-waits-for-room': () => 'the promotion has failed and the disk is full, waiting before the next attempt',
   'start-failed': () => 'failed to start postgres',
   // 3.7 data directory
   'lock-released-directory-empty': () => 'released leader key voluntarily as data dir empty and currently leader',

@@ -1,7 +1,7 @@
 import { isDemotedBySwap } from '../../cluster/cluster-swap.ts'
 import { longAction } from '../../cluster/long-action.ts'
 import { syncMode } from '../../cluster/settings.ts'
-import { later } from '../../cluster/time.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
 import { isLocked } from '../../cluster/view.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
 import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
@@ -77,6 +77,8 @@ async function recover(c: Cycle): Promise<CycleResult> {
       forgetFailedPromotion(c.memory)
       await stepAside(c, 'promotion')
       return result('lock-released-promotion')
+    case 'wait for room':
+      return result('promotion-waits-for-room')
     case 'start in place':
       return startInPlace(c, facts.primaryStartTimeoutMs)
     case 'crash recovery':
@@ -112,6 +114,9 @@ async function recoveryFacts(
     holdsLock: hasLock,
     primaryStartTimeoutMs,
     promotionFailed,
+    lacksRoom:
+      elapsedMs(postgres.stateSince, c.clock.now()) < settings.ttlMs &&
+      memory.report.problems.some(({ code }) => code === 'disk_full'),
     hasSuccessor,
     control,
     wasRunningPrimary: wasPrimary && objection === null && !(await dataDirectory.hasRecoverySignal()),

@@ -7,6 +7,8 @@ export interface RecoveryFacts {
   readonly primaryStartTimeoutMs: number
   /** PostgreSQL ended while it was promoted. */
   readonly promotionFailed: boolean
+  /** It ended less than `ttl` ago, and this member reports a full disk. */
+  readonly lacksRoom: boolean
   /** Another member could take over now. Asked only where it decides. */
   readonly hasSuccessor: boolean
   /** `null`: not read, or not readable. */
@@ -21,7 +23,13 @@ export interface RecoveryFacts {
   readonly canRewind: boolean
 }
 
-export type RecoveryStep = 'fail over' | 'pass the lock on' | 'start in place' | 'crash recovery' | 'start as standby'
+export type RecoveryStep =
+  | 'fail over'
+  | 'pass the lock on'
+  | 'wait for room'
+  | 'start in place'
+  | 'crash recovery'
+  | 'start as standby'
 
 /** For a server that is not running. */
 export function hasCrashed(control: Pick<ControlData, 'clusterState'> | null): boolean {
@@ -34,6 +42,8 @@ export function planRecovery(facts: RecoveryFacts): RecoveryStep {
   if (holdsLock && hasSuccessor && primaryStartTimeoutMs === 0) return 'fail over'
   // A server that ended while it was promoted, for want of space for example, would do so again and again.
   if (holdsLock && hasSuccessor && promotionFailed) return 'pass the lock on'
+  // Each attempt uses up the number of a timeline.
+  if (holdsLock && promotionFailed && facts.lacksRoom) return 'wait for room'
   const canGoOn = hasCrashed(control) || control?.clusterState === 'shut down'
   // Its timeline stays. Any other one might lack what a primary after it has acknowledged.
   if (holdsLock && primaryStartTimeoutMs > 0 && canGoOn && facts.wasRunningPrimary) return 'start in place'

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { lsn } from '../cluster/lsn.ts'
+import { parseMember } from '../cluster/member.ts'
+import { version } from '../cluster/stored.ts'
+import { waitsBeyond } from './torn-record.ts'
+
+const SEGMENT = 2 ** 24
+const END = 5 * SEGMENT - 4000
+
+function waits(received: number, replayed: number, end = END): boolean {
+  const key = JSON.stringify({ receive_lsn: received, replay_lsn: replayed })
+  return waitsBeyond([parseMember('n2', key, version('1'), null)], lsn(end)) !== null
+}
+
+test('a standby waits for a torn record if its WAL ends with a segment that the primary has not finished', () => {
+  assert.ok(waits(5 * SEGMENT, END - 200))
+  assert.ok(waits(7 * SEGMENT, END - 200))
+})
+
+test('no segment is ended for a standby that streams, lags, or has replayed more than the primary has', () => {
+  assert.ok(!waits(5 * SEGMENT, 5 * SEGMENT, 5 * SEGMENT))
+  assert.ok(!waits(4 * SEGMENT, 3 * SEGMENT))
+  assert.ok(!waits(END + 100, END))
+  assert.ok(!waits(5 * SEGMENT, END + 100))
+  assert.ok(!waits(500 * SEGMENT, END))
+})

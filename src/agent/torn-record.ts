@@ -1,0 +1,47 @@
+import { type Lsn, printLsn } from '../cluster/lsn.ts'
+import type { Member } from '../cluster/member.ts'
+import type { Log } from '../ports/log.ts'
+import type { Observation } from '../ports/postgres-sql.ts'
+import { failureText } from '../postgres/sql.ts'
+import type { SqlSessions } from '../postgres/sql-sessions.ts'
+
+/*
+ * A primary that crashes may leave a WAL record that breaks off at the end of a segment, and one whose disk is full nearly always
+ * does. The successor's timeline begins before that record. A standby that has the first part asks for the next segment, and streams
+ * nothing until the successor gets there. With synchronous replication no client can write meanwhile, so the agent ends the segment.
+ */
+
+/** Every size of a segment is a multiple of it. */
+const LEAST_SEGMENT_BYTES = 2 ** 20
+/** No WAL record is longer. */
+const RECORD_MAX_BYTES = 2 ** 30
+
+/** The observation may be old, so the server compares again. */
+const END_SEGMENT = `SELECT pg_catalog.pg_switch_wal() WHERE pg_catalog.pg_current_wal_flush_lsn() < $1::pg_catalog.pg_lsn`
+
+/** A standby that waits for the rest of a record, beyond the end of the primary's WAL. */
+export function waitsBeyond(members: readonly Member[], end: Lsn): { name: string; position: Lsn } | null {
+  for (const { name, data } of members) {
+    const { receiveLsn: position, replayLsn: replayed } = data
+    if (position === null || replayed === null || position % LEAST_SEGMENT_BYTES !== 0) continue
+    if (replayed <= end && end < position && position - replayed <= RECORD_MAX_BYTES) return { name, position }
+  }
+  return null
+}
+
+/** After each cycle of the leader, which does not wait for it. Each call passes one segment. */
+export async function passTornRecord(
+  sql: Pick<SqlSessions, 'query' | 'nudgeWal'>,
+  { members, seen, log }: { members: readonly Member[]; seen: Observation | null; log: Log },
+  signal: AbortSignal,
+): Promise<void> {
+  const waiting = seen && !seen.inRecovery ? waitsBeyond(members, seen.primaryLsn) : null
+  if (!waiting) return
+  const position = printLsn(waiting.position)
+  const outcome = await sql.query(END_SEGMENT, [position], signal)
+  if (outcome.kind !== 'rows') return log.warning(`Could not switch WAL for ${waiting.name}: ${failureText(outcome)}`)
+  if (outcome.rows.length === 0) return
+  log.info(`Switched to a new WAL segment: ${waiting.name} has a WAL record that breaks off at ${position}`)
+  // The standby gives the old record up only when it sees a new one there.
+  await sql.nudgeWal(signal)
+}
