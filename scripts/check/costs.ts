@@ -18,7 +18,14 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['chaos:*', 'siege:*', 'static:package-contents'], { cpus: ALONE }],
   // They make network namespaces or mounts, or boot whole hosts.
   [
-    ['installation:**', '*:test/kubernetes/**', 'operator:**', '**/hung-disk', '**/stalled-leader.etcd'],
+    [
+      'installation:**',
+      '*:test/kubernetes/**',
+      'operator:**',
+      '**/hung-disk',
+      '**/full-disk*',
+      '**/stalled-leader.etcd',
+    ],
     { lane: 'machine', cpus: 0.8 },
   ],
   [['operator:**/chart', 'installation:**/image-backups'], { seconds: 1 }],

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { statusMatches } from '../harness/cdc.ts'
+import type { Member } from '../harness/member.ts'
+import {
+  DISK_LIMIT_MS,
+  DISK_MB,
+  onSmallDisks,
+  withoutLoopDevices,
+  writeStep,
+  writeWal,
+} from '../harness/small-disks.ts'
+import { until } from '../harness/wait.ts'
+
+test(
+  'the slot of a lost replica fills the disk of neither the primary nor the other standby',
+  {
+    skip: withoutLoopDevices,
+    timeout: 4 * DISK_LIMIT_MS,
+  },
+  () =>
+    onSmallDisks({}, async (cluster) => {
+      const primary = await cluster.healthy(DISK_LIMIT_MS)
+      const [kept, lost] = cluster.members.filter((one) => one !== primary) as [Member, Member]
+      await lost.killHost()
+      await until('the primary warns', DISK_LIMIT_MS, async () => {
+        await writeStep(primary)
+        return (await primary.rest('GET', '/patroni'))?.text.includes(`WAL retained by slot ${lost.name}`)
+      })
+      await statusMatches(cluster, new RegExp(`slot ${lost.name} retains \\d+ MB of WAL`))
+      await writeWal(cluster, primary, DISK_MB)
+      assert.match(primary.logSince(), new RegExp(`Gave up replication slot '${lost.name}'`))
+      assert.ok(!primary.logSince().includes(`Gave up replication slot '${kept.name}'`))
+      await statusMatches(cluster, new RegExp(`gave up the WAL of slot ${lost.name}`))
+      assert.equal(await cluster.healthy(DISK_LIMIT_MS), primary)
+    }),
+)

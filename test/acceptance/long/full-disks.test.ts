@@ -1,0 +1,237 @@
+import assert from 'node:assert/strict'
+import { appendFileSync, chmodSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { configure, slotsReady, statusMatches } from '../../harness/cdc.ts'
+import { Cluster } from '../../harness/cluster.ts'
+import { ctl } from '../../harness/ctl.ts'
+import { Disk } from '../../harness/disk.ts'
+import { armedPrimary } from '../../harness/fast-failover.ts'
+import type { Member } from '../../harness/member.ts'
+import { giveTo, serverUser } from '../../harness/server-user.ts'
+import {
+  DISK_LIMIT_MS,
+  DISK_MB,
+  onSmallDisks,
+  STEP_MB,
+  withoutLoopDevices,
+  writeStep,
+  writeWal,
+} from '../../harness/small-disks.ts'
+import { until } from '../../harness/wait.ts'
+import { withLogs } from '../../support/story.ts'
+
+const OPTIONS = { skip: withoutLoopDevices, timeout: 10 * DISK_LIMIT_MS }
+
+const ALONE = { members: ['n1'], dcs: { synchronous_mode: false, fast_failover: false } }
+
+async function slotNames(member: Member): Promise<readonly unknown[]> {
+  return (await member.sql('SELECT slot_name FROM pg_replication_slots ORDER BY 1')).map((row) => row['slot_name'])
+}
+
+test('ten disks of WAL are written past a lost quorum standby, which is rebuilt when it returns', OPTIONS, (t) =>
+  onSmallDisks({}, async (cluster) => {
+    const primary = await armedPrimary(cluster, DISK_LIMIT_MS)
+    const [kept, lost] = cluster.members.filter((one) => one !== primary) as [Member, Member]
+    await lost.killHost()
+    t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
+    await statusMatches(cluster, new RegExp(`gave up the WAL of slot ${lost.name}`))
+    assert.ok(!primary.logSince().includes(`Gave up replication slot '${kept.name}'`))
+    await primary.sql('CREATE TABLE later AS SELECT 1 AS id')
+    await lost.start()
+    const failures: unknown[] = []
+    // It asks for the removed WAL again and again, and is then copied, while the writes go on.
+    await until(`${lost.name} streams`, 3 * DISK_LIMIT_MS, async () => {
+      await writeWal(cluster, primary, STEP_MB).catch((error: unknown) => failures.push(error))
+      return /Rebuilding this replica/.test(lost.logSince()) && (await lost.report())?.replication_state === 'streaming'
+    })
+    assert.deepEqual(failures, [])
+    assert.equal(await armedPrimary(cluster, DISK_LIMIT_MS), primary)
+    assert.deepEqual(await lost.sql('TABLE later'), [{ id: 1 }])
+    assert.equal(lost.logSince().match(/Rebuilding this replica/g)?.length, 1)
+    await statusMatches(cluster, /gave up/, false)
+  }),
+)
+
+test('ten disks of WAL are written past expendable slots, whose gaps are reported', OPTIONS, (t) => {
+  const cdc = { type: 'logical', database: 'postgres', plugin: 'test_decoding', expendable: true }
+  const slots = { cdc, stream: { type: 'physical', expendable: true } }
+  return onSmallDisks({ dcs: { slots }, parameters: { wal_level: 'logical' } }, async (cluster) => {
+    const primary = await slotsReady(cluster, ['cdc'])
+    t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
+    const acknowledge = async (name: string, type: string): Promise<void> => {
+      const text = await statusMatches(cluster, new RegExp(`${type} slot ${name} has a gap .* it is expendable`))
+      await configure(cluster, {
+        acknowledged_slot_gaps: { [name]: /acknowledged_slot_gaps\.\w+=(\S+)/.exec(text)?.[1] },
+      })
+    }
+    const standbys = cluster.members.filter((one) => one !== primary).map(({ name }) => name)
+    assert.deepEqual(await slotNames(primary), [...standbys, 'stream'])
+    await acknowledge('cdc', 'Logical')
+    await acknowledge('stream', 'Physical')
+    await statusMatches(cluster, /has a gap/, false)
+    assert.equal(await slotsReady(cluster, ['cdc']), primary)
+  })
+})
+
+const ARCHIVING = { archive_mode: 'on', archive_command: 'true' }
+
+/** One step, if that member takes it. */
+async function writes(primary: Member | null): Promise<boolean> {
+  if (primary === null) return false
+  return writeStep(primary, 300).then(
+    () => true,
+    () => false,
+  )
+}
+
+/** Breaks the archive and writes until a write fails. The warning must come in the first half. */
+async function fillThroughArchive(cluster: Cluster, t: TestContext): Promise<{ archive: string; repair: () => void }> {
+  const primary = await cluster.healthy(DISK_LIMIT_MS)
+  const [archive, broken] = [join(cluster.folder, 'archive'), join(cluster.folder, 'broken')]
+  mkdirSync(archive)
+  chmodSync(archive, 0o777)
+  const command = `test ! -e ${broken} && test -f %p && touch ${archive}/%f`
+  await configure(cluster, { postgresql: { parameters: { archive_command: command } } })
+  await until('the archive works', DISK_LIMIT_MS, async () => {
+    await writeStep(primary)
+    return readdirSync(archive).length > 0
+  })
+  await primary.sql('CREATE TABLE kept AS SELECT 1 AS id')
+  writeFileSync(broken, '')
+
+  let writtenMb = 0
+  let warnedAtMb: number | null = null
+  while (writtenMb < 2 * DISK_MB && (await writes(primary))) {
+    writtenMb += STEP_MB
+    if (warnedAtMb !== null || !(await primary.rest('GET', '/patroni'))?.text.includes('wal_retained')) continue
+    warnedAtMb = writtenMb
+    await until('status has the time left', DISK_LIMIT_MS, async () => {
+      writtenMb += (await writes(primary)) ? STEP_MB : 0
+      return /is full in \d+ (s|min) /.test(await statusMatches(cluster, /the archiver retains \d+ MB of WAL/))
+    })
+  }
+  t.diagnostic(`warned after ${warnedAtMb} MB of ${writtenMb} MB`)
+  assert.ok(warnedAtMb !== null && warnedAtMb < writtenMb / 2)
+  return { archive, repair: () => rmSync(broken) }
+}
+
+/** Without any manual step, and without a gap in the archive. @returns the primary */
+async function recovers(cluster: Cluster, archive: string): Promise<Member> {
+  await until('the cluster takes writes again', 2 * DISK_LIMIT_MS, async () => writes(await cluster.leader()))
+  const primary = await cluster.healthy(2 * DISK_LIMIT_MS)
+  await statusMatches(cluster, /the archiver retains/, false)
+  for (let step = 0; step < DISK_MB / STEP_MB; step += 1) await writeStep(primary)
+  assert.deepEqual(await primary.sql('SELECT id FROM kept'), [{ id: 1 }])
+  await statusMatches(cluster, /the disk of its data has/, false)
+  const files = readdirSync(archive).filter((name) => /^[0-9A-F]{24}$/.test(name))
+  const numbers = [...new Set(files.map((name) => Number.parseInt(name.slice(16), 16)))].sort((a, b) => a - b)
+  assert.ok(numbers.length > DISK_MB / 16)
+  assert.equal(numbers.length, Number(numbers.at(-1)) - Number(numbers[0]) + 1, `a gap: ${numbers.join()}`)
+  return primary
+}
+
+test('a broken archive is announced early, loses no WAL, and a full server recovers once it works', OPTIONS, (t) =>
+  onSmallDisks({ ...ALONE, parameters: ARCHIVING }, async (cluster) => {
+    const member = cluster.member('n1')
+    const { archive, repair } = await fillThroughArchive(cluster, t)
+    await until('the server stays down, and its agent backs off', DISK_LIMIT_MS, async () => {
+      await writes(member)
+      return /stopped primary changed nothing: archive_command fails.* waits for 16 s/.test(member.logSince())
+    })
+    t.diagnostic(await statusMatches(cluster, /the archiver retains/))
+    assert.ok(existsSync(join(member.dataDir, 'pg_wal', 'pgsql_tmp.matriarch_reserve')))
+    repair()
+    await recovers(cluster, archive)
+    const attempts = member.logSince().split('PostgreSQL ended while it was promoted').length - 1
+    assert.ok(attempts <= 3, `${attempts} promotions on a full disk`)
+  }),
+)
+
+test('in a cluster of three the standbys follow the successor of a full primary, and all recover', OPTIONS, (t) =>
+  onSmallDisks({ parameters: ARCHIVING }, async (cluster) => {
+    const { archive, repair } = await fillThroughArchive(cluster, t)
+    // No client writes, and the last record of the former primary breaks off at the end of a segment.
+    await statusMatches(cluster, /: WRITABLE/)
+    const successor = await cluster.writable(DISK_LIMIT_MS)
+    for (let step = 0; step < 10; step += 1) await writeStep(successor)
+    repair()
+    assert.equal(await recovers(cluster, archive), successor)
+  }),
+)
+
+/** Appends to a file until its disk takes no more. */
+function fill(path: string): void {
+  for (const bytes of [2 ** 20, 4096])
+    assert.throws(() => {
+      for (let written = 0; written <= DISK_MB * 2 ** 20; written += bytes) appendFileSync(path, Buffer.alloc(bytes))
+    }, /ENOSPC/)
+}
+
+test('a threshold that cannot work is refused, and a disk full of other files is told once', OPTIONS, (t) =>
+  onSmallDisks(ALONE, async (cluster) => {
+    const primary = await cluster.healthy(DISK_LIMIT_MS)
+    const answer = await primary.rest('PATCH', '/config', { min_free_wal_space: '20MB' })
+    assert.equal(answer?.status, 400)
+    assert.match(answer.text, /min_free_wal_space: .*20MB.* at least 128MB/)
+    await configure(cluster, { min_free_wal_space: '1GB' })
+    await statusMatches(cluster, /1024MB cannot work on this disk, so 128MB is in force; expected: at least 128MB/)
+    await configure(cluster, { min_free_wal_space: null })
+    await statusMatches(cluster, /cannot work/, false)
+
+    const filler = join(dirname(primary.dataDir), 'filler')
+    const text = await until('status says so', DISK_LIMIT_MS, async () => {
+      fill(filler)
+      const said = (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' ')
+      return /NOT WRITABLE. n1 leads, and its data disk is full/.test(said) && said
+    })
+    t.diagnostic(text)
+    assert.equal(text.match(/the disk of/g)?.length, 1)
+    rmSync(filler)
+    await statusMatches(cluster, /: WRITABLE/)
+  }),
+)
+
+test('a full disk of the Raft log is named as that, not as a network fault', OPTIONS, async (t) => {
+  const cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: 'raft',
+    scope: 'disks',
+    members: ['n1', 'n2', 'n3'],
+    timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
+    purpose: 'disks',
+  })
+  const member = cluster.member('n3')
+  const folder = join(member.folder, 'raft')
+  member.writeConfig()
+  mkdirSync(folder)
+  const disk = await Disk.mount(folder, 100)
+  try {
+    giveTo(serverUser(), folder)
+    Object.assign(member.config['raft'] as object, { data_dir: folder })
+    member.writeConfig()
+    await cluster.bootstrap(DISK_LIMIT_MS)
+    fill(join(folder, 'filler'))
+    await statusMatches(cluster, /n3: .*Raft log/)
+    await until(
+      'n3 has lost the DCS',
+      DISK_LIMIT_MS,
+      async () => (await cluster.store.get(cluster.key('members/n3'))) === null,
+    )
+    const text = await statusMatches(
+      cluster,
+      /n3: it can neither vote nor hold the lock, its Raft log fails: no space left/,
+    )
+    t.diagnostic(text)
+    assert.doesNotMatch(text, /Check the network/)
+    rmSync(join(folder, 'filler'))
+    await statusMatches(cluster, /Raft log/, false)
+    await cluster.healthy(DISK_LIMIT_MS)
+  } catch (error) {
+    throw withLogs(error, cluster)
+  } finally {
+    await cluster.kill()
+    await disk.close()
+    await cluster.destroy()
+  }
+})

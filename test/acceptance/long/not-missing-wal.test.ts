@@ -1,0 +1,204 @@
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { chmodSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe } from 'node:test'
+import pg from 'pg'
+import { configure } from '../../harness/cdc.ts'
+import { Cluster } from '../../harness/cluster.ts'
+import { type ConfigDocument, type Member, REPLICATION } from '../../harness/member.ts'
+import { oldData, RECYCLING, recycleWal, tells } from '../../harness/missing-wal.ts'
+import { until } from '../../harness/wait.ts'
+import { story } from '../../support/story.ts'
+
+const LIMIT_MS = 90_000
+/** A rebuild begins in the third cycle after the search. */
+const CYCLES = 6
+
+let cluster: Cluster
+
+type Repair = () => unknown
+/** Made while the replica is stopped. */
+type Fault = (primary: Member, replica: Member) => Promise<Repair> | Repair
+
+async function startCluster(postgresql: ConfigDocument): Promise<void> {
+  cluster = await Cluster.create({
+    checkout: process.cwd(),
+    scope: 'alike',
+    purpose: 'alike',
+    members: ['n1', 'n2'],
+    timing: { ttl: 30, loopWait: 1, retryTimeout: 10 },
+    dcs: { rebuild_replicas: true, postgresql },
+  })
+  await cluster.bootstrap(LIMIT_MS)
+  await cluster.member('n1').sql('CREATE TABLE faults (title text)')
+}
+
+/** That the replica catches up after the repair, with the data directory that it had, shows that no WAL was missing. */
+function keepsItsData(title: string, told: RegExp, fault: Fault): void {
+  const tell = async (): Promise<void> => {
+    const [primary, replica] = [await cluster.healthy(LIMIT_MS), cluster.member('n2')]
+    await replica.stop(LIMIT_MS)
+    const [marker, from] = [join(replica.dataDir, 'marker'), replica.logSize()]
+    writeFileSync(marker, '')
+    const repair = await fault(primary, replica)
+    try {
+      await primary.sql('INSERT INTO faults VALUES ($1)', [title])
+      await replica.start()
+      assert.doesNotMatch(await tells(replica, told), /reinit/)
+      const toldAt = replica.logSize()
+      await until('the agent has gone on', LIMIT_MS, () => replica.logSince(toldAt).split('INFO: ').length > CYCLES)
+    } finally {
+      await repair()
+    }
+    await cluster.healthy(LIMIT_MS)
+    const rows = (): Promise<readonly unknown[]> => replica.sql('SELECT FROM faults WHERE title = $1', [title])
+    await until('the replica has caught up', LIMIT_MS, async () => (await rows()).length === 1)
+    assert.doesNotMatch(replica.logSince(from), /Rebuilding this replica|bootstrapped from/)
+    assert.deepEqual([existsSync(marker), oldData(replica)], [true, []])
+  }
+  story(title, () => cluster, tell, 400_000)
+}
+
+/** Changes the member's file, and returns what changes it back. */
+function rewrite(member: Member, change: (postgresql: ConfigDocument) => ConfigDocument): Repair {
+  const before = member.config['postgresql'] as ConfigDocument
+  const write = (postgresql: ConfigDocument): void => {
+    member.config['postgresql'] = postgresql
+    member.writeConfig()
+    member.signalAgent('SIGHUP')
+  }
+  write(change(before))
+  return () => write(before)
+}
+
+function logsInWith(replica: Member, keywords: ConfigDocument): Repair {
+  return rewrite(replica, (postgresql) => ({
+    ...postgresql,
+    authentication: { ...(postgresql['authentication'] as object), replication: { ...REPLICATION, ...keywords } },
+  }))
+}
+
+async function replicationSession({ server }: Member): Promise<pg.Client> {
+  const { username: user, password } = REPLICATION
+  const client = new pg.Client({ ...server, user, password, replication: 'true' } as pg.ClientConfig)
+  client.on('error', () => {})
+  await client.connect()
+  return client
+}
+
+describe('with rebuild_replicas, a replica keeps its data while the primary has its WAL', () => {
+  before(() => startCluster({ parameters: { shared_buffers: '16MB', max_wal_senders: 4 } }))
+  after(() => cluster?.destroy())
+
+  keepsItsData('a wrong password', /nothing shows .*password authentication failed/, (_, replica) =>
+    logsInWith(replica, { password: 'wrong' }),
+  )
+
+  keepsItsData('TLS that the primary does not offer', /nothing shows .*SSL/, (_, replica) =>
+    logsInWith(replica, { sslmode: 'require' }),
+  )
+
+  keepsItsData('a missing line in pg_hba.conf', /nothing shows .*no pg_hba.conf entry/, async (primary) => {
+    const others = (lines: unknown): unknown => (lines as string[]).filter((line) => !line.includes('replication'))
+    const repair = rewrite(primary, (postgresql) => ({ ...postgresql, pg_hba: others(postgresql['pg_hba']) }))
+    await until('the primary refuses replication', LIMIT_MS, () =>
+      replicationSession(primary).then(
+        (client) => client.end().then(() => false),
+        () => true,
+      ),
+    )
+    return repair
+  })
+
+  keepsItsData('a role that may not replicate', /nothing shows .*WAL ?sender/i, async (primary) => {
+    await primary.sql(`ALTER ROLE ${REPLICATION.username} NOREPLICATION`)
+    return () => primary.sql(`ALTER ROLE ${REPLICATION.username} REPLICATION`)
+  })
+
+  keepsItsData('no free WAL sender', /nothing shows .*max_wal_senders/, async (primary) => {
+    const clients: pg.Client[] = []
+    await until(
+      'all WAL senders are taken',
+      LIMIT_MS,
+      async () => clients.push(await replicationSession(primary)) === 4,
+    )
+    return () => Promise.all(clients.map((client) => client.end()))
+  })
+
+  keepsItsData('another client on its slot', /although n1 has the WAL/, async (primary) => {
+    const { port } = primary.server
+    const folder = join(cluster.folder, 'received')
+    mkdirSync(folder)
+    const args = ['-h', '127.0.0.1', '-p', String(port), '-U', REPLICATION.username, '-S', 'n2', '-D', folder]
+    const env = { PGPASSWORD: REPLICATION.password }
+    const client = spawn(join(cluster.programs.postgresBin, 'pg_receivewal'), args, { env, stdio: 'ignore' })
+    cluster.ended.addEventListener('abort', () => client.kill('SIGKILL'))
+    const taken = "SELECT FROM pg_replication_slots WHERE slot_name = 'n2' AND active"
+    await until('the client has the slot', LIMIT_MS, async () => (await primary.sql(taken)).length === 1)
+    return () => client.kill('SIGKILL')
+  })
+
+  keepsItsData('a segment that the primary cannot read', /nothing shows .*Permission denied/, async (primary) => {
+    await primary.sql('INSERT INTO faults VALUES (NULL)')
+    const [row] = await primary.sql('SELECT pg_walfile_name(pg_switch_wal()) AS name')
+    const segment = join(primary.dataDir, 'pg_wal', String(row?.['name']))
+    chmodSync(segment, 0)
+    return () => chmodSync(segment, 0o600)
+  })
+})
+
+describe('with rebuild_replicas, a replica keeps its data while only the archive has its WAL', () => {
+  const path = (name: string): string => join(cluster.folder, name)
+
+  before(async () => {
+    await startCluster({
+      ...RECYCLING,
+      parameters: { ...RECYCLING.parameters, archive_mode: 'on', archive_command: 'true' },
+    })
+    mkdirSync(path('archive'))
+    chmodSync(path('archive'), 0o777)
+    const file = `${path('archive')}/%f`
+    const restore = `while test -e ${path('hangs')}; do sleep 1; done; test ! -e ${path('down')} && cp ${file} %p`
+    const parameters = { archive_command: `cp %p ${file}.new && mv ${file}.new ${file}` }
+    await configure(cluster, { postgresql: { parameters, recovery_conf: { restore_command: restore } } })
+    await until('both commands are in force', LIMIT_MS, async () => {
+      const [archives] = await cluster.member('n1').sql('SHOW archive_command')
+      const [restores] = await cluster.member('n2').sql('SHOW restore_command')
+      return archives?.['archive_command'] !== 'true' && restores?.['restore_command'] !== ''
+    })
+  })
+  after(() => cluster?.destroy())
+
+  async function archiveFault(primary: Member): Promise<Repair> {
+    await recycleWal(primary)
+    writeFileSync(path('down'), '')
+    return () => ['down', 'hangs'].map((name) => rmSync(path(name), { force: true }))
+  }
+
+  keepsItsData('an unreachable archive', /removed.* the archive may have it: restore_command also fails/, (primary) =>
+    archiveFault(primary),
+  )
+
+  keepsItsData(
+    'a hanging archive',
+    /removed.* the archive may have it: restore_command has not ended/,
+    (primary, replica) => {
+      // A server whose archive hangs from the start would not come up.
+      void until('the replica runs', LIMIT_MS, async () => (await replica.report())?.state === 'running').then(
+        () => writeFileSync(path('hangs'), ''),
+        () => {},
+      )
+      return archiveFault(primary)
+    },
+  )
+
+  keepsItsData(
+    'a refused login beside an unreachable archive',
+    /nothing shows .*password/,
+    async (primary, replica) => {
+      const repairs = [await archiveFault(primary), logsInWith(replica, { password: 'wrong' })]
+      return () => repairs.map((repair) => repair())
+    },
+  )
+})

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, statfsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { memberFile } from '../../src/agent/init/member-file.ts'
+import type { JsonObject } from '../../src/cluster/json.ts'
+import { withLogs } from '../support/story.ts'
+import { Cluster } from './cluster.ts'
+import { Disk } from './disk.ts'
+import type { ConfigDocument, Member } from './member.ts'
+import { giveTo, serverUser } from './server-user.ts'
+import { Session } from './sql.ts'
+import { sleep } from './wait.ts'
+
+export const DISK_MB = 400
+export const DISK_LIMIT_MS = 120_000
+export const withoutLoopDevices =
+  (process.getuid?.() !== 0 || !existsSync('/dev/loop-control')) && 'needs root and loop devices'
+
+interface SmallDisks {
+  readonly members?: readonly string[]
+  readonly dcs?: ConfigDocument
+  readonly parameters?: ConfigDocument
+}
+
+/** The dynamic configuration of `matriarch init --replication quorum --fast-failover`, without its access rules, which need TLS. */
+function quickStart(parameters: ConfigDocument): ConfigDocument {
+  const host = { name: 'n1', address: '127.0.0.1' }
+  const passwords = { rest: '', raft: '', superuser: '', replication: '', rewind: '' }
+  const paths = { configDir: '', binDir: '', dataDir: '' }
+  const cluster = { cluster: 'disks', hosts: [host, host, host], clients: [], passwords, ...paths }
+  const file = memberFile({ ...cluster, replication: 'quorum', fastFailover: true }, host)
+  const { dcs } = file['bootstrap'] as { dcs: { postgresql: { pg_hba: string[]; parameters: JsonObject } } }
+  const { pg_hba: _, ...postgresql } = dcs.postgresql
+  return { ...dcs, postgresql: { ...postgresql, parameters: { ...postgresql.parameters, ...parameters } } }
+}
+
+/**
+ * Runs `use` with the quick start's cluster, in which each data directory has a file system of its own. The WAL settings and
+ * `loop_wait` are scaled to these disks, which fill within ten seconds.
+ */
+export async function onSmallDisks(
+  { members = ['n1', 'n2', 'n3'], dcs, parameters }: SmallDisks,
+  use: (cluster: Cluster) => Promise<void>,
+): Promise<void> {
+  const small = { shared_buffers: '16MB', max_wal_size: '64MB', min_wal_size: '32MB', wal_keep_size: '32MB' }
+  const cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: 'raft',
+    scope: 'disks',
+    members,
+    timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
+    purpose: 'disks',
+    dcs: { ...quickStart({ ...small, ...parameters }), ...dcs },
+    placeOf: (_, folder) => ({ dataDir: join(folder, 'disk', 'data') }),
+  })
+  const disks: Disk[] = []
+  try {
+    for (const { dataDir, folder } of cluster.members) {
+      mkdirSync(dirname(dataDir), { recursive: true })
+      disks.push(await Disk.mount(dirname(dataDir), DISK_MB))
+      giveTo(serverUser(), dirname(dataDir), folder)
+    }
+    await cluster.bootstrap(DISK_LIMIT_MS)
+    await use(cluster)
+  } catch (error) {
+    throw withLogs(error, cluster)
+  } finally {
+    await cluster.kill()
+    for (const disk of disks) await disk.close()
+    await cluster.destroy()
+  }
+}
+
+export function freeMb({ dataDir }: Member): number {
+  const { bavail, bsize } = statfsSync(dirname(dataDir))
+  return (bavail * bsize) / 2 ** 20
+}
+
+export const STEP_MB = 4
+/** Each ends with its server. */
+const sessions = new WeakMap<Member, Session>()
+
+/** One commit with `STEP_MB` of WAL that takes no room in tables. @throws where it fails */
+export async function writeStep(primary: Member, pauseMs = 100): Promise<void> {
+  const known = sessions.get(primary)
+  const session = known?.isOpen ? known : await Session.open(primary.server, DISK_LIMIT_MS)
+  sessions.set(primary, session)
+  const sql = `SELECT pg_logical_emit_message(true, 'filler', repeat('x', ${STEP_MB * 2 ** 20})), txid_current()`
+  await session.query(sql, [], DISK_LIMIT_MS)
+  await sleep(pauseMs)
+}
+
+/** Writes so much WAL; no write may fail, and no running member may run out of space. @returns the least free MB seen */
+export async function writeWal(cluster: Cluster, primary: Member, mb: number): Promise<number> {
+  const running = cluster.members.filter(({ isRunning }) => isRunning)
+  let least = DISK_MB
+  for (let written = 0; written < mb; written += STEP_MB) {
+    await writeStep(primary)
+    least = Math.min(least, ...running.map(freeMb))
+  }
+  for (const member of running) assert.doesNotMatch(member.logSince(), /No space left|PANIC/, member.name)
+  return least
+}
