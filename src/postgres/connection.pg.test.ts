@@ -207,6 +207,13 @@ test('13 before TLS is set up prefer works without it and require is refused', a
   assert.match(why(await connection({ sslmode: 'require' }).open(within(3000))), /does not support SSL/)
 })
 
+test('a server without TLS that refuses a login is quoted with its refusal, each time', async () => {
+  const fresh = sqlConnector(systemClock)
+  assert.equal(await connection({}, fresh).open(within(30_000)), null)
+  for (const _ of [1, 2])
+    assert.match(why(await connection({ user: 'only_tls' }, fresh).open(within(30_000))), /pg_hba.conf rejects/)
+})
+
 test('13 with TLS: prefer encrypts, verify-ca checks the chain and not the name, verify-full both', async () => {
   keys = await makeKeys(cluster.root)
   for (const name of ['server.key', 'server.crt'])

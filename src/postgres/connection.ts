@@ -153,7 +153,8 @@ class PgConnection implements SqlConnection {
     for (const way of host.ways) {
       const result = await connectOnce(keywords, host, way, signal)
       if (result.kind === 'connected') return result
-      failure = describe(result.error)
+      // That the server speaks no TLS must not hide why it has refused the login in clear.
+      if (way === host.ways[0] || !saysNoTls(result.error)) failure = describe(result.error)
       if (saysNoTls(result.error)) this.#refusesTls.add(key)
       else if (way === 'plain') this.#refusesTls.delete(key)
       if (signal.aborted || !mayTryNextWay(result.error)) break

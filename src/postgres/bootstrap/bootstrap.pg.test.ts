@@ -92,6 +92,12 @@ test('4.2 a script that fails ends the bootstrap', async () => {
   assert.equal(member.postgres.state, 'custom bootstrap failed')
 })
 
+test('a script that cannot be run is named, with the advice to check PATH', async () => {
+  const member = await herd.member('node-absent', { bootstrap: { method: 'x', custom: { command: 'no-such-script' } } })
+  assert.equal(await member.bootstrap.create(never), false)
+  assert.match(member.log.lines.join('\n'), /no-such-script cannot be run .* on the agent's PATH/)
+})
+
 test('4.4 a post_bootstrap script that fails keeps the cluster closed', async () => {
   const member = await herd.member('node-4', { bootstrap: { postBootstrap: 'false' } })
   assert.ok(await member.bootstrap.create(never))
