@@ -6,6 +6,7 @@ import {
   DISK_LIMIT_MS,
   DISK_MB,
   onSmallDisks,
+  STEP_MB,
   withoutLoopDevices,
   writeStep,
   writeWal,
@@ -23,12 +24,14 @@ test(
       const primary = await cluster.healthy(DISK_LIMIT_MS)
       const [kept, lost] = cluster.members.filter((one) => one !== primary) as [Member, Member]
       await lost.killHost()
+      let writtenMb = 0
       await until('the primary warns', DISK_LIMIT_MS, async () => {
         await writeStep(primary)
+        writtenMb += STEP_MB
         return (await primary.rest('GET', '/patroni'))?.text.includes(`WAL retained by slot ${lost.name}`)
       })
       await statusMatches(cluster, new RegExp(`slot ${lost.name} retains \\d+ MB of WAL`))
-      await writeWal(cluster, primary, DISK_MB)
+      await writeWal(cluster, primary, DISK_MB - writtenMb)
       assert.match(primary.logSince(), new RegExp(`Gave up replication slot '${lost.name}'`))
       assert.ok(!primary.logSince().includes(`Gave up replication slot '${kept.name}'`))
       await statusMatches(cluster, new RegExp(`gave up the WAL of slot ${lost.name}`))
