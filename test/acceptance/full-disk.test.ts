@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { statusMatches } from '../harness/cdc.ts'
 import type { Member } from '../harness/member.ts'
+import { until } from '../harness/wait.ts'
 import {
   DISK_LIMIT_MS,
   DISK_MB,
@@ -10,8 +11,7 @@ import {
   withoutLoopDevices,
   writeStep,
   writeWal,
-} from '../harness/small-disks.ts'
-import { until } from '../harness/wait.ts'
+} from '../support/small-disks.ts'
 
 test(
   'the slot of a lost replica fills the disk of neither the primary nor the other standby',

@@ -9,6 +9,7 @@ import { Disk } from '../../harness/disk.ts'
 import { armedPrimary } from '../../harness/fast-failover.ts'
 import type { Member } from '../../harness/member.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
+import { until } from '../../harness/wait.ts'
 import {
   DISK_LIMIT_MS,
   DISK_MB,
@@ -17,8 +18,7 @@ import {
   withoutLoopDevices,
   writeStep,
   writeWal,
-} from '../../harness/small-disks.ts'
-import { until } from '../../harness/wait.ts'
+} from '../../support/small-disks.ts'
 import { withLogs } from '../../support/story.ts'
 
 const OPTIONS = { skip: withoutLoopDevices, timeout: 10 * DISK_LIMIT_MS }
