@@ -1,10 +1,11 @@
 import type { ClusterSwap } from '../../cluster/cluster-swap.ts'
 import { pending } from '../../cluster/failover-request.ts'
-import { isObject, type Json } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
 import { requiredSlots } from '../../cluster/logical-slots.ts'
 import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import { leaderMember, lockOwner } from '../../cluster/view.ts'
+import { isSameValue } from '../config-edit.ts'
 import type { Server, Side } from './facts.ts'
 
 /** Everything that rules a swap out, apart from replication lag. */
@@ -40,7 +41,35 @@ export function cautions(source: Side, target: Side): readonly string[] {
   return [
     ...(logical.length > 0 ? [`Logical slots do not move to ${target.name}: ${logical.join(', ')}`] : []),
     ...(isWeaker ? [`${source.name} has synchronous_mode, ${target.name} does not`] : []),
+    ...differences(source, target),
   ]
+}
+
+/** These differ by design, or the swap sets them. */
+const OWN_KEYS = ['standby_cluster', 'former_standby_cluster', 'cluster_swap', 'slots', 'pause']
+/** Their values may hold a password. */
+const UNSHOWN = /command|conninfo|password|secret|pg_hba/
+
+/** Each cluster keeps its dynamic configuration, so the new primary runs with the target's. */
+function differences(source: Side, target: Side): readonly string[] {
+  const [from, to] = [new Map(leaves(source.document)), new Map(leaves(target.document))]
+  const shown = (key: string, value: Json | undefined): string =>
+    value === undefined ? 'not set' : UNSHOWN.test(key) ? '(see show-config)' : JSON.stringify(value)
+  return [...new Set([...from.keys(), ...to.keys()])]
+    .filter((key) => !OWN_KEYS.includes(key.split('.')[0] ?? '') && !isSameValue(from.get(key), to.get(key)))
+    .sort()
+    .map(
+      (key) =>
+        `${key} differs: ${shown(key, from.get(key))} in ${source.name}, ${shown(key, to.get(key))} in ${target.name}`,
+    )
+}
+
+/** By dotted key. `200` and `"200"` are the same setting. */
+function leaves(document: JsonObject, prefix = ''): readonly (readonly [string, Json])[] {
+  return Object.entries(document).flatMap(([key, value]) => {
+    if (isObject(value)) return leaves(value, `${prefix}${key}.`)
+    return value === null ? [] : [[`${prefix}${key}`, typeof value === 'number' ? String(value) : value] as const]
+  })
 }
 
 function isLogical(slot: Json | undefined): boolean {

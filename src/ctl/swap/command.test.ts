@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
 import { answered, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
 /** `orders` and its standby cluster `copy`, which has replayed up to `replayed` of 1000 bytes. */
@@ -35,6 +36,30 @@ test('--check names the next step and what the standby cluster lacks, and writes
   assert.match(out, /Nothing blocks the next step: Prepare copy/)
   assert.match(err, /Logical slots do not move to copy: cdc[^]*orders has synchronous_mode, copy does not/)
   assert.deepEqual([code, world.written], [0, []])
+})
+
+test('--check lists the settings that differ, without the text of commands', async () => {
+  const world = twoClusters(1000)
+  const configure = (name: string, config: JsonObject): unknown =>
+    world.clusters.set(name, { ...world.clusters.get(name), config })
+  const parameters = {
+    max_connections: 200,
+    work_mem: 8192,
+    wal_level: 'logical',
+    archive_command: 'push --key=hunter2',
+  }
+  configure('orders', { postgresql: { parameters } })
+  configure('copy', {
+    standby_cluster: { host: '10.20.0.11' },
+    postgresql: { parameters: { max_connections: 100, work_mem: '8192' } },
+  })
+  const { code, err } = await world.run('swap-clusters', '--to', 'copy', '--check')
+  assert.deepEqual(err.match(/\S+ differs: .*/g), [
+    'postgresql.parameters.archive_command differs: (see show-config) in orders, not set in copy',
+    'postgresql.parameters.max_connections differs: "200" in orders, "100" in copy',
+    'postgresql.parameters.wal_level differs: "logical" in orders, not set in copy',
+  ])
+  assert.equal(code, 0)
 })
 
 test('bad input, a lagging standby cluster and a "no" change nothing', async () => {
