@@ -2120,6 +2120,55 @@ paths:
         '200': {description: 'The code of GET. No headers, no body.'}
         default: {description: 'The code of GET. No headers, no body.'}
     x-501-methods: [DELETE, PATCH, POST, PUT]
+  /checkup:
+    get:
+      tags: [read]
+      operationId: get_checkup
+      summary: The facts of this member for `matriarchctl doctor`; it logs in to every database, for up to two minutes
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200':
+          description: Its fields may change between releases; scripts use `matriarchctl doctor --json`
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [checkup]
+                properties:
+                  checkup:
+                    type: [object, 'null']
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [read]
+      operationId: head_checkup
+      summary: The code of GET alone
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    options:
+      tags: [read]
+      operationId: options_checkup
+      summary: The code of GET alone
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    x-501-methods: [DELETE, PATCH, POST, PUT]
   /dashboard:
     get:
       tags: [read]

@@ -26,6 +26,7 @@ import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
 import { backupKeeper } from './backups.ts'
 import { CertificateKeeper } from './certificates.ts'
+import { Checkups } from './checkup.ts'
 import { CommitWaits } from './commit-waits.ts'
 import { createControl, knownMembers } from './control.ts'
 import { Disks } from './disks.ts'
@@ -72,6 +73,7 @@ export class Agent {
   readonly #history = new WalHistory()
   readonly #backups: BackupKeeper
   readonly #certificates: CertificateKeeper
+  readonly #checkups: Checkups
   readonly #upgrade: UpgradeKeeper
   readonly #inPlace: InPlaceUpgrade
   readonly #end = new AbortController()
@@ -135,6 +137,13 @@ export class Agent {
       clock,
       problems,
       log: log.log('agent'),
+    })
+    this.#checkups = new Checkups({
+      ha: this.#ha,
+      config: () => settings.config,
+      server,
+      wake: this.#loop.wake,
+      signal: this.#end.signal,
     })
     this.#inPlace = new InPlaceUpgrade({
       ha: this.#ha,
@@ -254,6 +263,7 @@ export class Agent {
           }),
           ask: this.#parts.peers.ask,
         }),
+        checkup: () => this.#checkups.checkup(),
         strayPrimaries: (budget) => this.#formerPrimaries.find(primarySearch(this.#ha, this.#parts.peers.ask), budget),
       },
       backups: this.#backups,
@@ -380,6 +390,7 @@ export class Agent {
     void passTornRecord(sql, { members, seen: sql.lastObserved, log: this.#ha.log }, this.#end.signal)
     this.#backups.notice()
     this.#certificates.notice()
+    this.#checkups.notice()
     this.#formation.notice()
     this.#upgrade.notice()
     this.#parts.problems.report('upgrade_unfollowed', this.#upgrade.problem)

@@ -190,6 +190,7 @@ const ACTIONS: readonly (readonly [line: string, body?: string])[] = [
   ['POST /restart', '{"x": 0}'],
   ['DELETE /restart'],
   ['POST /bootstrap'],
+  ['GET /checkup'],
   ['GET /certificates'],
   ['POST /certificates', '{"certificate": "x"}'],
   ['POST /certificates', '{"key": "x"}'],

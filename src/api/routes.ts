@@ -3,6 +3,7 @@ import { activity } from './activity-endpoint.ts'
 import { backups, beginBackup } from './backups-endpoint.ts'
 import type { Handler } from './call.ts'
 import { certificates, changeCertificates } from './certificates-endpoint.ts'
+import { checkup } from './checkup-endpoint.ts'
 import { workerEvent } from './citus-endpoint.ts'
 import { patchConfig, readConfig, replaceConfig } from './config-endpoint.ts'
 import { act as actOnMember, dashboard } from './dashboard/endpoints.ts'
@@ -43,6 +44,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   backups: { GET: read(backups), POST: act(beginBackup) },
   journal: { GET: read(journal) },
   activity: { GET: act(activity, NO_BODY) },
+  checkup: { GET: act(checkup, NO_BODY) },
   dashboard: { GET: read(dashboard), POST: act(actOnMember) },
   config: { GET: read(readConfig), PATCH: act(patchConfig), PUT: act(replaceConfig) },
   metrics: { GET: read(metrics) },

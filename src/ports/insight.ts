@@ -3,6 +3,7 @@ import type { MemberProblem } from '../cluster/member-problem.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import type { RunningWork } from '../cluster/work-progress.ts'
 import type { Activity } from './activity.ts'
+import type { Checkup } from './checkup.ts'
 import type { Budget } from './clock.ts'
 import type { ServerRole } from './postgres-recovery.ts'
 import type { CommitSettings } from './postgres-sql.ts'
@@ -102,6 +103,8 @@ export interface Insight {
   work(): readonly RunningWork[]
   /** Collected for this question alone, at most once a second. */
   activity(): Promise<Activity>
+  /** Collected for this question; it can take minutes. */
+  checkup?(): Promise<Checkup>
   /** `null`: PostgreSQL does not answer. */
   commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
   /** With the certificates and the password with which members call each other. */

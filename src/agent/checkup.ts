@@ -1,0 +1,101 @@
+import { mismatch } from '../backup/core/due.ts'
+import { backupTool } from '../backup/tools/choose.ts'
+import { type Instant, later } from '../cluster/time.ts'
+import type { Config } from '../config/types.ts'
+import type { Ha } from '../ha/world.ts'
+import type { Checkup, ServerCheckup } from '../ports/checkup.ts'
+import { withBudget } from '../ports/clock.ts'
+import { checkServer } from '../postgres/checkup.ts'
+import { errorText } from '../postgres/files.ts'
+import type { LocalPostgres } from '../postgres/postgres.ts'
+import { hasGuard } from './guard.ts'
+import { Host } from './host.ts'
+
+/** A server that has just started has better things to do. Also the pause after a look that failed. */
+const SETTLE_MS = 60_000
+const EVERY_MS = 600_000
+/** A login costs the agent some 10 ms of CPU, so this keeps it near 0.1 % with any number of databases. */
+const PER_DATABASE_MS = 10_000
+const LIMIT_MS = 120_000
+
+interface Parts {
+  readonly ha: Pick<Ha, 'clock' | 'problems' | 'memory' | 'log'>
+  readonly config: () => Config
+  readonly server: LocalPostgres
+  /** Has the member key written. */
+  readonly wake: () => void
+  readonly signal: AbortSignal
+}
+
+/** Checks this member for `matriarchctl doctor`, and repeats what decides its fitness, beside the cycle. One look runs at a time. */
+export class Checkups {
+  readonly #parts: Parts
+  #postmaster: number | null = null
+  #dueAt: Instant | null = null
+  #looking: Promise<ServerCheckup | string> | null = null
+  #reading: Promise<Checkup['repository']> | null = null
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** After each cycle. Never waits. */
+  notice(): void {
+    const { postgres } = this.#parts.server.ports
+    if (postgres.state !== 'running') return
+    const now = this.#parts.ha.clock.now()
+    const pid = postgres.current()?.pid ?? null
+    if (pid !== this.#postmaster) this.#dueAt = later(now, SETTLE_MS)
+    this.#postmaster = pid
+    if (this.#dueAt !== null && now >= this.#dueAt) void this.#look()
+  }
+
+  async checkup(): Promise<Checkup> {
+    const { ha, config, server, signal } = this.#parts
+    this.#reading ??= this.#readRepository().finally(() => (this.#reading = null))
+    const [found, repository] = await Promise.all([this.#look(), this.#reading])
+    const commits = typeof found === 'string' ? null : await server.ports.sql.commitSettings(signal)
+    return {
+      server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
+      memory_bytes: new Host().look(ha.clock.now()).memory?.totalBytes ?? null,
+      is_fenced: hasGuard(config()) || config().watchdog.mode === 'required',
+      is_standby_cluster: Boolean(ha.memory.settings.standbyCluster),
+      repository,
+      local_commit_sources: commits?.localCommitSources ?? [],
+      problems: ha.problems.list,
+    }
+  }
+
+  #look(): Promise<ServerCheckup | string> {
+    this.#looking ??= this.#lookNow().finally(() => (this.#looking = null))
+    return this.#looking
+  }
+
+  async #lookNow(): Promise<ServerCheckup | string> {
+    const { ha, server, signal } = this.#parts
+    const { clock } = ha
+    const outcome = await withBudget(clock, LIMIT_MS, signal, (budget) =>
+      checkServer(server.ports.sql, clock, budget.signal),
+    ).catch(errorText)
+    const hasFailed = typeof outcome === 'string'
+    this.#dueAt = later(clock.now(), hasFailed ? SETTLE_MS : Math.max(EVERY_MS, outcome.databases * PER_DATABASE_MS))
+    if (hasFailed) return outcome
+    return outcome.found
+  }
+
+  /** The keeper of the backups reads it only on the leader and on one replica. After a failover any member needs it. */
+  async #readRepository(): Promise<Checkup['repository']> {
+    const { ha, config, server, signal } = this.#parts
+    const plan = ha.memory.settings.backup
+    if (!plan) return null
+    const tool = backupTool(plan, plan.stanza ?? config().scope)
+    const outcome = await tool.list(signal)
+    if (outcome.kind === 'unknown') return { backups: 0, problem: outcome.reason }
+    const { repository } = outcome
+    const { systemIdentifier } = ha.memory.bootstrap
+    const major = String(Math.floor(server.ports.sql.serverVersion / 10000))
+    const problem =
+      repository.problem ?? repository.otherProblem ?? mismatch(repository, { systemIdentifier, major }, tool)
+    return { backups: repository.backups.filter(({ hasErrors }) => !hasErrors).length, problem }
+  }
+}
