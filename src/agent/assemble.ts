@@ -21,6 +21,7 @@ import { CycleJournal } from './journal.ts'
 import { JournalFiles } from './journal-files.ts'
 import { MemberPeers } from './member-peers.ts'
 import type { AgentParts } from './parts.ts'
+import { AgentRaftHost } from './raft-host.ts'
 import { type ConfigOrigin, SettingsSource } from './settings-source.ts'
 import { serviceState } from './systemd.ts'
 
@@ -61,7 +62,8 @@ export async function assemble(
   const selected = selectStore(
     config.store,
     { name, scope, timing, ...own, mode: 'member' },
-    { ...storeDeps, problems },
+    // The store is made before the server, and started after it.
+    { ...storeDeps, problems, host: { describe: () => host.describe(), dismiss: (reason) => host.dismiss(reason) } },
   )
   if (selected.kind === 'problems') return selected
   const openClient = (place: Pick<StoreIdentity, 'group' | 'prefix'>, told: Log): Store => {
@@ -92,6 +94,15 @@ export async function assemble(
     postmaster: () => server.ports.postgres.current(),
     onDeath: () => agent?.guardEnded(),
   })
+  const fence = new FenceLayers(watchdog, guard.fence)
+  const host: AgentRaftHost = new AgentRaftHost({
+    config: () => settings.config,
+    server: server.ports,
+    fence,
+    problems,
+    clock,
+    log: log.log('agent'),
+  })
   agent = new Agent({
     settings,
     configPath: origin.path,
@@ -105,7 +116,7 @@ export async function assemble(
     problems,
     peers,
     reconnectPeers: (changed) => peers.reconnect(changed),
-    fence: new FenceLayers(watchdog, guard.fence),
+    fence,
     reconfigureFence: () => watchdog.reconfigured(),
     peerGuard: guard.peerGuard,
     newStrike: guard.newStrike,

@@ -1,7 +1,14 @@
-import { isRouterName, parseArrival, parseHoldAnswer, printRoutingPicture } from '../cluster/routing.ts'
+import {
+  isRouterName,
+  parseArrival,
+  parseHoldAnswer,
+  printRoutingPicture,
+  type RoutingPicture,
+} from '../cluster/routing.ts'
+import type { AgentControl } from '../ports/control.ts'
 import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'
-import { errorPage, json, text } from './response.ts'
+import { type ApiResponse, errorPage, json, text } from './response.ts'
 
 /** Proxies between a router and this member end requests that are silent for longer. */
 const WAIT_MAX_S = 50
@@ -25,12 +32,16 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
     waitMs: Number(wait) * 1000,
     ...(query.get('pooler') === 'failing' ? { isPoolerFailing: true } : {}),
   }
-  return json(200, printRoutingPicture(await control.routing.picture(request, signal)))
+  return told(control, await control.routing.picture(request, signal))
+}
+
+function told(control: Pick<AgentControl, 'status'>, picture: RoutingPicture): ApiResponse {
+  return json(200, printRoutingPicture({ ...picture, recoveredAt: control.status().settings.recoveredAt }))
 }
 
 /** `GET /routing-status`: the same picture at once, and without credentials, since no primary waits for this caller. */
 export const routingStatus: Handler = async (_request, { control, signal }) =>
-  json(200, printRoutingPicture(await control.routing.currentPicture(signal)))
+  told(control, await control.routing.currentPicture(signal))
 
 /** `POST /routing`: what came of holding the clients of one pooler, or that they have arrived after an upgrade. */
 export const routingAnswer: Handler = (request, { control }) => {

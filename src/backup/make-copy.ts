@@ -16,6 +16,8 @@ export interface CopyRequest {
   readonly until: RecoveryEnd
   readonly place: CopyPlace
   readonly onProgress: ReportProgress
+  /** Called when the files are there, and no server has run on them. */
+  readonly beforeStart?: () => Promise<void>
   /** The member on this host, whose superuser looks at the copy; `null`: there is none. */
   readonly member: { readonly dataDir: string; readonly superuser: string; readonly password: string | null } | null
 }
@@ -77,7 +79,7 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
 
 /** @returns why the copy does not run; `null`: it does */
 async function recover(
-  { tool, backup, until, place, member, onProgress }: CopyRequest,
+  { tool, backup, until, place, member, onProgress, beforeStart }: CopyRequest,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -87,6 +89,7 @@ async function recover(
   const watched = { clock, signal, onProgress }
   const restored = await restoreWatched(tool, { into: place.dataDir, backup, until }, watched)
   if (restored.kind !== 'done') return restored.reason
+  await beforeStart?.()
   return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWatched(place, watched)
 }
 

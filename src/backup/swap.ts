@@ -57,7 +57,7 @@ export async function swapIn(dataDir: string): Promise<void> {
  * Without that file in the archive, a later copy would follow the timeline that was left and have none of what was written since; and the
  * next restore would begin a timeline of the same number, whose WAL the archive refuses.
  */
-async function archiveTimeline(restored: string): Promise<void> {
+export async function archiveTimeline(restored: string): Promise<void> {
   const newest = await newestHistoryFile(restored)
   if (newest !== null)
     await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })

@@ -402,6 +402,8 @@ export interface Routing {
   readonly system_identifier: string | null
   /** Grows when clients move between the clusters of an upgrade */
   readonly epoch: number
+  /** As in the dynamic configuration. A member with a lower value was left behind by a disaster recovery */
+  readonly recovered_at?: number
   /** What this member found when it looked into its own server */
   readonly server: 'writable' | 'standby' | 'away'
   /** Of a writable server */

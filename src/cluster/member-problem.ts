@@ -74,7 +74,16 @@ export const PROBLEMS = {
   raft_outsider: {
     meaning: 'The member at the named address has the log of another Raft group and stays out.',
     remedy:
-      'It may hold the real data. [Move only its Raft directory away](raft.md#another-groups-log) and start it again.',
+      'It may hold the real data. See [what lets it join](raft.md#another-groups-log), or [take it back](disaster-recovery.md#most-hosts-are-lost) after a recovery.',
+  },
+  raft_replaced: {
+    meaning: '`matriarchctl recover` on another host has left this member out. It runs no PostgreSQL.',
+    remedy:
+      'It may hold commits that the cluster lacks. Copy its data directory, then [take it back](disaster-recovery.md#most-hosts-are-lost).',
+  },
+  strict_mode_suspended: {
+    meaning: 'After a disaster recovery the primary commits without a standby, although strict mode is configured.',
+    remedy: '[Replace the lost hosts](disaster-recovery.md#most-hosts-are-lost). It ends when a standby has caught up.',
   },
   bootstrap_waits: {
     meaning:

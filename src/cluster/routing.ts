@@ -29,6 +29,8 @@ export interface RoutingPicture {
   readonly systemIdentifier: string | null
   /** Grows whenever clients move between the clusters of an upgrade; 0: there was none. The higher one is right. */
   readonly epoch: number
+  /** `recovered_at` of its dynamic configuration. A member with a lower one was left behind by a disaster recovery. Absent before 5.1. */
+  readonly recoveredAt?: number
   /** Said by the member of its own server only. */
   readonly server: ServerSeen
   /** Of a writable server; else `null`. */
@@ -81,6 +83,7 @@ export function printRoutingPicture(picture: RoutingPicture): JsonObject {
     member: picture.member,
     system_identifier: picture.systemIdentifier,
     epoch: picture.epoch,
+    ...(picture.recoveredAt === undefined ? {} : { recovered_at: picture.recoveredAt }),
     server: picture.server,
     timeline: picture.timeline,
     reads: picture.reads,
@@ -114,6 +117,7 @@ export function parseRoutingPicture(value: Json | undefined): RoutingPicture | n
     member,
     systemIdentifier: typeof systemIdentifier === 'string' ? systemIdentifier : null,
     epoch: isCount(value['epoch']) ? value['epoch'] : 0,
+    ...(typeof value['recovered_at'] === 'number' ? { recoveredAt: value['recovered_at'] } : {}),
     server: server as ServerSeen,
     timeline: isCount(timeline) ? timeline : null,
     reads: value['reads'] === true,

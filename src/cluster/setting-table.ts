@@ -191,6 +191,15 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
     meaning: 'Commits block while no synchronous standby is available.',
     inFile: { kind: 'boolean' },
   }),
+  strict_mode_suspended: setting(BOOLEAN, false, {
+    meaning:
+      'Set by `matriarchctl recover`. Strict mode is off until a standby has caught up; the leader then removes this key.',
+    isOurs: true,
+  }),
+  recovered_at: setting(NUMBER, 0, {
+    meaning: 'Set by `matriarchctl recover`, in seconds since 1970. Routers avoid members with a lower value.',
+    isOurs: true,
+  }),
   synchronous_cross_site: setting(CROSS_SITE, 'any', {
     meaning: `The sites of synchronous standbys: ${CROSS_SITE_MODES.join(', ')}.`,
     inFile: { kind: 'text' },

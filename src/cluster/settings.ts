@@ -50,7 +50,11 @@ export interface ClusterSettings {
   readonly primaryRaceBackoffMs: number
   /** What is configured. A standby cluster never is synchronous: see `syncMode`. */
   readonly synchronousMode: SyncMode
+  /** False while it is suspended. */
   readonly synchronousModeStrict: boolean
+  readonly isStrictModeSuspended: boolean
+  /** Seconds since 1970; 0: the cluster was never recovered. */
+  readonly recoveredAt: number
   readonly synchronousNodeCount: number
   readonly synchronousCrossSite: CrossSiteMode
   readonly failsafeMode: boolean
@@ -171,7 +175,9 @@ export function clusterSettings(
     primaryStopTimeoutMs: SETTINGS.primary_stop_timeout.read(renamed(document, 'stop_timeout')) * 1000,
     primaryRaceBackoffMs: read('primary_race_backoff') * 1000,
     synchronousMode: read('synchronous_mode'),
-    synchronousModeStrict: read('synchronous_mode_strict'),
+    synchronousModeStrict: read('synchronous_mode_strict') && !read('strict_mode_suspended'),
+    isStrictModeSuspended: read('strict_mode_suspended'),
+    recoveredAt: read('recovered_at'),
     synchronousNodeCount: read('synchronous_node_count'),
     synchronousCrossSite: read('synchronous_cross_site'),
     failsafeMode: read('failsafe_mode'),

@@ -42,6 +42,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   query: { summary: 'Query a PostgreSQL member of the cluster', load: () => import('./commands/query.ts') },
   raft: { summary: 'Show or change the embedded Raft group', load: () => import('./commands/raft.ts') },
+  recover: {
+    summary: 'Disaster recovery, on a surviving host or from a backup',
+    load: () => import('./commands/recover.ts'),
+  },
   reinit: { summary: 'Reinitialize cluster member', load: () => import('./commands/reinit.ts') },
   reload: { summary: 'Reload cluster member configuration', load: () => import('./commands/reload.ts') },
   remove: { summary: 'Remove cluster from the DCS', load: () => import('./commands/remove.ts') },

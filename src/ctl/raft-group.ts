@@ -37,6 +37,10 @@ export function openRaftGroup(
       const asked = await group.askAt(first.leader, { do: 'status' }, budget)
       return asked.kind === 'answer' ? statusOf(asked.body) : first
     },
+    async ask(address, request, budget): Promise<JsonObject | string> {
+      const asked = await (await open()).askAt(address, request, budget)
+      return asked.kind === 'answer' ? asked.body : asked.reason
+    },
     async change(action, address, budget): Promise<RaftAnswer> {
       const group = await open()
       const { again, failed } = read(await group.ask({ do: action, address, hops: 1 }, budget))

@@ -17,6 +17,7 @@ function groupWorld(answers: readonly RaftAnswer[], after: (asked: number) => re
   const world = testWorld({ orders: ORDERS })
   let asked = 0
   world.raft = {
+    ...world.raft,
     status: async () => ({
       self: 'a:1',
       role: 'leader',

@@ -2,6 +2,7 @@ import type { JsonObject } from '../cluster/json.ts'
 import type { Store } from '../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
+import type { SuccessionRequest } from '../raft/node/lineage.ts'
 import type { SqlClient } from './sql/client.ts'
 import type { Terminal } from './term/terminal.ts'
 import type { Tools } from './term/tools.ts'
@@ -65,7 +66,10 @@ export interface LocalMember {
 }
 
 /** What the tool does with the tree of a cluster; it never takes part in it. */
-export type ClusterStore = Pick<Store, 'load' | 'loadGroups' | 'writeFailover' | 'writeConfig' | 'deleteCluster'>
+export type ClusterStore = Pick<
+  Store,
+  'load' | 'loadGroups' | 'writeFailover' | 'writeConfig' | 'writeInitialize' | 'deleteCluster'
+>
 
 /** The stores of clusters, opened once each. */
 export interface Stores {
@@ -142,4 +146,6 @@ export type RaftAnswer =
 export interface RaftGroup {
   status(budget: Budget): Promise<RaftStatus>
   change(action: 'add' | 'remove' | 'transfer', address: string, budget: Budget): Promise<RaftAnswer>
+  /** Asks one member, with or without a majority. @returns a text: why it cannot be reached */
+  ask(address: string, request: SuccessionRequest, budget: Budget): Promise<JsonObject | string>
 }

@@ -1,3 +1,4 @@
+import type { JsonObject } from '../cluster/json.ts'
 import type { Member } from '../cluster/member.ts'
 import { type MemberRow, memberRows } from '../cluster/member-rows.ts'
 import { adjustedTiming, type ClusterSettings, clusterSettings } from '../cluster/settings.ts'
@@ -30,9 +31,12 @@ export interface Target {
   readonly member: Member
 }
 
+export function settingsOf(document: JsonObject): ClusterSettings {
+  return clusterSettings(document, adjustedTiming(document).timing)
+}
+
 export function groupOf(number: number | null, view: ClusterView): Group {
-  const document = view.config?.document ?? {}
-  const stored = clusterSettings(document, adjustedTiming(document).timing)
+  const stored = settingsOf(view.config?.document ?? {})
   const settings = isPauseRemembered(view) ? { ...stored, paused: true } : stored
   return { number, view, settings, rows: memberRows(view, settings) }
 }

@@ -140,7 +140,7 @@ export async function votersText({ raft, clock, signal }: Session): Promise<stri
     const needed = Math.floor(voters.length / 2) + 1
     return there >= needed
       ? null
-      : `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, see "A lost majority" in docs/raft.md.`
+      : `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, run matriarchctl recover on a host that is left.`
   } catch {
     return null
   } finally {

@@ -22,6 +22,7 @@ import { CycleRecorder } from './replay/recorder.ts'
 import { scheduledRestart } from './scheduled-restart.ts'
 import { syncSlotsAndFirstCallback } from './slots.ts'
 import { storeOutage } from './store-outage.ts'
+import { resumeStrictMode } from './sync/suspension.ts'
 import { loadView, newCycle, reloadView, type StoreReader, takeResumed } from './view-loading.ts'
 import { whileBusy } from './while-busy.ts'
 import { type Cycle, type Ha, holdsLock, inStore } from './world.ts'
@@ -145,7 +146,8 @@ async function completeStore(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'd
   }
 }
 
-async function endOfCycle(c: OwnMember & Pick<Cycle, 'dcs' | 'signal'>): Promise<void> {
+async function endOfCycle(c: OwnMember & Pick<Cycle, 'view' | 'dcs' | 'signal'>): Promise<void> {
   if (isLeader(c)) forgetFailsafe(c)
+  await resumeStrictMode(c)
   await publishMember(c, c.signal)
 }

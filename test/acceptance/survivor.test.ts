@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { folderName } from '../../src/raft/node/options.ts'
 import { Cluster } from '../harness/cluster.ts'
-import { ctl } from '../harness/ctl.ts'
+import { ctl, run } from '../harness/ctl.ts'
 import type { ConfigDocument, Member } from '../harness/member.ts'
 import { until } from '../harness/wait.ts'
 import { assertNoBug } from '../support/looks.ts'
@@ -123,4 +123,21 @@ told('the procedure for a lost majority makes the survivor writable alone, and t
   await cluster.healthy(LIMIT_MS)
   for (const member of rebuilt) assert.equal((await member.sql('TABLE kept')).length, 2)
   assertNoBug(cluster)
+})
+
+told('matriarchctl recover makes the one host that is left writable, and the two that return stay out', async () => {
+  await survivor.rest('PATCH', '/config', { ttl: 12, retry_timeout: 5 })
+  await survivor.sql("INSERT INTO kept VALUES ('before')")
+  for (const member of rebuilt) await member.killHost()
+  const on = (...words: readonly string[]) =>
+    run(cluster, cluster.programs.ctl, ['-c', survivor.configFile, ...words], { limitMs: LIMIT_MS })
+  await until('list names the command', LIMIT_MS, async () => /matriarchctl recover/.test((await on('list')).stderr))
+  const recovered = await on('recover', '--force')
+  assert.equal(recovered.code, 0, recovered.stdout + recovered.stderr)
+  assert.equal((await survivor.sql("INSERT INTO kept VALUES ('after') RETURNING data")).length, 1)
+  for (const member of rebuilt) await member.start()
+  for (const member of rebuilt) {
+    await until('it stays out', LIMIT_MS, () => /recover has replaced this member's Raft group/.test(member.logSince()))
+    assert.equal(member.postmasterPid(), null)
+  }
 })

@@ -120,6 +120,7 @@ export const ROUTING: RoutingPicture = {
   member: 'n1',
   systemIdentifier: '7268616322854375442',
   epoch: 0,
+  recoveredAt: 0,
   server: 'writable',
   timeline: 1,
   reads: false,

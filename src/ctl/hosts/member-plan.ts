@@ -1,3 +1,4 @@
+import { isIP } from 'node:net'
 import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { slotName } from '../../cluster/slot-name.ts'
@@ -69,6 +70,22 @@ export function planMembers(facts: MemberFacts, { leaving: named, joining }: Mem
     file: joining && joiningFile(facts, joining, voters, next),
     notes: [...notes, ...(!joining && voters.length < 3 ? [FEW_HOSTS] : [])],
   }
+}
+
+/** The rules of a cluster made by `matriarch init`, for these hosts in place of those that they name. Other rules stay as they are. */
+export function withHosts(dynamic: JsonObject, addresses: readonly string[]): JsonObject {
+  const listed = at(dynamic, HBA)
+  const rules = Array.isArray(listed) ? textItems(listed) : []
+  const hosts = hostsIn(rules)
+  const [model] = hosts
+  const added = addresses.filter((address) => isIP(address) !== 0 && !hosts.includes(address))
+  if (model === undefined || added.length === 0) return dynamic
+  const gone = hosts.filter((address) => !addresses.includes(address))
+  const changed = rules.flatMap((rule) => [
+    ...(gone.some((address) => isFor(rule, address)) ? [] : [rule]),
+    ...added.flatMap((address) => withCopy(rule, model, address).slice(1)),
+  ])
+  return mergePatch(dynamic, { postgresql: { pg_hba: changed } })
 }
 
 const FEW_HOSTS = 'With fewer than three hosts, the loss of any one stops all writes. Add a host'
@@ -175,7 +192,7 @@ function joiningFile(
   })
   const bootstrap = isObject(file['bootstrap']) ? file['bootstrap'] : {}
   const members = [...new Set([...stays.map(({ name }) => name), own.name, host.name])]
-  // `bootstrap.dcs` counts only if the DCS is ever empty. A pause or an upgrade of today must not come back then.
-  const dcs = mergePatch(dynamic, { pause: null, upgrade: null })
+  // `bootstrap.dcs` counts only if the DCS is ever empty. A pause, an upgrade or a suspension of today must not come back then.
+  const dcs = mergePatch(dynamic, { pause: null, upgrade: null, strict_mode_suspended: null })
   return { ...merged, bootstrap: { ...bootstrap, members, dcs } }
 }

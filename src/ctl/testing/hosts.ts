@@ -75,6 +75,7 @@ export function hostsWorld(parent: string, issuedMs = NOW_MS): HostsWorld {
     },
   }
   world.raft = {
+    ...world.raft,
     status: async () => ({
       self: '192.0.2.11:2380',
       role: 'leader',

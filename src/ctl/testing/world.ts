@@ -96,6 +96,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
     raft: {
       status: () => Promise.reject(new CtlError('no group')),
       change: () => Promise.reject(new CtlError('no group')),
+      ask: () => Promise.resolve('connect ECONNREFUSED'),
     },
     sent: [],
     paged: [],
@@ -198,6 +199,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
           },
           writeFailover: async (request: Omit<FailoverRequest, 'version'>) => write(name, 'failover', { ...request }),
           writeConfig: async (document) => write(name, 'config', document),
+          writeInitialize: async (value) => write(name, 'initialize', value),
           deleteCluster: async () => write(name, '', null),
         }
       },

@@ -5,6 +5,7 @@ import { RaftClient } from '../../raft/client/client.ts'
 import type { KeyValue } from '../../raft/kv/history.ts'
 import type { KeyAccess } from '../../raft/node/access.ts'
 import { RaftNode } from '../../raft/node/node.ts'
+import { replacedGroups } from '../../raft/replica/refounding.ts'
 import type { ChangeListener } from '../../raft/replica/replica.ts'
 import { openTls } from '../../raft/transport/trust.ts'
 import { START_PAUSE_MS, type StartOutcome, type StoreDeps } from '../tree/store.ts'
@@ -94,10 +95,11 @@ export class MemberBackend implements Backend {
 
   /** An outsider serves no REST API and publishes no key, so the members of the group speak for it. */
   #reportOutsiders(addresses: readonly string[]): void {
-    const text =
-      addresses.length === 0
-        ? null
-        : `${addresses.join(', ')}: stays out with the Raft log of another group, and may hold the real data: do not empty it. Stop its agent, move only its matriarch-raft-* directory away, and start it: see "Another group's log" in docs/raft.md`
+    const isRecovered = this.#node !== null && replacedGroups(this.#node.replica) !== null
+    const advice = isRecovered
+      ? 'stays out with its Raft log from before matriarchctl recover, and may hold commits that the cluster lacks. Copy its data directory, then take it back with matriarchctl raft add; see docs/disaster-recovery.md'
+      : `stays out with the Raft log of another group, and may hold the real data: do not empty it. If the members here have no data, run matriarchctl recover there; see "Another group's log" in docs/raft.md`
+    const text = addresses.length === 0 ? null : `${addresses.join(', ')}: ${advice}`
     if (this.#deps.problems?.report('raft_outsider', text)) this.#deps.log.warning(`raft: ${text}`)
   }
 

@@ -6,6 +6,7 @@ import type { Dcs, DcsTiming, StoreOutcome } from '../../ports/dcs.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RevocableLock } from '../../ports/peer-lease.ts'
+import type { RaftHost } from '../../ports/raft-host.ts'
 
 /**
  * `member`: holds a lease, keeps a copy of the tree that a watch feeds, may take the lock.
@@ -55,6 +56,7 @@ export interface StoreDeps {
   readonly userAgent: string
   /** Of the member; a client has none. */
   readonly problems?: Pick<MemberProblems, 'report'>
+  readonly host?: RaftHost
 }
 
 /** Pause between attempts to reach the store at start: hosts that boot together should not wait for each other longer. */

@@ -30,7 +30,7 @@ export function lostMajority(facts: ClusterFacts): Found | null {
   return {
     severity: 'error',
     text: `the Raft group has lost its quorum: ${facts.teller} reaches ${present.length} of ${present.length + absent.length} voters, and ${needed} are needed`,
-    todo: `Start the agents at ${namesText(absent)}, or repair the network to them. If they are lost for good, see "A lost majority" in docs/raft.md.`,
+    todo: `Start the agents at ${namesText(absent)}, or repair the network to them. If they are lost for good, run matriarchctl recover on a host that is left.`,
   }
 }
 

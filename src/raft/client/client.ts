@@ -3,6 +3,7 @@ import type { Budget } from '../../ports/clock.ts'
 import type { Command } from '../kv/command.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from '../node/access.ts'
 import { atMost } from '../node/limits.ts'
+import type { SuccessionRequest } from '../node/lineage.ts'
 import type { NodeDeps } from '../node/options.ts'
 import { parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from '../node/requests.ts'
 import { stretchPassword } from '../transport/keys.ts'
@@ -96,11 +97,14 @@ export class RaftClient implements KeyAccess {
   }
 
   /** Asks this member. */
-  async askAt(address: string, request: Request, budget: Budget): Promise<AskOutcome> {
+  async askAt(address: string, request: Request | SuccessionRequest, budget: Budget): Promise<AskOutcome> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)
     const time = clock.deadline(limited.deadline, budget.signal)
-    const outcome = await this.#mesh.call(address, printRequest(request), { ...limited, signal: time.signal })
+    const outcome = await this.#mesh.call(address, printRequest(request as Request), {
+      ...limited,
+      signal: time.signal,
+    })
     time.done()
     return outcome.kind === 'answer' ? outcome : { kind: 'nobody', reason: outcome.reason }
   }

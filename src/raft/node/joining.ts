@@ -20,6 +20,8 @@ interface JoiningDeps {
   /** The ID of the group, should this member found it. */
   readonly newGroup: string
   readonly driver: Driver
+  /** Why a recovery keeps this member out; `null`: it does not. */
+  readonly dismissal: () => string | null
   readonly clock: Clock
   readonly log: Log
   readonly call: (address: string, request: Request, budget: Budget) => Promise<CallOutcome>
@@ -31,7 +33,7 @@ interface Answers {
   readonly foreign: readonly MembershipReport[]
 }
 
-const IF_LOST = 'If most Raft logs are lost for good, see "A lost majority" in docs/raft.md'
+const IF_LOST = 'If most Raft logs are lost for good, run matriarchctl recover on a host with data'
 const ROUND_MS = 300
 const ANSWER_MS = 1000
 /** A member that belongs to a group by its own log waits so long for the leader before it asks around. */
@@ -91,6 +93,12 @@ export class Joining {
     const { raft } = driver.replica
     const { voters, learners } = raft.log.membership
     const isFresh = voters.length + learners.length === 0
+    const dismissal = this.#deps.dismissal()
+    if (dismissal !== null) {
+      // The new group learns from the question that this member is back.
+      if (round % PATIENCE_ROUNDS === 0) await this.#ask(signal)
+      return `raft: ${dismissal}`
+    }
     if (voters.includes(id) && raft.leader !== null) return null
     if (driver.failure !== null) return driver.failure
     if (voters.includes(id) && round % PATIENCE_ROUNDS !== PATIENCE_ROUNDS - 1)
@@ -109,7 +117,8 @@ export class Joining {
   /** A member that hears no leader any more may have been removed; nobody tells it otherwise. */
   async explainSilence(signal: AbortSignal): Promise<void> {
     const { id, log } = this.#deps
-    const reason = causeOfSilence(id, await this.#ask(signal))
+    const answers = await this.#ask(signal)
+    const reason = this.#deps.dismissal() ?? causeOfSilence(id, answers)
     if (reason !== null && reason !== this.#silence) log.warning(reason)
     this.#silence = reason
   }
@@ -187,7 +196,7 @@ function addressesOf(reports: readonly MembershipReport[]): string {
 }
 
 function stayingOut(id: NodeId, foreign: readonly MembershipReport[]): string {
-  return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it; see "Another group's log" in docs/raft.md`
+  return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. If they have no data, run matriarchctl recover here. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it; see "Another group's log" in docs/raft.md`
 }
 
 function causeOfSilence(id: NodeId, { reports, foreign }: Answers): string | null {

@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import { join } from 'node:path'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { Session } from '../client/session.ts'
@@ -16,11 +15,13 @@ import type { KeyAccess, ReadOutcome, SubmitOutcome } from './access.ts'
 import { Driver } from './driver.ts'
 import { type Arrival, Joining } from './joining.ts'
 import { atMost } from './limits.ts'
-import { folderName, type NodeDeps, type NodeOptions } from './options.ts'
+import type { Successor } from './lineage.ts'
+import { folderOf, type NodeDeps, type NodeOptions } from './options.ts'
 import { Outsiders } from './outsiders.ts'
 import { isPortFree } from './port.ts'
 import { parseSubmitAnswer, printRequest, type Request } from './requests.ts'
 import { Service } from './service.ts'
+import { Succession, storedSuccessor } from './succession.ts'
 
 export type NodeStart =
   | { readonly kind: 'started'; readonly node: RaftNode }
@@ -43,6 +44,7 @@ export class RaftNode implements KeyAccess {
   readonly #mesh: Mesh
   readonly #joining: Joining
   readonly #outsiders: Outsiders
+  readonly #succession: Succession
   readonly #newGroup = randomBytes(8).toString('hex')
   /** The group of this member's first snapshot, which counts until that is applied. */
   #firstGroup: string | null = null
@@ -58,6 +60,7 @@ export class RaftNode implements KeyAccess {
     deps: NodeDeps,
     opened: Extract<Awaited<ReturnType<typeof Storage.open>>, { kind: 'opened' }>,
     trust: Trust,
+    successor: Successor | null,
   ) {
     this.#options = options
     this.#deps = deps
@@ -68,7 +71,7 @@ export class RaftNode implements KeyAccess {
         log,
         random: () => random.next(),
         storage: opened.storage,
-        send: (message) => this.#mesh.send(message),
+        send: (message) => this.#succession.maySend(message) && this.#mesh.send(message),
         onLeader: (leader) => this.#onLeader(leader),
         onStorage: (problem) => this.#deps.onStorage?.(problem),
       },
@@ -83,6 +86,17 @@ export class RaftNode implements KeyAccess {
       isConnected: (address) => this.#mesh.isConnected(address),
       startedAt: clock.now(),
     })
+    this.#succession = new Succession(
+      {
+        ...deps,
+        driver: this.#driver,
+        folder: folderOf(options),
+        partners: options.partners,
+        call: (address, request, budget) => this.#mesh.call(address, request, budget),
+        isConnected: (address) => this.#mesh.isConnected(address),
+      },
+      successor,
+    )
     this.#mesh = new Mesh({
       self: { kind: 'member', id: opened.storage.id },
       ...trust,
@@ -90,13 +104,15 @@ export class RaftNode implements KeyAccess {
       log,
       group: () => this.#group,
       onMessage: (message, group) => this.#onMessage(message, group),
-      onRequest: (body, answer, group) => void service.answer(body, this.#isOtherGroup(group)).then(answer),
+      onRequest: (body, answer, group) =>
+        void (this.#succession.answer(body) ?? service.answer(body, this.#isOtherGroup(group))).then(answer),
       onLost: (address) => this.#onLost(address),
     })
     this.#joining = new Joining({
       id: opened.storage.id,
       partners: options.partners,
       newGroup: this.#newGroup,
+      dismissal: () => this.#succession.dismissal,
       driver: this.#driver,
       clock,
       log,
@@ -106,13 +122,13 @@ export class RaftNode implements KeyAccess {
 
   /** Reads what the disk has and begins to listen. */
   static async start(options: NodeOptions, deps: NodeDeps): Promise<NodeStart> {
-    const { bind, selfAddress, dataDir, password } = options
+    const { bind, selfAddress, password } = options
     const busy = await isPortFree(bind)
     if (busy !== null) return { kind: 'impossible', text: `raft: ${busy}` }
     const tls = openTls(options.tls, deps)
     if (typeof tls === 'string') return { kind: 'impossible', text: `raft: ${tls}` }
     const newId = makeNodeId(selfAddress, randomBytes(6).toString('hex'))
-    const opened = await Storage.open(join(dataDir, folderName(selfAddress)), newId)
+    const opened = await Storage.open(folderOf(options), newId)
     if (opened.kind === 'unusable') return { kind: 'impossible', text: `raft: ${opened.text}` }
     if (opened.cutBytes > 0)
       deps.log.warning(`raft: ${opened.cutBytes} bytes of an unfinished write were cut off the log`)
@@ -123,14 +139,15 @@ export class RaftNode implements KeyAccess {
         `raft: no password: any client that reaches ${place} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
       )
     }
-    const node = new RaftNode(options, deps, opened, { secret, tls })
+    const node = new RaftNode(options, deps, opened, { secret, tls }, await storedSuccessor(folderOf(options)))
     const problem = await node.#mesh.listen(bind.host, bind.port)
     if (problem !== null) {
       await node.stop()
       return { kind: 'impossible', text: `raft: cannot listen at ${bind.host ?? '*'}:${bind.port}: ${problem}` }
     }
     node.#driver.start()
-    node.#tasks = [node.#joining.run(node.#end.signal), node.#look(), node.#ensureGroupId()]
+    const { signal } = node.#end
+    node.#tasks = [node.#succession.run(signal), node.#joining.run(signal), node.#look(), node.#ensureGroupId()]
     return { kind: 'started', node }
   }
 
@@ -206,7 +223,7 @@ export class RaftNode implements KeyAccess {
       reason = attempt.reason
       await this.#pause(budget)
     }
-    return { kind: 'unknown', reason: this.failure ?? reason }
+    return { kind: 'unknown', reason: this.#obstacle ?? reason }
   }
 
   async #attempt(command: Command, budget: Budget): Promise<SubmitOutcome> {
@@ -283,7 +300,7 @@ export class RaftNode implements KeyAccess {
       await this.#pause(budget)
     }
     return (
-      this.failure ??
+      this.#obstacle ??
       (this.replica.raft.leader === null ? 'raft: no leader elected' : 'raft: the leader does not answer')
     )
   }
@@ -330,7 +347,11 @@ export class RaftNode implements KeyAccess {
 
   #mayTry(budget: Budget): boolean {
     const isOver = budget.signal.aborted || this.#deps.clock.now() >= budget.deadline
-    return !isOver && !this.#end.signal.aborted && this.failure === null
+    return !isOver && !this.#end.signal.aborted && this.#obstacle === null
+  }
+
+  get #obstacle(): string | null {
+    return this.failure ?? this.#succession.dismissal
   }
 
   /** Ends early when somebody else leads. */
@@ -374,7 +395,11 @@ export class RaftNode implements KeyAccess {
   }
 
   get #group(): string | null {
-    return this.replica.group ?? (this.replica.raft.log.lastIndex > 0 ? this.#firstGroup : null)
+    return (
+      this.#succession.nextGroup ??
+      this.replica.group ??
+      (this.replica.raft.log.lastIndex > 0 ? this.#firstGroup : null)
+    )
   }
 
   /** Without an ID on both sides the check at admission has to do: Raft takes only messages to this member's node ID. */
@@ -383,7 +408,7 @@ export class RaftNode implements KeyAccess {
   }
 
   #onMessage(message: Message, group: string | null): void {
-    if (this.#isOtherGroup(group)) return
+    if (this.#isOtherGroup(group) || !this.#succession.mayHear(message, group)) return
     if (this.replica.raft.log.lastIndex === 0) this.#firstGroup = group
     this.#driver.step(message)
   }

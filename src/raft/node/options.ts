@@ -1,5 +1,7 @@
+import { join } from 'node:path'
 import type { Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
+import type { RaftHost } from '../../ports/raft-host.ts'
 import type { TlsPaths } from '../transport/tls-files.ts'
 
 /** A member of a group as its operator describes it. */
@@ -24,6 +26,7 @@ export interface NodeDeps {
   readonly onOutsiders?: (addresses: readonly string[]) => void
   /** Why the log cannot be written; `null`: it can again. */
   readonly onStorage?: (problem: string | null) => void
+  readonly host?: RaftHost
 }
 
 /**
@@ -42,4 +45,8 @@ export const KEEP_ENTRIES = 200
 /** The folder of one member: of another name than any other program's files in `raft.data_dir`. */
 export function folderName(selfAddress: string): string {
   return `matriarch-raft-${selfAddress.replace(/[^A-Za-z0-9.-]/g, '_')}`
+}
+
+export function folderOf({ dataDir, selfAddress }: NodeOptions): string {
+  return join(dataDir, folderName(selfAddress))
 }

@@ -1,9 +1,10 @@
 import type { JsonObject } from '../../cluster/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
-import type { MembershipChange } from '../core/membership.ts'
+import { isMember, type MembershipChange } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
 import { addressOf, admission, memberAt } from '../replica/identity.ts'
+import { replacedGroups } from '../replica/refounding.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import { withinMs } from './limits.ts'
@@ -161,9 +162,19 @@ export class Service {
 
   #admit(report: MembershipReport): JsonObject {
     const { replica } = this.#driver
-    if (this.#deps.outsiders.meet(membershipReport(replica), report))
+    // A release without group IDs cannot tell that a recovery has replaced its group.
+    const isLeftBehind =
+      report.group === null &&
+      report.voters.length > 0 &&
+      !isMember(replica.raft.log.membership, report.id) &&
+      replacedGroups(replica) !== null
+    if (this.#deps.outsiders.meet(membershipReport(replica), report) || isLeftBehind)
       return { failed: `${addressOf(report.id)} belongs to another group` }
-    const next = admission(replica.raft.log.membership, report.id)
+    return this.#takeIn(report.id)
+  }
+
+  #takeIn(id: NodeId): JsonObject {
+    const next = admission(this.#driver.replica.raft.log.membership, id)
     if (next.kind !== 'change') return { done: next.kind }
     return this.#change(next.change)
   }
@@ -179,7 +190,9 @@ export class Service {
     }
     if (report.id === known) return { failed: `${address} belongs to the group already` }
     if (addressOf(report.id) !== address) return { failed: `the member there has the address ${addressOf(report.id)}` }
-    return this.#admit(report)
+    // Only an operator takes back a member that a recovery has left out. It learns of that from the membership.
+    const isReplaced = report.group !== null && replacedGroups(this.#driver.replica)?.includes(report.group)
+    return isReplaced ? this.#takeIn(report.id) : this.#admit(report)
   }
 
   #remove(address: string): JsonObject {

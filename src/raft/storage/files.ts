@@ -1,4 +1,4 @@
-import { type FileHandle, mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises'
+import { cp, type FileHandle, mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { ownFolder } from '../../files/own-folder.ts'
 
@@ -82,4 +82,12 @@ export async function removeFiles(folder: string, names: readonly string[]): Pro
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return
     }
   }
+}
+
+/** Copies the folder to `<folder>.<suffix>`. @returns why that failed; `null`: it is done */
+export function keepCopy(folder: string, suffix: string): Promise<string | null> {
+  return cp(folder, `${folder}.${suffix}`, { recursive: true }).then(
+    () => null,
+    (error: Error) => `its Raft log cannot be copied: ${error.message}`,
+  )
 }

@@ -106,8 +106,26 @@ function betterTarget({ members, route, now }: Facts): Target | null {
   const { target, startedAt } = route
   const areAllTried = members.every(({ isTried }) => isTried)
   if (target === null && !areAllTried && elapsedMs(startedAt, now) < FIRST_LOOK_MS) return null
-  const best = writable(members).toSorted((one, other) => other.epoch - one.epoch || other.timeline - one.timeline)[0]
-  return best && isBetter(best, target) ? best : null
+  const best = writable(members.filter(({ picture }) => !isLeftBehind(picture, members, target))).toSorted(
+    (one, other) => other.epoch - one.epoch || other.timeline - one.timeline,
+  )[0]
+  const last = members.find(({ picture }) => picture?.member === target?.member)?.picture
+  // The recovered cluster may be on a lower timeline, or the same.
+  const isRescue =
+    best &&
+    last?.systemIdentifier === best.systemIdentifier &&
+    recoveredAt(pictureOf(members, best)) > recoveredAt(last)
+  return best && (isRescue || isBetter(best, target)) ? best : null
+}
+
+const recoveredAt = (picture: RoutingPicture | null): number => picture?.recoveredAt ?? 0
+
+/** Lost hosts that return together can elect a primary of their own. The target's last word counts while it is silent too. */
+function isLeftBehind(picture: RoutingPicture | null, members: Facts['members'], target: Target | null): boolean {
+  if (picture?.recoveredAt === undefined) return false
+  return members
+    .flatMap(({ isHeard, picture: other }) => (other && (isHeard || other.member === target?.member) ? [other] : []))
+    .some((other) => other.systemIdentifier === picture.systemIdentifier && recoveredAt(other) > recoveredAt(picture))
 }
 
 /** Only a member itself can say that its server takes writes. */

@@ -1,0 +1,97 @@
+import { type HostReport, MEASURING } from '../cluster/host-report.ts'
+import type { Json } from '../cluster/json.ts'
+import type { MemberProblems } from '../cluster/member-problem.ts'
+import { isNofailover } from '../cluster/tags.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
+import type { Config } from '../config/types.ts'
+import { type Clock, withBudget } from '../ports/clock.ts'
+import type { Fence } from '../ports/fence.ts'
+import type { Log } from '../ports/log.ts'
+import type { RaftHost } from '../ports/raft-host.ts'
+import type { LocalPostgres } from '../postgres/postgres.ts'
+
+interface Parts {
+  readonly config: () => Config
+  readonly server: Pick<LocalPostgres['ports'], 'postgres' | 'lifecycle' | 'sql' | 'dataDirectory' | 'recovery'>
+  readonly fence: Pick<Fence, 'disable'>
+  readonly problems: MemberProblems
+  readonly clock: Clock
+  readonly log: Log
+}
+
+const ANSWER_MS = 1000
+const LOOK_MS = 5000
+const MEASURE_MS = 120_000
+/** The asker comes back sooner than that. A report that is older was made for an earlier command. */
+const FRESH_MS = 10_000
+const STOP_MS = 10_000
+const NEVER = new AbortController().signal
+
+/** Works beside the HA cycle, and before the first one: an agent that starts without a Raft majority runs no cycle. */
+export class AgentRaftHost implements RaftHost {
+  readonly #parts: Parts
+  #measuring: Promise<{ readonly report: HostReport; readonly at: Instant }> | null = null
+  #isStopping = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  async describe(): Promise<Json> {
+    const { clock } = this.#parts
+    this.#measuring ??= withBudget(clock, MEASURE_MS, NEVER, ({ signal }) => this.#report(signal)).then((report) => ({
+      report,
+      at: clock.now(),
+    }))
+    const measured = await Promise.race([this.#measuring, clock.sleep(ANSWER_MS, NEVER)]).catch((error: Error) => error)
+    if (!measured) return MEASURING
+    this.#measuring = null
+    if (measured instanceof Error) return measured.message
+    return elapsedMs(measured.at, clock.now()) > FRESH_MS ? MEASURING : (measured.report as unknown as Json)
+  }
+
+  /** A standby is stopped too: clients and load balancers would read stale data from it. */
+  dismiss(reason: string | null): void {
+    const { problems, server, log } = this.#parts
+    problems.report('raft_replaced', reason)
+    if (reason === null || this.#isStopping || !server.postgres.isAlive()) return
+    this.#isStopping = true
+    log.warning('Stopping PostgreSQL: the cluster was recovered on another host')
+    void this.#stop()
+      .catch((error: unknown) => log.error('PostgreSQL could not be stopped', error))
+      .finally(() => {
+        this.#isStopping = false
+      })
+  }
+
+  async #stop(): Promise<void> {
+    const { server, fence } = this.#parts
+    const outcome = await server.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: STOP_MS }, NEVER)
+    // The lease will not be renewed, and a watchdog would reset the host.
+    if (outcome === 'stopped') await fence.disable()
+  }
+
+  async #report(signal: AbortSignal): Promise<HostReport> {
+    const { config, clock, server } = this.#parts
+    const { postgres, sql, dataDirectory, recovery } = server
+    const content = await dataDirectory.look()
+    if (content.kind === 'inaccessible') throw new Error(`its data directory cannot be read: ${content.reason}`)
+    const control = content.kind === 'empty' ? null : await dataDirectory.controlData(signal)
+    if (content.kind === 'present' && !control)
+      throw new Error('pg_controldata finds no database in its data directory')
+    const look = postgres.isAlive() ? await withBudget(clock, LOOK_MS, signal, (one) => sql.look(one.signal)) : null
+    const standby = look?.kind === 'observed' && look.observation.inRecovery ? look.observation : null
+    const wal = control && (await recovery.measureWal(standby?.replayedLsn ?? null, signal))
+    const { name, tags, dynamic } = config()
+    return {
+      name,
+      systemIdentifier: control?.systemIdentifier ?? null,
+      isPrimary: postgres.isAlive() && control?.clusterState === 'in production',
+      walEnd: wal && { timeline: wal.timeline, lsn: wal.lsn },
+      doubt: wal?.damage ?? (control && (await recovery.readDoubt()))?.evidence ?? null,
+      lastCommitAt: standby?.replayedAt ?? null,
+      isNofailover: isNofailover(tags),
+      dynamic,
+    }
+  }
+}

@@ -1,0 +1,41 @@
+import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
+import { defineCommand } from '../cli/command.ts'
+import { choice, flag, text } from '../cli/options.ts'
+import { CtlError, UsageError } from '../errors.ts'
+import { clusterName } from '../reading.ts'
+import { recoverFromBackup } from '../recovery/from-backup.ts'
+import { recoverOnSurvivor } from '../recovery/on-survivor.ts'
+
+export default defineCommand({
+  description:
+    'Disaster recovery. When the majority of the built-in Raft is lost for good, it makes the member on this host the primary. With ' +
+    "--from-backup it restores the cluster on this host when no member is left; run that as the server's user, with the agent stopped. " +
+    'Commits that only the lost hosts have are lost. It is refused while a majority or a primary answers.',
+  arguments: {},
+  options: {
+    fromBackup: flag('--from-backup', 'Restore the data and the dynamic configuration from the backup repository'),
+    at: text('--at', "With --from-backup: the recovery target time, such as '2026-12-17 17:21:30+00'", 'TIME'),
+    tool: choice('--tool', BACKUP_TOOLS, 'With --from-backup: the tool that made the backups (default pgbackrest)'),
+    stanza: text('--stanza', "With --from-backup: pgBackRest's stanza, if it is not the cluster's name"),
+    force: flag('--force', "Do not ask for the cluster's name"),
+  },
+  async run(session, _args, { fromBackup, force, ...origin }) {
+    const { member, citus } = session.config
+    if (!fromBackup && Object.values(origin).some((value) => value !== null))
+      throw new UsageError('--at, --tool and --stanza need --from-backup.')
+    if (origin.tool === 'wal-g' && origin.stanza !== null)
+      throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
+    if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")
+    const cluster = clusterName(session, null)
+    if (citus !== null)
+      throw new CtlError('This command does not recover a Citus formation. See "By hand" in docs/disaster-recovery.md')
+    if (fromBackup) return recoverFromBackup(session, { cluster, member, force, origin })
+    const { section, description } = session.stores
+    if (section !== 'raft')
+      throw new CtlError(`Nothing was changed: this cluster uses ${description}, which does not depend on the database hosts.
+If the DCS has lost its quorum, restore it with its own tools, or start an empty one at the same address: the agents write their keys again.
+If it answers and there is no primary: matriarchctl failover --candidate ${member.name}
+If no member is left: matriarchctl recover --from-backup`)
+    return recoverOnSurvivor(session, cluster, force)
+  },
+})

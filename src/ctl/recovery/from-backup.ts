@@ -1,0 +1,230 @@
+import { rename, rm, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
+import {
+  emptyPlaceObstacle,
+  keepClusterSettings,
+  recoveredBeside,
+  removeUnfinished,
+} from '../../backup/rebuild-member.ts'
+import type { BackupToolName } from '../../cluster/backup-plan.ts'
+import { splitHostPort } from '../../cluster/host-port.ts'
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
+import { version } from '../../cluster/stored.ts'
+import { type ClusterView, EMPTY_VIEW, isLocked } from '../../cluster/view.ts'
+import { loadCache, saveCache } from '../../config/cache.ts'
+import { hostTls } from '../../config/certificate-change.ts'
+import { at, textAt } from '../../config/document-path.ts'
+import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
+import { knownSecret, scramSecret } from '../../postgres/bootstrap/scram.ts'
+import { syncDirectory } from '../../postgres/files.ts'
+import { foundOffline } from '../../raft/node/offline.ts'
+import { CtlError } from '../errors.ts'
+import { withHosts } from '../hosts/member-plan.ts'
+import { ProgressDisplay } from '../progress-display.ts'
+import { askStore, readSnapshot } from '../reading.ts'
+import { findOrigin, type Origin, untilText } from '../restoring.ts'
+import type { LocalMember, Session } from '../session.ts'
+import { groupOf } from '../snapshot.ts'
+import { confirmName } from '../term/prompts.ts'
+import { clusterPrefix, lookForLife, ownRaft } from './look.ts'
+import { leadingKeys, recoveredConfig, withPrefix } from './new-group.ts'
+
+interface Request {
+  readonly cluster: string
+  readonly member: LocalMember
+  readonly force: boolean
+  readonly origin: { readonly at: string | null; readonly tool: BackupToolName | null; readonly stanza: string | null }
+}
+
+/** Until the last rename the data directory stays empty, so a run that is killed starts over. */
+export async function recoverFromBackup(
+  session: Session,
+  { cluster, member, force, origin: given }: Request,
+): Promise<void> {
+  const { terminal, clock } = session
+  const obstacle = await emptyPlaceObstacle(member.dataDir)
+  if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
+  const view = await deadCluster(session, cluster)
+  const origin = await findOrigin(session, cluster, groupOf(null, withSomeConfig(session, view)), {
+    ...given,
+    binDir: null,
+  })
+  const copyDir = recoveredBeside(member.dataDir)
+  const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
+  const found = await dynamicConfig(session, view, copyDir)
+  terminal.write(`The dynamic configuration is that of ${found.source}.
+All later commits are lost. Make sure that the old hosts are off: if they run, this causes split-brain.
+`)
+  try {
+    if (!force) await confirmName(terminal, cluster)
+    // The restore may have taken hours.
+    await deadCluster(session, cluster)
+  } catch (error) {
+    await removeUnfinished(place)
+    throw error
+  }
+  const config = recoveredConfig(withOwnHosts(session, found.document), clock.wallMs())
+  const failed =
+    (await saveCache(copyDir, config)) ?? (await prepareDcs(session, { cluster, member }, systemIdentifier, config))
+  if (failed !== null) throw new CtlError(`${failed}. Run this command again`)
+  await rename(copyDir, member.dataDir)
+  await syncDirectory(dirname(member.dataDir))
+  await rm(place.logFile, { force: true })
+  terminal.write(`Success: ${member.dataDir} has ${cluster} ${untilText(origin.until)}.
+Start the agent here: systemctl enable --now matriarch
+Start the other hosts only when matriarchctl list shows ${member.name} as the leader. They copy it.
+`)
+}
+
+const isRaft = ({ stores }: Session): boolean => stores.section === 'raft'
+
+/** @returns what the DCS still knows @throws {CtlError} if any member may be alive */
+async function deadCluster(session: Session, cluster: string): Promise<ClusterView> {
+  if (isRaft(session)) {
+    const life = await lookForLife(session)
+    if (life !== null) throw new CtlError(`Nothing was changed: ${life}`)
+    return EMPTY_VIEW
+  }
+  const { view } = (await readSnapshot(session, cluster, null)).groups[0]
+  const names = view.members.map(({ name }) => name).join(', ')
+  if (names === '' && !isLocked(view)) return view
+  throw new CtlError(
+    `Nothing was changed: the DCS still has keys of ${names || view.leader?.name}. If a member has data, see matriarchctl status. Otherwise stop all agents, and wait ttl`,
+  )
+}
+
+/** The file of a host that `member add` wrote knows the backup tool. */
+function withSomeConfig({ config }: Session, view: ClusterView): ClusterView {
+  const document = at(config.document, ['bootstrap', 'dcs'])
+  return view.config?.valid || !isObject(document)
+    ? view
+    : { ...view, config: { version: version('0'), valid: true, document } }
+}
+
+async function dynamicConfig(
+  session: Session,
+  view: ClusterView,
+  copyDir: string,
+): Promise<{ readonly document: JsonObject; readonly source: string }> {
+  if (view.config?.valid) return { document: view.config.document, source: 'the DCS' }
+  const cached = await loadCache(copyDir)
+  if (cached.kind === 'document') return { document: cached.document, source: 'the time of the backup' }
+  const document = withSomeConfig(session, view).config?.document ?? {}
+  return { document, source: 'bootstrap.dcs, because the backup has none' }
+}
+
+/** The new hosts may have other addresses than those that `pg_hba` admits. */
+function withOwnHosts(session: Session, document: JsonObject): JsonObject {
+  if (!isRaft(session) || hostTls(session.config.document) === null) return document
+  const { selfAddress, partners } = ownRaft(session)
+  return withHosts(
+    document,
+    [selfAddress, ...partners].map((address) => splitHostPort(address, null).host),
+  )
+}
+
+/** Leaves a stopped copy with the cluster's own settings. */
+function restore(
+  session: Session,
+  member: LocalMember,
+  origin: Origin,
+  dataDir: string,
+): Promise<{ readonly systemIdentifier: string; readonly place: CopyPlace }> {
+  const { terminal, clock, signal } = session
+  return withSocketFolder(async (socketDir) => {
+    const accessFile = join(socketDir, 'pg_hba.conf')
+    const { binDir, backup, until } = origin
+    const place = { dataDir, binDir, port: '5432', socketDir, listen: '', accessFile, logFile: `${dataDir}.log` }
+    if (process.geteuid?.() !== 0) await removeUnfinished(place)
+    const obstacle = await copyPlaceObstacle(place, backup)
+    if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
+    if (isRaft(session)) await makeRaftDirectory(ownRaft(session).dataDir)
+    await writeFile(accessFile, 'local all all trust\n')
+    terminal.write(`Restoring ${untilText(until)}, from the backup ${backup.label}\n`)
+    let putSettingsBack = async (): Promise<void> => {}
+    const beforeStart = async (): Promise<void> => {
+      putSettingsBack = await keepClusterSettings(dataDir)
+    }
+    const display = new ProgressDisplay(session)
+    const made = await display.during(() =>
+      makeCopy({ ...origin, place, member, beforeStart, onProgress: display.report }, clock, signal),
+    )
+    if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
+    terminal.write(`The last transaction in it: ${made.lastCommit ?? 'that of the end of the backup'}\n`)
+    const systemIdentifier = await setPasswords(session, member, place).catch(async (error: unknown) => {
+      await removeUnfinished(place)
+      throw error
+    })
+    if (!(await stopCopy(place, 'fast')))
+      throw new CtlError(`Nothing was changed: the copy in ${dataDir} does not stop`)
+    await putSettingsBack()
+    return { systemIdentifier, place }
+  })
+}
+
+/** Before the restore, which may take hours. On a new host systemd has not made the parent yet. */
+async function makeRaftDirectory(dataDir: string): Promise<void> {
+  await makeFolder(dataDir).catch((error: Error) => {
+    throw new CtlError(
+      `Nothing was changed: raft.data_dir cannot be created (${error.message}). As root: install -d -o postgres -g postgres -m 700 ${dirname(dataDir)}`,
+    )
+  })
+}
+
+/** A new `matriarch init` has made new passwords, and the agents must get in. @returns the system identifier */
+async function setPasswords({ sql, config }: Session, member: LocalMember, place: CopyPlace): Promise<string> {
+  const keywords = {
+    host: place.socketDir,
+    port: place.port,
+    user: member.superuser,
+    dbname: 'template1',
+    sslmode: 'disable',
+  }
+  const connected = await sql.connect(keywords)
+  const failure = (text: string): CtlError => new CtlError(`Nothing was changed: the restored copy says: ${text}`)
+  if (connected.kind === 'failed') throw failure(connected.message)
+  const run = async (text: string): Promise<string> => {
+    const answer = await connected.session.run(text)
+    if (answer.kind === 'failed') throw failure(answer.message)
+    return answer.kind === 'rows' ? (answer.rows[0]?.[0] ?? '') : ''
+  }
+  try {
+    await run('SET default_transaction_read_only = off')
+    for (const kind of ['superuser', 'replication', 'rewind']) {
+      const [user, password] = ['username', 'password'].map((key) =>
+        textAt(config.document, ['postgresql', 'authentication', kind, key]),
+      )
+      const role = kind === 'superuser' ? member.superuser : user
+      if (!role || !password) continue
+      const stored = await run(`SELECT rolpassword FROM pg_catalog.pg_authid WHERE rolname = ${quoteLiteral(role)}`)
+      if (knownSecret(password, [stored]) === null)
+        await run(`ALTER ROLE ${quoteIdentifier(role)} PASSWORD ${quoteLiteral(scramSecret(password) ?? password)}`)
+    }
+    return await run('SELECT system_identifier FROM pg_catalog.pg_control_system()')
+  } finally {
+    connected.session.close()
+  }
+}
+
+/** With `initialize` in place no empty member that reads these keys creates a new cluster. @returns why it failed */
+async function prepareDcs(
+  session: Session,
+  { cluster, member }: Pick<Request, 'cluster' | 'member'>,
+  systemIdentifier: string,
+  config: JsonObject,
+): Promise<string | null> {
+  if (isRaft(session)) {
+    const keys = leadingKeys(member.name, systemIdentifier, config)
+    return foundOffline(ownRaft(session), withPrefix(clusterPrefix(session, cluster), keys))
+  }
+  // The old keys describe WAL and standbys that no longer exist.
+  const place = { cluster, group: null }
+  await askStore(session, place, (store, budget) => store.deleteCluster(budget))
+  await askStore(session, place, (store, budget) => store.writeConfig(config, null, budget))
+  await askStore(session, place, (store, budget) =>
+    store.writeInitialize(systemIdentifier, { createOnly: true }, budget),
+  )
+  return null
+}

@@ -1,0 +1,180 @@
+import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
+import { MEASURING, parseHostReport } from '../../cluster/host-report.ts'
+import { type Member, raftAddressOf } from '../../cluster/member.ts'
+import { memberAddress } from '../../cluster/member-rows.ts'
+import { version } from '../../cluster/stored.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { type ClusterView, EMPTY_VIEW, viewFromKeys } from '../../cluster/view.ts'
+import { textAt } from '../../config/document-path.ts'
+import { storeConfig, storePrefix } from '../../config/section-store.ts'
+import { parseRaftOptions, type RaftOptions } from '../../dcs/raft/index.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { parseSurvey, type Survey } from '../../raft/node/lineage.ts'
+import { addressOf } from '../../raft/replica/identity.ts'
+import { CtlError } from '../errors.ts'
+import type { Session } from '../session.ts'
+import { settingsOf } from '../snapshot.ts'
+import type { Peer, RecoveryFacts, StrayServer } from './verdict.ts'
+
+const ASK_MS = 5000
+/** An agent gives up reading its WAL after two minutes. */
+const MEASURE_MS = 150_000
+const UNREACHABLE = /ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|timeout expired/
+
+export type OwnRaft = RaftOptions & { readonly selfAddress: string }
+
+export function ownRaft({ config }: Pick<Session, 'config'>): OwnRaft {
+  const parsed = parseRaftOptions(storeConfig(config.document).section)
+  if (parsed.kind === 'problems') throw new CtlError(parsed.problems[0]?.message ?? 'raft')
+  const { selfAddress } = parsed.options
+  if (selfAddress === null) throw new CtlError("raft.self_addr is missing: use the agent's configuration file")
+  return { ...parsed.options, selfAddress }
+}
+
+export function clusterPrefix({ config }: Session, cluster: string): string {
+  return storePrefix(textAt(config.document, ['namespace']) || 'service', cluster, null)
+}
+
+/** Asks every host that this one has heard of, at its Raft port and at its PostgreSQL. Changes nothing. */
+export async function lookAround(
+  session: Session,
+  cluster: string,
+): Promise<RecoveryFacts & { readonly tookMs: number }> {
+  const { selfAddress, partners } = ownRaft(session)
+  const own = await askPeer(session, selfAddress)
+  if (typeof own === 'string')
+    throw new CtlError(
+      `Nothing was changed: the agent on this host does not answer (${own}). Start it: systemctl start matriarch`,
+    )
+  const { survey, host } = own
+  const askedAt = session.clock.now()
+  if (host === null) throw new CtlError('Nothing was changed: this is a witness. Run this on a host with data')
+  const view = viewOf(survey, clusterPrefix(session, cluster))
+  const members = [...survey.voters, ...survey.learners].map(addressOf)
+  const addresses = [...new Set([...members, ...(survey.successor?.members.map(addressOf) ?? []), ...partners])].filter(
+    (address) => address !== selfAddress,
+  )
+  const places = serverPlaces(session, view, addresses, host.name)
+  const [answers, servers] = await Promise.all([
+    Promise.all(addresses.map((address) => askPeer(session, address))),
+    Promise.all(places.map(async (place) => ({ ...place, role: await roleAt(session, place.address) }))),
+  ])
+  const peers = answers.filter((answer) => typeof answer !== 'string').filter((peer) => peer.survey.id !== survey.id)
+  const silent = addresses.filter((_, i) => typeof answers[i] === 'string')
+  const isAttended = ({ name, raftAddress }: ServerPlace): boolean =>
+    peers.some((peer) => peer.host?.name === name || addressOf(peer.survey.id) === raftAddress)
+  return {
+    own: { survey, host },
+    tookMs: elapsedMs(askedAt, session.clock.now()),
+    peers,
+    // `raft.partner_addrs` may name hosts that were removed long ago.
+    silent: silent.filter((address) => members.length === 0 || members.includes(address)),
+    strays: servers.flatMap((one) => (one.role && !isAttended(one) ? [{ address: one.address, role: one.role }] : [])),
+    view,
+    settings: settingsOf(view.config?.valid ? view.config.document : host.dynamic),
+  }
+}
+
+/** @returns a text: why it cannot be reached. @throws {CtlError} for one that answers, but not usefully */
+async function askPeer({ raft, clock, signal }: Session, address: string): Promise<Peer | string> {
+  const end = clock.now() + MEASURE_MS
+  const refuse = (why: string): CtlError =>
+    new CtlError(`Nothing was changed: ${address} cannot be compared: ${why}. Repair or stop the agent there`)
+  for (let attempt = 1; clock.now() < end && !signal.aborted; attempt += 1) {
+    const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(address, { do: 'survey' }, budget))
+    if (typeof answer === 'string') {
+      // A busy host must not pass for a lost one.
+      if (answer.endsWith('has not answered in time') || attempt === 1) continue
+      return answer
+    }
+    const survey = parseSurvey(answer)
+    if (!survey) throw refuse('it runs a release before 5.1')
+    if (survey.host === MEASURING) continue
+    const host = parseHostReport(survey.host)
+    if (survey.host === null || host) return { survey, host }
+    throw refuse(typeof survey.host === 'string' ? survey.host : 'its answer cannot be understood')
+  }
+  throw refuse('it is connected, but has not told where its WAL ends')
+}
+
+function viewOf({ keys }: Survey, prefix: string): ClusterView {
+  const own = keys.filter(({ key }) => key.startsWith(prefix))
+  return viewFromKeys(
+    new Map(
+      own.map(({ key, value }) => [key.slice(prefix.length), { text: value, version: version('1'), session: null }]),
+    ),
+  )
+}
+
+interface ServerPlace {
+  readonly address: string
+  readonly name: string | null
+  readonly raftAddress: string | undefined
+}
+
+/** A host whose member key has expired is tried at the port of this one. */
+function serverPlaces(
+  { config }: Session,
+  view: ClusterView,
+  raftAddresses: readonly string[],
+  self: string,
+): readonly ServerPlace[] {
+  const own = splitHostPort(textAt(config.document, ['postgresql', 'connect_address']), 5432)
+  const published = (member: Member): readonly ServerPlace[] => {
+    const { host, port } = memberAddress(member)
+    const place = { name: member.name, raftAddress: raftAddressOf(member.data) }
+    return host === null || port === null ? [] : [{ ...place, address: joinHostPort(host, String(port)) }]
+  }
+  const known = view.members.filter(({ name }) => name !== self).flatMap(published)
+  const guessed = raftAddresses
+    .filter((raftAddress) => !known.some((place) => place.raftAddress === raftAddress))
+    .map((raftAddress) => ({ raftAddress, host: splitHostPort(raftAddress, null).host }))
+    .filter(({ host }) => host !== splitHostPort(ownRaft({ config }).selfAddress, null).host && host !== own.host)
+  return [
+    ...known,
+    ...guessed.map(({ raftAddress, host }) => ({ raftAddress, name: null, address: joinHostPort(host, own.port) })),
+  ]
+}
+
+/** @returns `null`: no server answers there */
+async function roleAt(
+  { sql, config: { member }, clock, signal }: Session,
+  address: string,
+): Promise<StrayServer['role'] | null> {
+  const { host, port } = splitHostPort(address, null)
+  const connected = await sql.connect({
+    ...member?.security,
+    host,
+    port: port ?? '5432',
+    user: member?.superuser ?? 'postgres',
+    dbname: 'postgres',
+    application_name: 'matriarchctl',
+    ...(member?.password ? { password: member.password } : {}),
+  })
+  if (connected.kind === 'failed') return UNREACHABLE.test(connected.message) ? null : { unknown: connected.message }
+  const answer = await Promise.race([
+    connected.session.run('SELECT pg_catalog.pg_is_in_recovery()'),
+    clock.sleep(ASK_MS, signal),
+  ])
+  connected.session.close()
+  if (answer?.kind !== 'rows') return { unknown: answer?.kind === 'failed' ? answer.message : 'it answers no query' }
+  return answer.rows[0]?.[0] === 't' ? 'standby' : 'primary'
+}
+
+/** Before a restore from a backup. @returns what still runs on this host or a partner; `null`: nothing answers */
+export async function lookForLife(session: Session): Promise<string | null> {
+  const { selfAddress, partners } = ownRaft(session)
+  const places = serverPlaces(session, EMPTY_VIEW, partners, '')
+  const [answers, roles] = await Promise.all([
+    Promise.all([selfAddress, ...partners].map((address) => askPeer(session, address))),
+    Promise.all(places.map(({ address }) => roleAt(session, address))),
+  ])
+  const running = answers.filter((answer) => typeof answer !== 'string')
+  const survivor = running.find(({ host }) => host?.systemIdentifier)?.host
+  if (survivor)
+    return `${survivor.name} runs and has data, which may be newer than any backup. Run matriarchctl status on that host`
+  if (running.length > 0)
+    return `stop the agents at ${running.map(({ survey }) => addressOf(survey.id)).join(', ')} first: systemctl stop matriarch`
+  const server = places.find((_, i) => roles[i] !== null)
+  return server ? `PostgreSQL at ${server.address} answers. Start its agent, or stop it` : null
+}

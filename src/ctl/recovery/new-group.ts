@@ -1,0 +1,68 @@
+/** What the group that a recovery founds begins with. Pure. */
+import { printFailoverRequest } from '../../cluster/failover-request.ts'
+import { type JsonObject, printJson } from '../../cluster/json.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { syncMode } from '../../cluster/settings.ts'
+import { printStatus } from '../../cluster/status.ts'
+import { printSyncState } from '../../cluster/sync-state.ts'
+import { KEYS } from '../../cluster/view.ts'
+import { mergePatch } from '../../config/merge.ts'
+import type { Refounding } from '../../raft/replica/refounding.ts'
+import { settingsOf } from '../snapshot.ts'
+import { isStrict, type RecoveryFacts } from './verdict.ts'
+
+/** A paused agent would start no PostgreSQL, and in strict mode one host takes no writes. */
+export function recoveredConfig(document: JsonObject, wallMs: number): JsonObject {
+  const settings = settingsOf(document)
+  return mergePatch(document, {
+    pause: null,
+    // It must grow, whatever this host's clock says.
+    recovered_at: Math.max(Math.floor(wallMs / 1000), settings.recoveredAt + 1),
+    ...(isStrict(settings) ? { strict_mode_suspended: true } : {}),
+  })
+}
+
+/** The keys, relative to the cluster's prefix, with which only `name` can become the primary. */
+export function leadingKeys(name: string, systemIdentifier: string, config: JsonObject): Record<string, string> {
+  const isSynchronous = syncMode(settingsOf(config)) !== 'off'
+  return {
+    [KEYS.initialize]: systemIdentifier,
+    [KEYS.config]: printJson(config),
+    [KEYS.failover]: printJson(printFailoverRequest({ leader: null, candidate: name, scheduledAt: null })),
+    ...(isSynchronous ? { [KEYS.sync]: printJson(printSyncState(name, [], 0)) } : {}),
+  }
+}
+
+export function withPrefix(prefix: string, keys: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(Object.entries(keys).map(([key, value]) => [prefix + key, value]))
+}
+
+export function newGroup(
+  { own, peers, view }: RecoveryFacts,
+  { group, prefix, wallMs }: { readonly group: string; readonly prefix: string; readonly wallMs: number },
+): Refounding {
+  const { name, systemIdentifier, dynamic, walEnd } = own.host
+  const surveys = [own, ...peers].map(({ survey }) => survey)
+  // These name the lost hosts as the ones that have the commits, or whose consent is needed.
+  const outdated = [KEYS.sync, KEYS.failsafe, KEYS.legacyOptime].map((key) => prefix + key)
+  const kept = own.survey.keys.filter(({ key, isLeased }) => !isLeased && !outdated.includes(key))
+  // The reserved timeline and the slots stay. A position beyond this member's would count as its lag.
+  const { leader: _leader, shutdownLsn: _shutdownLsn, ...status } = view.status
+  const lastLsn = Math.min(status.lastLsn, walEnd?.lsn ?? ZERO_LSN) as Lsn
+  const config = recoveredConfig(view.config?.valid ? view.config.document : dynamic, wallMs)
+  const groups = surveys.flatMap(({ group: one, successor }) => [one, successor?.group, ...(successor?.replaces ?? [])])
+  return {
+    group,
+    replaces: [...new Set(groups.filter((one) => typeof one === 'string'))],
+    // A member without a log joins by itself.
+    learners: surveys.slice(1).flatMap((survey) => (survey.group === null ? [] : [survey.id])),
+    lastIndex: Math.max(...surveys.flatMap(({ lastIndex, successor }) => [lastIndex, successor?.lastIndex ?? 0])),
+    keys: {
+      ...Object.fromEntries(kept.map(({ key, value }) => [key, value])),
+      ...withPrefix(prefix, {
+        ...leadingKeys(name, systemIdentifier ?? '', config),
+        [KEYS.status]: printJson(printStatus({ ...status, lastLsn })),
+      }),
+    },
+  }
+}

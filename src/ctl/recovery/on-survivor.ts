@@ -1,0 +1,89 @@
+import { randomBytes } from 'node:crypto'
+import { spanText } from '../../cluster/quantities.ts'
+import { later } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { callAt, isAnswer, QUICK_MS } from '../calls.ts'
+import { CtlError } from '../errors.ts'
+import { withProgress } from '../progress.ts'
+import type { Session } from '../session.ts'
+import { confirmName } from '../term/prompts.ts'
+import { clusterPrefix, lookAround, ownRaft } from './look.ts'
+import { newGroup } from './new-group.ts'
+import { consequences, judgeRecovery, type RecoveryFacts } from './verdict.ts'
+
+/** Crash recovery and the replay of received WAL come first. */
+const PROMOTION_MS = 600_000
+const POLL_MS = 500
+/** A Raft leader that comes and goes starts the wait anew. */
+const WAITS_MAX = 3
+
+/** The one step that changes anything is atomic, so a run that is killed has done all of it or nothing. */
+export async function recoverOnSurvivor(session: Session, cluster: string, force: boolean): Promise<void> {
+  const { terminal } = session
+  let { facts, isFounded } = await judged(session, cluster)
+  const { name } = facts.own.host
+  if (isFounded) terminal.write(`An earlier run has founded the new Raft group on ${name}.\n`)
+  else {
+    terminal.write(`${consequences(facts).join('\n')}\n`)
+    if (!force) {
+      await confirmName(terminal, cluster)
+      // A host may have come back while the question was open.
+      ;({ facts, isFounded } = await judged(session, cluster))
+    }
+    if (!isFounded) await found(session, cluster, facts)
+  }
+  await awaitLeader(session, facts)
+  terminal.write(`Success: ${name} leads ${cluster}.
+Replace each lost host: matriarchctl member replace OLD_ADDRESS NAME=ADDRESS --ca DIRECTORY
+A lost host that returns stays out once it reaches this one. To take it back: matriarchctl raft add ADDRESS:PORT
+`)
+}
+
+async function judged(session: Session, cluster: string): Promise<{ facts: RecoveryFacts; isFounded: boolean }> {
+  const { terminal, clock, signal } = session
+  for (let waits = 0; waits <= WAITS_MAX; waits += 1) {
+    const facts = await withProgress(session, 'Asking the other hosts', QUICK_MS, () => lookAround(session, cluster))
+    const verdict = judgeRecovery(facts)
+    if (verdict.kind === 'refuse') throw new CtlError(`Nothing was changed: ${verdict.because}`)
+    if (verdict.kind !== 'wait') return { facts, isFounded: verdict.kind === 'founded' }
+    const ms = Math.max(0, verdict.ms - facts.tookMs)
+    terminal.write(`Waiting ${spanText(ms)}: ${verdict.because}\n`)
+    await clock.sleep(ms, signal)
+    signal.throwIfAborted()
+  }
+  throw new CtlError('Nothing was changed: the Raft group has a leader now and then. See matriarchctl raft status')
+}
+
+async function found(session: Session, cluster: string, facts: RecoveryFacts): Promise<void> {
+  const { raft, clock, signal, terminal } = session
+  const { selfAddress, dataDir } = ownRaft(session)
+  const group = randomBytes(8).toString('hex')
+  const refounding = newGroup(facts, { group, prefix: clusterPrefix(session, cluster), wallMs: clock.wallMs() })
+  const request = { do: 'refound', instead: facts.own.survey.group, refounding } as const
+  const answer = await withBudget(clock, QUICK_MS, signal, (budget) => raft.ask(selfAddress, request, budget))
+  if (typeof answer === 'string' && !(await judged(session, cluster)).isFounded)
+    throw new CtlError(`It is unknown whether the new Raft group was founded (${answer}). Run this command again`)
+  if (typeof answer !== 'string' && typeof answer['failed'] === 'string')
+    throw new CtlError(`Nothing was changed: ${answer['failed']}`)
+  terminal.write(`Founded a new Raft group. A copy of the old log is in ${dataDir}.\n`)
+}
+
+async function awaitLeader(session: Session, { own, settings }: RecoveryFacts): Promise<void> {
+  const { clock, signal, config } = session
+  const end = later(clock.now(), PROMOTION_MS)
+  const endpoint = settings.standbyCluster ? 'standby-leader' : 'primary?writable=true'
+  let reason = ''
+  const leads = await withProgress(session, `Waiting for ${own.host.name} to lead`, PROMOTION_MS, async () => {
+    while (clock.now() < end && !signal.aborted) {
+      const answer = await callAt(session, config.agentUrls[0] ?? '', { method: 'GET', endpoint, limitMs: QUICK_MS })
+      if (isAnswer(answer, 200)) return true
+      reason = answer.kind === 'answered' ? '' : ` (${answer.reason})`
+      await clock.sleep(POLL_MS, signal)
+    }
+    return false
+  })
+  if (!leads)
+    throw new CtlError(
+      `The Raft group is founded, but ${own.host.name} does not lead yet${reason}. See matriarchctl status`,
+    )
+}

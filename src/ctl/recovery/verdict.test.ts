@@ -1,0 +1,201 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { HostReport } from '../../cluster/host-report.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { version } from '../../cluster/stored.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import { viewFromKeys } from '../../cluster/view.ts'
+import { nodeId } from '../../raft/core/types.ts'
+import type { Survey } from '../../raft/node/lineage.ts'
+import { withHosts } from '../hosts/member-plan.ts'
+import { settingsOf } from '../snapshot.ts'
+import { testWorld } from '../testing/world.ts'
+import { newGroup } from './new-group.ts'
+import { consequences, judgeRecovery, type RecoveryFacts } from './verdict.ts'
+
+const SYSTEM = '7000000000000000001'
+const CONFIG = { ttl: 30, synchronous_mode: 'quorum', synchronous_mode_strict: true, pause: true }
+const STORED = {
+  initialize: SYSTEM,
+  config: JSON.stringify(CONFIG),
+  leader: 'db1',
+  sync: '{"leader":"db1","sync_standby":"db2,db3","quorum":1}',
+  failsafe: '{"db1":"http://db1"}',
+  status: '{"optime":3048,"timeline":4,"slots":{"cdc":900}}',
+  history: '[[1,500,"no recovery target specified"]]',
+}
+const id = (n: number) => nodeId(`db${n}:2380#life`)
+const at = (line: number, position: number) => ({ walEnd: { timeline: timeline(line), lsn: lsn(position) } })
+
+function member(n: number, host: Partial<HostReport> = {}, survey: Partial<Survey> = {}): RecoveryFacts['own'] {
+  const keys = Object.entries(STORED).map(([key, value]) => ({ key: `/s/${key}`, value, isLeased: key === 'leader' }))
+  return {
+    survey: {
+      id: id(n),
+      group: 'old',
+      voters: [1, 2, 3, 4, 5].map(id),
+      learners: [],
+      hasLeader: false,
+      leaderlessMs: 40_000,
+      lastIndex: 100 + n,
+      successor: null,
+      host: null,
+      keys,
+      ...survey,
+    },
+    host: {
+      name: `db${n}`,
+      systemIdentifier: SYSTEM,
+      isPrimary: false,
+      ...at(2, 1000),
+      doubt: null,
+      lastCommitAt: null,
+      isNofailover: false,
+      dynamic: { ttl: 25 },
+      ...host,
+    },
+  }
+}
+
+function facts(changes: Partial<RecoveryFacts> = {}, stored: Readonly<Record<string, string>> = STORED): RecoveryFacts {
+  const keys = Object.entries(stored).map(
+    ([key, text]) => [key, { text, version: version('1'), session: null }] as const,
+  )
+  const view = viewFromKeys(new Map(keys))
+  return { own: member(3), peers: [], silent: ['db1:2380'], strays: [], view, settings: settingsOf(CONFIG), ...changes }
+}
+
+const EMPTY = { systemIdentifier: null, walEnd: null }
+const REBUILT = { group: 'rebuilt', voters: [id(8), id(9)], hasLeader: true }
+const SUCCESSOR = { group: 'new', replaces: ['old'], members: [id(2)], lastIndex: 1e9 + 5 }
+
+const REFUSED: readonly (readonly [string, Partial<RecoveryFacts>, RegExp])[] = [
+  ['a majority answers', { peers: [member(2), { ...member(4), host: null }] }, /3 of 5 Raft voters answer/],
+  ['a member hears a leader', { peers: [member(2, {}, { hasLeader: true })] }, /db2 hears a Raft leader/],
+  ['another group with data works', { peers: [member(8, {}, REBUILT)] }, /db8 hears a Raft leader/],
+  [
+    'another host was recovered',
+    { peers: [member(2, {}, { group: 'new', successor: SUCCESSOR })] },
+    /raft add db3:2380/,
+  ],
+  ['a member is a primary', { peers: [member(2, { isPrimary: true })] }, /db2 runs as a primary/],
+  [
+    'a primary runs without its agent',
+    { strays: [{ address: 'db1:5432', role: 'primary' }] },
+    /db1:5432 runs as a primary/,
+  ],
+  [
+    'a server refuses the login',
+    { strays: [{ address: 'a:1', role: { unknown: 'no entry' } }] },
+    /may be a primary \(no entry\)/,
+  ],
+  ['a member has more WAL', { peers: [member(2, at(2, 1001))] }, /db2 has more WAL/],
+  ['a member is on a later timeline', { peers: [member(2, at(3, 900))] }, /db2 has more WAL/],
+  ["a member's WAL is unreadable", { peers: [member(2, { walEnd: null })] }, /WAL of db2 cannot be read/],
+  ['its own WAL is unreadable', { own: member(3, { walEnd: null }), peers: [member(2)] }, /db2 may have more/],
+  [
+    'a member has another database',
+    { peers: [member(2, { systemIdentifier: '7000000000000000002' })] },
+    /another database/,
+  ],
+  ['it has no data', { own: member(3, EMPTY) }, /--from-backup/],
+  [
+    "it has another cluster's data",
+    { own: member(3, { systemIdentifier: '7000000000000000002' }) },
+    /the cluster has 7/,
+  ],
+  ['it has the tag nofailover', { own: member(3, { isNofailover: true }) }, /nofailover/],
+]
+
+for (const [title, changes, reason] of REFUSED)
+  test(`recover is refused where ${title}`, () => {
+    const verdict = judgeRecovery(facts(changes))
+    assert.match(verdict.kind === 'refuse' ? verdict.because : verdict.kind, reason)
+  })
+
+const dismissed = (n: number) => member(n, {}, { successor: SUCCESSOR })
+const ALLOWED: readonly (readonly [string, Partial<RecoveryFacts>])[] = [
+  ['it is alone', {}],
+  ['it is alone, with unreadable WAL', { own: member(3, { walEnd: null }) }],
+  ['it is still a primary, in a pause', { own: member(3, { isPrimary: true }) }],
+  ['it has no Raft log', { own: member(3, {}, { group: null, voters: [] }), peers: [member(2)] }],
+  ['the other survivor has as much WAL', { peers: [member(2)] }],
+  ['the other survivor went further on an earlier timeline', { peers: [member(2, at(1, 2000))] }],
+  ['empty hosts have founded a group', { peers: [member(8, EMPTY, REBUILT), member(9, EMPTY, REBUILT)] }],
+  ['the hosts of an earlier recovery are lost too', { own: dismissed(3), peers: [dismissed(4), dismissed(5)] }],
+]
+
+for (const [title, changes] of ALLOWED)
+  test(`a host may be recovered where ${title}`, () =>
+    assert.deepEqual(judgeRecovery(facts(changes)), { kind: 'recover' }))
+
+test('it waits out the lease of a primary that it cannot reach', () => {
+  const verdict = judgeRecovery(facts({ own: member(3, {}, { leaderlessMs: 12_000 }) }))
+  assert.deepEqual([verdict.kind, 'ms' in verdict && verdict.ms], ['wait', 18_000])
+})
+
+test('a second run only waits for the promotion, and is refused once the cluster has a majority again', () => {
+  const founded = { group: 'new', successor: SUCCESSOR, hasLeader: true }
+  assert.equal(judgeRecovery(facts({ own: member(3, {}, { ...founded, voters: [id(3)] }) })).kind, 'founded')
+  const pair = { ...founded, voters: [id(3), id(2)] }
+  const both = { own: member(3, {}, pair), peers: [member(2, {}, pair)] }
+  assert.equal(judgeRecovery(facts(both, { failover: '{"member":"db3"}' })).kind, 'founded')
+  assert.equal(judgeRecovery(facts(both, { leader: 'db3' })).kind, 'refuse')
+})
+
+test('the question names the WAL that is known to be missing, strict mode and the pause', () => {
+  const text = consequences(facts()).join('\n')
+  for (const wanted of [
+    /db1 sent only to other hosts, although/,
+    /at least 2(\.0)? ?[kK]i?B of WAL/,
+    /strict is suspended/,
+    /resumed/,
+  ])
+    assert.match(text, wanted)
+  assert.doesNotMatch(consequences(facts({ own: member(1, at(2, 3048)) })).join('\n'), /sent only|at least/)
+})
+
+test('the new group keeps configuration, history, timeline and slots, and names only the survivor as a candidate', () => {
+  const peers = [member(2), member(8, EMPTY, REBUILT), member(9, EMPTY, { group: null })]
+  const { keys, ...group } = newGroup(facts({ peers }), { group: 'new', prefix: '/s/', wallMs: 5_000 })
+  assert.deepEqual(group, { group: 'new', replaces: ['old', 'rebuilt'], learners: [id(2), id(8)], lastIndex: 109 })
+  assert.deepEqual(Object.fromEntries(Object.entries(keys).map(([key, text]) => [key, JSON.parse(text)])), {
+    '/s/initialize': Number(SYSTEM),
+    '/s/config': {
+      ttl: 30,
+      synchronous_mode: 'quorum',
+      synchronous_mode_strict: true,
+      strict_mode_suspended: true,
+      recovered_at: 5,
+    },
+    '/s/history': JSON.parse(STORED.history),
+    '/s/status': { optime: 1000, timeline: 4, slots: { cdc: 900 } },
+    '/s/sync': { leader: 'db3', quorum: 0, sync_standby: null },
+    '/s/failover': { member: 'db3' },
+  })
+})
+
+test("a second recovery outranks the first, and without a Raft log it takes the agent's configuration", () => {
+  const own = member(3, { dynamic: { ttl: 25, recovered_at: 900 } }, { successor: SUCCESSOR, keys: [] })
+  const { keys, replaces, lastIndex } = newGroup(facts({ own }, {}), { group: 'third', prefix: '/s/', wallMs: 5_000 })
+  assert.deepEqual([replaces, lastIndex], [['old', 'new'], 1e9 + 5])
+  assert.deepEqual(JSON.parse(keys['/s/config'] ?? ''), { ttl: 25, recovered_at: 901 })
+})
+
+test('restored pg_hba rules admit the new hosts in place of the lost ones', () => {
+  const rules = (...hosts: readonly number[]): JsonObject => {
+    const of = (what: string) => hosts.map((n) => `hostssl ${what} 192.0.2.${n}/32 scram-sha-256`)
+    return { postgresql: { pg_hba: [...of('replication r'), ...of('all all'), 'hostssl all all 10.0.0.0/8 md5'] } }
+  }
+  assert.deepEqual(withHosts(rules(1, 2, 3), ['192.0.2.3', '192.0.2.4', '192.0.2.5']), rules(4, 5, 3))
+  assert.deepEqual(withHosts(rules(1, 2, 3), ['192.0.2.1', '192.0.2.2']), rules(1, 2, 3))
+})
+
+test('on another DCS recover changes nothing and says what helps', async () => {
+  const world = testWorld({})
+  world.files['/db3.yml'] = 'scope: orders\nname: db3\npostgresql: {data_dir: /nowhere}\n'
+  const { code, err } = await world.run('-c', '/db3.yml', 'recover', '--force')
+  assert.match(err, /Nothing was changed: .*lost its quorum.*failover --candidate db3.*--from-backup/s)
+  assert.deepEqual([code, world.written], [1, []])
+})

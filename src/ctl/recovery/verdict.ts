@@ -1,0 +1,176 @@
+/** Whether this host may found a new Raft group and lead, and what that may lose. Pure. */
+import type { HostReport, WalPlace } from '../../cluster/host-report.ts'
+import { printLsn } from '../../cluster/lsn.ts'
+import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
+import { type ClusterSettings, syncMode } from '../../cluster/settings.ts'
+import { type ClusterView, isSystemIdentifier, lockOwner } from '../../cluster/view.ts'
+import { majority } from '../../raft/core/membership.ts'
+import { isDismissed, type Survey } from '../../raft/node/lineage.ts'
+import { addressOf } from '../../raft/replica/identity.ts'
+
+export interface Peer {
+  readonly survey: Survey
+  /** `null`: a witness. */
+  readonly host: HostReport | null
+}
+
+/** A PostgreSQL server that answers on a host whose agent does not. */
+export interface StrayServer {
+  readonly address: string
+  /** Or why it does not tell. */
+  readonly role: 'primary' | 'standby' | { readonly unknown: string }
+}
+
+export interface RecoveryFacts {
+  readonly own: Peer & { readonly host: HostReport }
+  /** The other Raft members that answer, of whatever group. */
+  readonly peers: readonly Peer[]
+  /** Raft addresses that do not answer. */
+  readonly silent: readonly string[]
+  readonly strays: readonly StrayServer[]
+  /** From this member's copy of the keys, which may be behind. */
+  readonly view: ClusterView
+  readonly settings: ClusterSettings
+}
+
+export type RecoveryVerdict =
+  | { readonly kind: 'recover' }
+  /** An earlier run has founded the group. */
+  | { readonly kind: 'founded' }
+  | { readonly kind: 'wait'; readonly ms: number; readonly because: string }
+  | { readonly kind: 'refuse'; readonly because: string }
+
+const STOP_IT = 'stop that agent and its PostgreSQL, and run this again'
+
+export function judgeRecovery(facts: RecoveryFacts): RecoveryVerdict {
+  if (isFounded(facts)) return { kind: 'founded' }
+  const because = livingCluster(facts) ?? unfitSurvivor(facts)
+  if (because !== null) return { kind: 'refuse', because }
+  // An unreachable primary may count on its lease, and hosts that boot together should find each other.
+  const { leaderlessMs } = facts.own.survey
+  const ms = facts.settings.ttlMs - leaderlessMs
+  if (ms > 0) return { kind: 'wait', ms, because: "the old primary's lease may still run" }
+  const better = otherPrimary(facts) ?? betterCopy(facts)
+  return better === null ? { kind: 'recover' } : { kind: 'refuse', because: better }
+}
+
+const nameOf = ({ survey, host }: Peer): string => host?.name ?? addressOf(survey.id)
+const hasData = (peer: Peer): peer is Peer & { readonly host: HostReport } => Boolean(peer.host?.systemIdentifier)
+
+function isFounded({ own: { survey, host }, view }: RecoveryFacts): boolean {
+  if (survey.successor === null || survey.successor.group !== survey.group) return false
+  const isAlone = survey.voters.length === 1 && survey.voters[0] === survey.id
+  return isAlone || (survey.hasLeader && lockOwner(view) === null && view.failover?.candidate === host.name)
+}
+
+function livingCluster({ own, peers }: RecoveryFacts): string | null {
+  const { group, voters } = own.survey
+  const heir = peers.find(({ survey }) => survey.successor?.group === survey.group && replaces(survey, group))
+  if (heir)
+    return `the cluster was already recovered, and ${nameOf(heir)} belongs to it. To take this host back, run there: matriarchctl raft add ${addressOf(own.survey.id)}`
+  const voting = [own, ...peers].filter(({ survey }) => voters.includes(survey.id) && !isDismissed(survey))
+  if (voting.length >= majority(voters.length))
+    return `${voting.length} of ${voters.length} Raft voters answer (${namesText(voting.map(nameOf))}), which is a majority. See matriarchctl status; without a primary, matriarchctl failover promotes a member`
+  // Rebuilt hosts may have founded a group of their own. Without data it is no cluster.
+  const counts = ({ survey }: Peer): boolean =>
+    survey.group === group || peers.some((peer) => peer.survey.group === survey.group && hasData(peer))
+  const led = [own, ...peers].find((peer) => peer.survey.hasLeader && counts(peer))
+  return led ? `${nameOf(led)} hears a Raft leader, so a majority runs. See matriarchctl status on that host` : null
+}
+
+function replaces({ successor }: Survey, group: string | null): boolean {
+  return group !== null && successor !== null && successor.replaces.includes(group)
+}
+
+function unfitSurvivor({ own: { host }, view }: RecoveryFacts): string | null {
+  const { name, systemIdentifier } = host
+  if (systemIdentifier === null)
+    return `${name} has no data. Run this on a host that has. If none is left: matriarchctl recover --from-backup`
+  if (isSystemIdentifier(view.initialize) && view.initialize !== systemIdentifier)
+    return `the data of ${name} have the system identifier ${systemIdentifier}, and the cluster has ${view.initialize}`
+  return host.isNofailover
+    ? `${name} has the tag nofailover. Run this on another host, or remove the tag and restart the agent`
+    : null
+}
+
+function otherPrimary({ peers, strays }: RecoveryFacts): string | null {
+  const primary = peers.find(({ host }) => host?.isPrimary)
+  if (primary) return `${nameOf(primary)} runs as a primary. Run this on that host`
+  const stray = strays.find(({ role }) => role === 'primary') ?? strays[0]
+  if (!stray) return null
+  const { address, role } = stray
+  const what = typeof role === 'string' ? `runs as a ${role}` : `runs, and may be a primary (${role.unknown})`
+  return `PostgreSQL at ${address} ${what}, so that host is not lost. Start its agent or repair the network to its Raft port; or else stop that PostgreSQL`
+}
+
+function betterCopy({ own: { host: own }, peers }: RecoveryFacts): string | null {
+  const copies = peers.filter(hasData).map(({ host }) => host)
+  const foreign = copies.find(({ systemIdentifier }) => systemIdentifier !== own.systemIdentifier)
+  if (foreign)
+    return `${foreign.name} has another database (system identifier ${foreign.systemIdentifier}, here ${own.systemIdentifier}). If the one here is right, ${STOP_IT}`
+  const [first] = copies
+  const { walEnd } = own
+  if (!first) return null
+  if (walEnd === null)
+    return `the WAL of ${own.name} cannot be read, so ${first.name} may have more. Run this on that host`
+  const [best] = copies
+    .flatMap(({ name, walEnd: end }) => (end && compare(end, walEnd) > 0 ? [{ name, end }] : []))
+    .sort((a, b) => compare(b.end, a.end))
+  if (best)
+    return `${best.name} has more WAL (${placeText(best.end)}) than ${own.name} (${placeText(walEnd)}). Run this on that host`
+  const unread = copies.find((copy) => copy.walEnd === null)
+  return unread
+    ? `the WAL of ${unread.name} cannot be read, and it may have more. To go on without it, ${STOP_IT}`
+    : null
+}
+
+/** A later timeline has the commits of a later primary, however far the earlier one went on. */
+function compare(one: WalPlace, other: WalPlace): number {
+  return one.timeline - other.timeline || one.lsn - other.lsn
+}
+
+function placeText({ lsn, timeline }: WalPlace): string {
+  return `${printLsn(lsn)} on timeline ${timeline}`
+}
+
+/** What the operator confirms. */
+export function consequences(facts: RecoveryFacts): readonly string[] {
+  const { own, peers, silent, settings } = facts
+  const { name, walEnd, lastCommitAt } = own.host
+  const end = walEnd ? `ends at ${placeText(walEnd)}` : 'cannot be measured'
+  const lost = silent.length > 0 ? namesText(silent) : null
+  return [
+    `${name} has had no Raft leader for ${spanText(own.survey.leaderlessMs)}.${lost ? ` No answer from ${lost}.` : ''}`,
+    `${name} becomes the primary. Its WAL ${end}${lastCommitAt ? `; its last replayed commit is of ${lastCommitAt}` : ''}.`,
+    ...(peers.length > 0 ? [`It is followed by ${namesText(peers.map(nameOf))}.`] : []),
+    ...losses(facts).map((text) => `May be lost: ${text}.`),
+    ...(isStrict(settings)
+      ? ['synchronous_mode_strict is suspended: commits have only one copy until a standby streams.']
+      : []),
+    ...(settings.paused ? ['The cluster is paused, and will be resumed.'] : []),
+    ...(lost
+      ? [
+          'Make sure that the lost hosts are off. If they run where this host cannot reach them, this causes split-brain.',
+        ]
+      : []),
+  ]
+}
+
+export function isStrict(settings: ClusterSettings): boolean {
+  return syncMode(settings) !== 'off' && settings.synchronousModeStrict
+}
+
+function losses({ own: { host, survey }, view, settings }: RecoveryFacts): readonly string[] {
+  const last = view.status.leader?.name ?? lockOwner(view) ?? view.sync.leader
+  const missing = view.status.lastLsn - (host.walEnd?.lsn ?? view.status.lastLsn)
+  const mode = syncMode(settings) === 'off' ? '' : ', although they were acknowledged in a synchronous mode'
+  const later = 'all commits of a later primary, if the other hosts elected one after this host lost contact'
+  return [
+    ...(last === host.name ? [] : [`commits that ${last ?? 'the last primary'} sent only to other hosts${mode}`]),
+    ...(missing > 0
+      ? [`at least ${bytesText(missing)} of WAL: the last primary had reached ${printLsn(view.status.lastLsn)}`]
+      : []),
+    ...(host.doubt === null ? [] : [`WAL that ${host.name} once had: ${host.doubt}`]),
+    isDismissed(survey) ? `all commits since an earlier recovery, which left ${host.name} out` : later,
+  ]
+}

@@ -1,0 +1,20 @@
+import { isSyncLeader } from '../../cluster/sync-state.ts'
+import { isLeader } from '../lease.ts'
+import { type Cycle, inStore } from '../world.ts'
+
+const SUSPENDED =
+  'commits have only one copy: matriarchctl recover has suspended synchronous_mode_strict until a standby streams. Add hosts with matriarchctl member replace'
+
+/** After a disaster recovery the leader commits alone. It ends that as soon as a standby has all its commits. */
+export async function resumeStrictMode(
+  c: Pick<Cycle, 'name' | 'view' | 'memory' | 'clock' | 'dcs' | 'problems' | 'log' | 'signal'>,
+): Promise<void> {
+  const { name, memory, dcs, problems, log } = c
+  const { config, sync } = c.view
+  const isSuspended = memory.settings.isStrictModeSuspended && isLeader(c)
+  problems.report('strict_mode_suspended', isSuspended ? SUSPENDED : null)
+  if (!isSuspended || !config?.valid || !isSyncLeader(sync, name) || sync.voters.length === 0) return
+  const { strict_mode_suspended: _suspended, ...resumed } = config.document
+  const written = await inStore(c, (budget) => dcs.writeConfig(resumed, config.version, budget))
+  if (written.kind === 'done') log.info(`synchronous_mode_strict is in force again, with ${sync.voters.join(', ')}`)
+}

@@ -1,0 +1,86 @@
+import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { type NodeId, nodeId } from '../core/types.ts'
+import type { Refounding } from '../replica/refounding.ts'
+
+/** A group that `matriarchctl recover` has founded. */
+export interface Successor {
+  readonly group: string
+  readonly replaces: readonly string[]
+  readonly members: readonly NodeId[]
+  readonly lastIndex: number
+}
+
+/** What a member says to `survey`. It needs no majority for that. */
+export interface Survey {
+  readonly id: NodeId
+  readonly group: string | null
+  readonly voters: readonly NodeId[]
+  readonly learners: readonly NodeId[]
+  readonly hasLeader: boolean
+  /** Since it last had a leader, or since its start. */
+  readonly leaderlessMs: number
+  readonly lastIndex: number
+  /** Its own group if that has replaced another one, or else the group that has replaced its own. */
+  readonly successor: Successor | null
+  /** What its agent says of its data; `null`: it is a witness. */
+  readonly host: Json
+  /** `isLeased`: the key would have ended with its writer. */
+  readonly keys: readonly { readonly key: string; readonly value: string; readonly isLeased: boolean }[]
+}
+
+/** Releases before 5.1 answer these with `failed`. */
+export type SuccessionRequest =
+  | { readonly do: 'successor' }
+  | { readonly do: 'survey' }
+  /** `instead`: the group that the member must still be of. */
+  | { readonly do: 'refound'; readonly instead: string | null; readonly refounding: Refounding }
+
+const texts = (value: Json | undefined): readonly string[] | null =>
+  Array.isArray(value) && value.every((one) => typeof one === 'string') ? value : null
+
+const isCount = (value: Json | undefined): value is number => Number.isSafeInteger(value) && (value as number) >= 0
+
+export function parseSuccessor(value: Json | undefined): Successor | null {
+  if (!isObject(value)) return null
+  const { group, lastIndex } = value
+  const [replaces, members] = [texts(value['replaces']), texts(value['members'])]
+  if (typeof group !== 'string' || !replaces || !members || !isCount(lastIndex)) return null
+  return { group, replaces, members: members.map(nodeId), lastIndex }
+}
+
+export function parseRefounding(value: Json | undefined): Refounding | null {
+  if (!isObject(value) || !isObject(value['keys'])) return null
+  const { group, lastIndex, keys } = value
+  const [replaces, learners] = [texts(value['replaces']), texts(value['learners'])]
+  if (typeof group !== 'string' || !replaces || !learners || !isCount(lastIndex) || !texts(Object.values(keys)))
+    return null
+  return { group, replaces, learners: learners.map(nodeId), lastIndex, keys: keys as Refounding['keys'] }
+}
+
+export function parseSurvey(answer: JsonObject): Survey | null {
+  const { id, group, leaderlessMs, lastIndex, host = null, keys } = answer
+  const [voters, learners] = [texts(answer['voters']), texts(answer['learners'])]
+  if (typeof id !== 'string' || !voters || !learners || !isCount(leaderlessMs) || !isCount(lastIndex)) return null
+  if (!Array.isArray(keys)) return null
+  return {
+    id: nodeId(id),
+    group: typeof group === 'string' ? group : null,
+    voters: voters.map(nodeId),
+    learners: learners.map(nodeId),
+    hasLeader: answer['hasLeader'] === true,
+    leaderlessMs,
+    lastIndex,
+    successor: parseSuccessor(answer['successor']),
+    host,
+    keys: (keys as readonly Json[])
+      .filter(isObject)
+      .flatMap(({ key, value, isLeased }) =>
+        typeof key === 'string' && typeof value === 'string' ? [{ key, value, isLeased: isLeased === true }] : [],
+      ),
+  }
+}
+
+/** Whether a recovery has replaced the group of this member, and has left the member out. */
+export function isDismissed({ id, group, successor }: Pick<Survey, 'id' | 'group' | 'successor'>): boolean {
+  return successor !== null && successor.group !== group && !successor.members.includes(id)
+}

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { budget, freePorts, LogBook, systemClock, systemRandom, until } from '../../../test/support/real.ts'
+import { RaftClient } from '../client/client.ts'
+import { Session } from '../client/session.ts'
+import { parseSurvey } from './lineage.ts'
+import { RaftNode } from './node.ts'
+
+const LIMIT_MS = 30_000
+const deps = { clock: systemClock, random: systemRandom, log: new LogBook() }
+
+test('a survivor replaces its group; an old majority ends when it hears of that, and is taken back on request', async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'raft-succession-'))
+  const [a = '', b = '', c = ''] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`).sort()
+  const nodes = new Map<string, RaftNode>()
+  const dismissed = new Set<string>()
+  const client = await RaftClient.create({ addresses: [c], password: null }, deps)
+  const node = (address: string) => nodes.get(address) as RaftNode
+  const start = async (...addresses: readonly string[]): Promise<void> => {
+    for (const selfAddress of addresses) {
+      const bind = { host: '127.0.0.1', port: Number(selfAddress.split(':')[1]) }
+      const partners = [a, b, c].filter((one) => one !== selfAddress)
+      const dismiss = (reason: string | null) =>
+        void (reason ? dismissed.add(selfAddress) : dismissed.delete(selfAddress))
+      const host = { describe: async () => null, dismiss }
+      const options = { selfAddress, bind, partners, dataDir, password: null, tls: null }
+      const started = await RaftNode.start(options, { ...deps, host })
+      assert.equal(started.kind, 'started')
+      nodes.set(selfAddress, started.node)
+    }
+  }
+  const stop = async (...addresses: readonly string[]): Promise<void> => {
+    await Promise.all(addresses.map((address) => node(address).stop()))
+    for (const address of addresses) for (const known of [nodes, dismissed]) known.delete(address)
+  }
+  const put = async (address: string, value: string): Promise<string> => {
+    const changes = [{ kind: 'put', key: '/k', value, lease: null }] as const
+    return (await new Session(node(address)).transact({ branches: [{ conditions: [], changes }] }, budget(LIMIT_MS)))
+      .kind
+  }
+  const ask = async (request: Parameters<RaftClient['askAt']>[1]) => {
+    const asked = await client.askAt(c, request, budget(LIMIT_MS))
+    return asked.kind === 'answer' ? asked.body : {}
+  }
+  t.after(async () => {
+    await stop(...nodes.keys())
+    await client.close()
+    rmSync(dataDir, { recursive: true })
+  })
+
+  await start(a, b, c)
+  await until('all vote', LIMIT_MS, () => [a, b, c].every((one) => node(one).arrival.kind === 'arrived'))
+  assert.equal(await put(c, 'old'), 'carried-out')
+  const old = node(c).replica.group as string
+  const refounding = { group: 'new', replaces: [old], learners: [], lastIndex: 0, keys: { '/k': 'kept' } }
+  const refound = { do: 'refound', instead: old, refounding } as const
+  assert.deepEqual(await ask(refound), { failed: 'its Raft group has a leader' })
+
+  // After a restart the survivor has applied nothing but its snapshot.
+  await stop(a, b, c)
+  await start(c)
+  const survey = await until('it answers', LIMIT_MS, async () => parseSurvey(await ask({ do: 'survey' })))
+  assert.deepEqual(survey.keys, [{ key: '/k', value: 'old', isLeased: false }])
+  assert.deepEqual(await ask(refound), { done: 'founded' })
+  assert.equal(node(c).replica.kvs.get('/k')?.value, 'kept')
+
+  await stop(c)
+  await start(a, b)
+  assert.equal(await put(a, 'stray'), 'carried-out')
+  await start(c)
+  await until('both have heard of it', LIMIT_MS, () => dismissed.size === 2)
+  assert.equal(await put(a, 'refused'), 'unknown')
+  await stop(a, b, c)
+  await start(a, b)
+  await until('both remember it', LIMIT_MS, () => dismissed.size === 2)
+
+  await start(c)
+  await until('one is taken back', LIMIT_MS, async () => {
+    await ask({ do: 'add', address: a, hops: 1 })
+    return node(a).arrival.kind === 'arrived' && node(a).replica.group === 'new'
+  })
+  assert.equal(node(a).replica.kvs.get('/k')?.value, 'kept')
+  assert.equal(await put(a, 'new'), 'carried-out')
+  assert.deepEqual([[...dismissed], node(b).replica.group], [[b], old])
+})

@@ -1,0 +1,228 @@
+/**
+ * Keeps the members of a replaced group (see `replica/refounding.ts`) from going on with it. A member asks its peers for a successor
+ * when it starts, while it has no leader, and while a follower is connected but silent.
+ *
+ * Invariant: from the moment that a member has heard of a successor it exchanges no Raft message with its old group, also after
+ * a restart. It tells the others, so one contact with the new group ends an old majority for good.
+ */
+import { type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
+import type { Log } from '../../ports/log.ts'
+import { isMember } from '../core/membership.ts'
+import type { Message, MessageKind } from '../core/types.ts'
+import { addressOf } from '../replica/identity.ts'
+import { latestKeys, refoundingSnapshot, replacedGroups } from '../replica/refounding.ts'
+import { keepCopy, readWhole, writeWhole } from '../storage/files.ts'
+import type { CallOutcome } from '../transport/mesh.ts'
+import type { Driver } from './driver.ts'
+import {
+  isDismissed,
+  parseRefounding,
+  parseSuccessor,
+  type SuccessionRequest,
+  type Successor,
+  type Survey,
+} from './lineage.ts'
+import type { NodeDeps } from './options.ts'
+
+interface SuccessionDeps extends Pick<NodeDeps, 'host'> {
+  readonly driver: Driver
+  readonly folder: string
+  readonly partners: readonly string[]
+  readonly clock: Clock
+  readonly log: Log
+  readonly call: (address: string, request: JsonObject, budget: Budget) => Promise<CallOutcome>
+  readonly isConnected: (address: string) => boolean
+}
+
+const FILE = 'successor'
+const LOOK_EVERY_MS = 1000
+const ANSWER_MS = 3000
+/** With its old log a member may only ask for the snapshot. It must not collect a vote, or speak as the leader that it was. */
+const ANSWERS: readonly MessageKind[] = ['append-accepted', 'append-rejected', 'heartbeat-answer']
+
+export async function storedSuccessor(folder: string): Promise<Successor | null> {
+  return parseSuccessor(parseJson(String(await readWhole(folder, FILE).catch(() => ''))))
+}
+
+export class Succession {
+  readonly #deps: SuccessionDeps
+  #heard: Successor | null
+  #stored = ''
+  #ledAt: Instant
+  #isRefounding = false
+
+  constructor(deps: SuccessionDeps, stored: Successor | null) {
+    this.#deps = deps
+    this.#heard = stored
+    this.#ledAt = deps.clock.now()
+  }
+
+  /** The group that has taken this member over, until its snapshot has arrived. */
+  get nextGroup(): string | null {
+    return this.dismissal === null ? (this.#replacing?.group ?? null) : null
+  }
+
+  /** Why this member takes no part any more; `null`: it does. */
+  get dismissal(): string | null {
+    const { raft, group } = this.#deps.driver.replica
+    const successor = this.#replacing
+    if (successor === null) return null
+    const { id } = raft.status
+    if (!isDismissed({ id, group, successor })) return null
+    return `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. To take it back, run on ${successor.members.map(addressOf)[0]}: matriarchctl raft add ${addressOf(id)}`
+  }
+
+  /** Releases without group IDs send none, and the survivor has kept its node ID. */
+  mayHear({ from }: Message, group: string | null): boolean {
+    const { replica } = this.#deps.driver
+    if (this.#isRefounding) return false
+    if (this.#replacing) return group !== null && group === this.nextGroup
+    return group !== null || isMember(replica.raft.log.membership, from) || replacedGroups(replica) === null
+  }
+
+  maySend({ body }: Message): boolean {
+    return this.#replacing === null || (this.nextGroup !== null && ANSWERS.includes(body.kind))
+  }
+
+  /** @returns `null`: the request is for the ordinary service */
+  answer(body: JsonObject): Promise<JsonObject> | null {
+    switch (typeof body['do'] === 'string' ? body['do'] : '') {
+      case 'successor':
+        return Promise.resolve({ successor: this.#told as Json })
+      case 'survey':
+        return this.#survey() as Promise<unknown> as Promise<JsonObject>
+      case 'refound':
+        return this.#refound(body)
+      default:
+        return null
+    }
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, driver, host } = this.#deps
+    const asking = new Set<string>()
+    for (let look = 0; !signal.aborted; look += 1) {
+      if (driver.replica.raft.leader !== null) this.#ledAt = clock.now()
+      for (const address of this.#toAsk(look === 0).filter((one) => !asking.has(one))) {
+        asking.add(address)
+        void this.#ask(address, signal).then((answer) => {
+          asking.delete(address)
+          this.#learn(parseSuccessor(answer?.['successor']))
+        })
+      }
+      await this.#store()
+      host?.dismiss(this.dismissal)
+      await clock.sleep(LOOK_EVERY_MS, signal)
+    }
+  }
+
+  /** What was heard counts only while this member has a log of one of the replaced groups. */
+  get #replacing(): Successor | null {
+    const { group } = this.#deps.driver.replica
+    return group !== null && this.#heard?.replaces.includes(group) ? this.#heard : null
+  }
+
+  get #told(): Successor | null {
+    const { replica } = this.#deps.driver
+    const { group, raft } = replica
+    const replaces = replacedGroups(replica)
+    if (this.#replacing || group === null || replaces === null) return this.#replacing
+    const { voters, learners } = raft.log.membership
+    return { group, replaces, members: [...voters, ...learners], lastIndex: raft.log.lastIndex }
+  }
+
+  /** An idle, healthy group asks nothing. */
+  #toAsk(isStart: boolean): readonly string[] {
+    const { driver, partners, isConnected } = this.#deps
+    const { id, leader, membership, followers } = driver.replica.raft.status
+    if (driver.replica.group === null) return []
+    const isAdrift = isStart || leader === null || this.#replacing !== null
+    const peers = isAdrift
+      ? [...partners, ...[...membership.voters, ...membership.learners].map(addressOf)]
+      : followers.filter(({ active }) => !active).map((follower) => addressOf(follower.id))
+    return [...new Set(peers)].filter((address) => address !== addressOf(id) && (isStart || isConnected(address)))
+  }
+
+  async #ask(address: string, signal: AbortSignal): Promise<JsonObject | null> {
+    const { clock, call } = this.#deps
+    const request = { do: 'successor' } satisfies SuccessionRequest
+    const outcome = await withBudget(clock, ANSWER_MS, signal, (budget) => call(address, request, budget))
+    return outcome.kind === 'answer' ? outcome.body : null
+  }
+
+  #learn(told: Successor | null): void {
+    const { driver, log, host } = this.#deps
+    const { group } = driver.replica
+    if (told === null || group === null || !told.replaces.includes(group)) return
+    // Another old member repeats what it heard earlier.
+    if (told.lastIndex <= (this.#replacing?.lastIndex ?? 0)) return
+    const before = this.dismissal
+    this.#heard = told
+    const { dismissal } = this
+    if (dismissal !== null && before === null) log.error(`raft: ${dismissal}`)
+    host?.dismiss(dismissal)
+    void this.#store()
+  }
+
+  /** Tried again in each look. The index alone changes all the time, and is not worth a write. */
+  async #store(): Promise<void> {
+    const { folder, log } = this.#deps
+    const essence = JSON.stringify(this.#heard && { ...this.#heard, lastIndex: 0 })
+    if (this.#heard === null || essence === this.#stored) return
+    this.#stored = essence
+    await writeWhole(folder, FILE, Buffer.from(JSON.stringify(this.#heard))).catch((error: Error) => {
+      this.#stored = ''
+      log.warning(`raft: ${error.message}`)
+    })
+  }
+
+  async #survey(): Promise<Survey> {
+    const { driver, clock } = this.#deps
+    const host = (await this.#deps.host?.describe()) ?? null
+    const { id, leader, membership, lastIndex } = driver.replica.raft.status
+    const hasLeader = leader !== null && this.dismissal === null
+    const keys = latestKeys(driver.replica).withPrefix('/')
+    return {
+      id,
+      group: driver.replica.group,
+      ...membership,
+      hasLeader,
+      leaderlessMs: hasLeader ? 0 : Math.round(elapsedMs(this.#ledAt, clock.now())),
+      lastIndex,
+      successor: this.#told,
+      host,
+      keys: keys.map(({ key, value, lease }) => ({ key, value, isLeased: lease !== null })),
+    }
+  }
+
+  async #refound(body: JsonObject): Promise<JsonObject> {
+    const { driver, folder, log } = this.#deps
+    const { replica } = driver
+    const refounding = parseRefounding(body['refounding'])
+    if (!refounding) return { failed: 'the request cannot be understood' }
+    const obstacle = (): string | null => {
+      if (replica.group !== body['instead'] || this.#isRefounding) return 'its Raft group has changed meanwhile'
+      return driver.failure ?? (replica.raft.leader !== null && !this.dismissal ? 'its Raft group has a leader' : null)
+    }
+    const failed = obstacle() ?? (await keepCopy(folder, `before-${refounding.group}`)) ?? obstacle()
+    if (failed !== null) return { failed }
+    const { id, term, lastIndex } = replica.raft.status
+    const snapshot = refoundingSnapshot(id, term, {
+      ...refounding,
+      lastIndex: Math.max(lastIndex, refounding.lastIndex),
+    })
+    log.warning(`raft: founding group ${refounding.group} in place of ${replica.group ?? 'none'}, on request`)
+    this.#isRefounding = true
+    driver.step({ from: id, to: id, term: term + 1, body: { kind: 'snapshot', snapshot } })
+    // A member whose disk is full takes no message.
+    const isTaken = replica.raft.log.lastIndex === snapshot.index
+    if (isTaken) await new Promise<void>((resolve) => replica.whenApplied(snapshot.index, resolve))
+    this.#isRefounding = false
+    if (!isTaken) return { failed: 'its Raft log cannot be written' }
+    replica.raft.campaign()
+    driver.kick()
+    return { done: 'founded' }
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * A group whose majority is lost for good goes on as a new group that replaces it. The survivor installs a snapshot in which
+ * it is the only voter, and which names the replaced groups.
+ *
+ * Invariant: the snapshot's index lies beyond every index that a replaced group can reach. So no entry of an old log ever matches
+ * one of the new log, and a member that is taken over gets the whole snapshot.
+ */
+import { parseJson } from '../../cluster/json.ts'
+import type { NodeId, Snapshot } from '../core/types.ts'
+import { KeyValues } from '../kv/key-values.ts'
+import { GROUP_KEY } from './group.ts'
+import type { Replica } from './replica.ts'
+
+const REPLACES_KEY = 'raft-replaces'
+/** A group writes about one entry a second. */
+const INDEX_STEP = 1e9
+
+export interface Refounding {
+  readonly group: string
+  readonly replaces: readonly string[]
+  /** Other survivors. They become voters once they have the snapshot. */
+  readonly learners: readonly NodeId[]
+  /** The highest index known of any replaced group. */
+  readonly lastIndex: number
+  readonly keys: Readonly<Record<string, string>>
+}
+
+/** @param term one that `self` has on its disk: a crash may keep the snapshot and lose what is written with it */
+export function refoundingSnapshot(self: NodeId, term: number, refounding: Refounding): Snapshot {
+  const { group, replaces, learners, lastIndex } = refounding
+  const index = (Math.floor(lastIndex / INDEX_STEP) + 1) * INDEX_STEP
+  const keys = { ...refounding.keys, [GROUP_KEY]: group, [REPLACES_KEY]: JSON.stringify(replaces) }
+  const data = KeyValues.imageOf(
+    Object.entries(keys).map(([key, value]) => ({ key, value, version: index, lease: null })),
+  )
+  return { index, term: Math.max(1, term), membership: { voters: [self], learners }, data }
+}
+
+/** `null`: this group was founded in the ordinary way. */
+export function replacedGroups({ kvs }: Pick<Replica, 'kvs'>): readonly string[] | null {
+  const listed = parseJson(kvs.get(REPLACES_KEY)?.value ?? '')
+  return Array.isArray(listed) ? listed.filter((one) => typeof one === 'string') : null
+}
+
+/** The keys after the whole log. Without a majority this member cannot tell which entries were committed, so all count. */
+export function latestKeys({ kvs, raft: { log } }: Pick<Replica, 'kvs' | 'raft'>): KeyValues {
+  const latest = new KeyValues(kvs.image(), kvs.index)
+  for (const { index, body } of log.slice(Math.max(kvs.index + 1, log.firstIndex), Number.POSITIVE_INFINITY))
+    latest.apply(index, body.kind === 'command' ? body.command : null)
+  return latest
+}

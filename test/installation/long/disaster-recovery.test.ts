@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { after, test } from 'node:test'
+import { until } from '../../harness/wait.ts'
+import { stepOf } from '../documents.ts'
+import { type DebianHost, debian, Hosts } from '../hosts.ts'
+
+const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '' } = process.env
+const GUIDE = 'docs/quick-start.md'
+const ADDRESSES = Object.fromEntries([1, 2, 3, 4].map((n) => [`db${n}`, `192.0.2.1${n}`]))
+const HEAL_MS = 240_000
+
+let booted: Hosts | string = './check --only installation makes the packages'
+after(() => (typeof booted === 'string' ? undefined : booted.close()))
+
+const step = (name: string): string => stepOf('docs/disaster-recovery.md', name)[0] ?? ''
+const sql = async (host: DebianHost, text: string) => (await host.do('cd /; sudo -u postgres psql -XAt', text)).trim()
+const said = async (host: DebianHost, script: string) => (await host.tryTo(script)).output.replace(/\s+/g, ' ')
+
+function shows(host: DebianHost, script: string, wanted: RegExp): Promise<boolean> {
+  return until(`${script} on ${host.name} shows ${wanted}`, HEAL_MS, async () => {
+    assert.match(await said(host, script), wanted)
+    return true
+  })
+}
+
+async function copy(from: DebianHost, to: DebianHost, path: string): Promise<void> {
+  if (from !== to) await to.do('base64 -d | tar -x', await from.do(`tar -c ${path} | base64`))
+}
+
+async function start(from: DebianHost, host: DebianHost, directory: string): Promise<void> {
+  await copy(from, host, directory)
+  await host.do(
+    `install -o postgres -g postgres -m 600 ${directory}/* /etc/matriarch; systemctl enable --now matriarch`,
+  )
+}
+
+/** As in a power cut, packets to it get no answer. */
+const powerOff = (host: DebianHost) =>
+  host.do('ip link set eth0 down; systemctl kill -s KILL matriarch; systemctl stop matriarch')
+const powerOn = (host: DebianHost) => host.do('ip link set eth0 up; systemctl start --no-block matriarch')
+
+test("the runbook recovers the quick start's cluster on its primary and on each replica", async (t) => {
+  if (archive !== '') booted = await Hosts.boot(debian(archive), ADDRESSES)
+  const hosts = booted
+  if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
+  const host = (n: number) => hosts.get(`db${n}`)
+  for (const one of hosts.all) {
+    await one.do('cat > matriarch_0_amd64.deb', readFileSync(deb))
+    for (const script of stepOf(GUIDE, '2. Install')) await one.do(script)
+  }
+  await host(1).do(stepOf(GUIDE, '3. Write the files')[0] ?? '')
+  for (const n of [1, 2, 3]) await start(host(1), host(n), `orders/db${n}`)
+  await copy(host(1), host(3), 'orders/ca.crt orders/ca.key')
+  const settled = async (at: DebianHost): Promise<void> => {
+    await shows(at, 'matriarchctl list', /(Quorum Standby \| streaming.*){2}/)
+    await shows(at, 'matriarchctl show-config', /^(?!.*suspended).*synchronous_mode_strict: true/)
+  }
+  await settled(host(1))
+  await host(1).tryTo('matriarchctl switchover --force --candidate db1')
+  await shows(host(1), 'matriarchctl list', /db1 \| \S+ \| Leader \| running/)
+  await sql(host(1), 'CREATE TABLE kept (id int)')
+
+  try {
+    // db1 is the primary, and db2 and db3 are replicas, when it is their turn.
+    for (const n of [1, 2, 3]) {
+      const [survivor, lost] = [host(n), [1, 2, 3].filter((one) => one !== n)]
+      await settled(survivor)
+      await shows(survivor, 'cd /; sudo -u postgres psql -XAtc "SELECT count(*) FROM kept"', new RegExp(`^${n - 1} $`))
+      await Promise.all(lost.map((one) => powerOff(host(one))))
+      await shows(survivor, step('2. Check'), /matriarchctl recover/)
+      const began = performance.now()
+      const output = await survivor.do(step('3. Recover'), 'orders\n')
+      assert.equal(await sql(survivor, `INSERT INTO kept VALUES (${n}); SELECT count(*) FROM kept`), `INSERT 0 1\n${n}`)
+      process.stdout.write(`# db${n}: a write after ${Math.round((performance.now() - began) / 1000)} s\n${output}`)
+      await shows(survivor, 'matriarchctl status', /WRITABLE.*commits have only one copy/)
+
+      const back = n === 3 ? [2] : lost
+      if (n === 3) {
+        await survivor.do(step('4. Replace'), 'y\n')
+        await start(survivor, host(4), 'db4')
+      }
+      await Promise.all(back.map((one) => powerOn(host(one))))
+      for (const one of back) {
+        await shows(
+          host(one),
+          'matriarchctl status',
+          new RegExp(`192.0.2.1${one}:2380[^!]* stays out with its Raft log`),
+        )
+        assert.equal((await host(one).tryTo('pgrep -x postgres')).status, 1)
+      }
+      for (const one of back) await survivor.do(step('5. Take back').replace('192.0.2.12', `192.0.2.1${one}`))
+    }
+    await settled(host(3))
+    assert.equal(await sql(host(4), 'SELECT count(*) FROM kept'), '3')
+    await shows(host(3), 'matriarchctl status', /no commit is lost/)
+  } catch (error) {
+    const logs = await Promise.all(
+      hosts.all.map((one) => one.tryTo('hostname; journalctl -u matriarch -o cat | tail -n 25')),
+    )
+    throw new Error([String(error), ...logs.map(({ output }) => output)].join('\n'), { cause: error })
+  }
+})
