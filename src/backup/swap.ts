@@ -36,6 +36,7 @@ const SETTINGS = [
   'postgresql.base.conf',
   'pg_hba.conf',
   'pg_ident.conf',
+  'pg_hosts.conf',
   'patroni.dynamic.json',
 ] as const
 
