@@ -350,7 +350,8 @@ test('a member that two founders count on follows the first, and takes neither e
   assert.equal(node.replica.raft.log.lastIndex, 1)
 })
 
-test('a member whose link to the leader is broken reads and writes by way of the third one', async (t) => {
+/** Three members that listen behind wires. */
+async function wiredGroup(t: TestContext) {
   const free = await freePorts(6)
   const wires = free.slice(0, 3).map((port, i) => new Wire(port, free[i + 3] ?? 0))
   const group = new Group(t, free.slice(0, 3))
@@ -364,13 +365,27 @@ test('a member whose link to the leader is broken reads and writes by way of the
   const nodeAt = ({ port }: Wire) => group.nodes.get(port) as RaftNode
   const leader = wires.find((wire) => nodeAt(wire).replica.raft.isLeader) as Wire
   const cutOff = wires.find((wire) => wire !== leader) as Wire
+  const connections = (wire: Wire) => nodeAt(wire).membership.members.filter((one) => one.isConnected).length
+  return { leader, cutOff, nodeAt, connections }
+}
+
+test('a member whose link to the leader is broken reads and writes by way of the third one', async (t) => {
+  const { leader, cutOff, nodeAt, connections } = await wiredGroup(t)
   leader.barred = `:${cutOff.port}#`
   cutOff.barred = `:${leader.port}#`
-  const connections = (wire: Wire) => nodeAt(wire).membership.members.filter((one) => one.isConnected).length
   await until('both have given the link up', () => connections(leader) === 2 && connections(cutOff) === 2)
 
   await put(nodeAt(cutOff), 'k', '1')
   assert.equal(await get(nodeAt(leader), 'k'), '1')
   await put(nodeAt(leader), 'k', '2')
   assert.equal(await get(nodeAt(cutOff), 'k'), '2')
+})
+
+test("a member's own connection counts as broken although the leader's connection to it works", async (t) => {
+  const { leader, cutOff, nodeAt, connections } = await wiredGroup(t)
+  leader.barred = `:${cutOff.port}#`
+  await until('it has given its connection up', () => connections(cutOff) === 2)
+
+  await put(nodeAt(cutOff), 'k', '1')
+  assert.equal(await get(nodeAt(cutOff), 'k'), '1')
 })

@@ -2,6 +2,7 @@ import { splitHostPort } from '../../cluster/host-port.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Link, LinkOptions } from './link.ts'
+import { printPacket } from './wire.ts'
 
 export interface CallerOptions {
   readonly address: string
@@ -20,6 +21,8 @@ const FIRST_PAUSE_MS = 100
 const LAST_PAUSE_MS = 1000
 /** A connection that takes longer, and one on which nothing is answered for so long, is given up. */
 const SILENCE_MS = 3000
+/** Every release answers a request that it does not know, on the same connection. No call has this number. */
+const PING = printPacket({ kind: 'request', number: 0, body: {} })
 
 /** Keeps one outgoing connection to one address, as long as it is wanted. */
 export class Caller {
@@ -30,7 +33,7 @@ export class Caller {
   #link: Link | null = null
   #isUp = false
   #begunAt: Instant
-  /** Since when something was sent and nothing heard. */
+  /** Since when no ping was answered. The peer's own connection proves nothing: a firewall may block only this one. */
   #unansweredSince: Instant | null = null
   #pauseMs = FIRST_PAUSE_MS
   #waiting: (() => void)[] = []
@@ -51,18 +54,7 @@ export class Caller {
 
   /** @returns whether a connection took it */
   send(text: string): boolean {
-    if (!this.#isUp || !this.#link?.send(text)) return false
-    this.noteSent()
-    return true
-  }
-
-  /** For a text that this peer does not answer, so that its silence means nothing. */
-  sendUnanswered(text: string): void {
-    if (this.#isUp) this.#link?.send(text)
-  }
-
-  noteSent(): void {
-    this.#unansweredSince ??= this.#options.clock.now()
+    return this.#isUp && this.#link?.send(text) === true
   }
 
   noteHeard(): void {
@@ -88,6 +80,9 @@ export class Caller {
     if (!this.#isUp && this.#link && tooLong(this.#begunAt)) this.#link.close('it does not answer')
     else if (this.#isUp && this.#unansweredSince !== null && tooLong(this.#unansweredSince)) {
       this.#link?.close('it has fallen silent')
+    } else if (this.#isUp) {
+      this.#unansweredSince ??= now
+      this.send(PING)
     }
   }
 

@@ -94,7 +94,7 @@ export class Mesh {
     const caller = this.#caller(addressOf(message.to))
     if (caller.isReady) return caller.send(printPacket({ kind: 'raft', message, group }))
     const text = printPacket({ kind: 'relay', message, group })
-    for (const other of this.#callers.values()) other.sendUnanswered(text)
+    for (const other of this.#callers.values()) other.send(text)
     return false
   }
 
@@ -121,7 +121,6 @@ export class Mesh {
     if (!link.send(printPacket({ kind: 'request', number, body, group: this.#group() }))) {
       return { kind: 'not-sent', reason: `${address} does not read what it is sent` }
     }
-    caller.noteSent()
     const { clock } = this.#options
     const time = clock.deadline(budget.deadline, budget.signal)
     return new Promise<CallOutcome>((resolve) => {
@@ -137,7 +136,7 @@ export class Mesh {
     })
   }
 
-  /** To be called every second or so: closes what has fallen silent. */
+  /** To be called every second or so: pings each peer, and closes what has fallen silent. */
   look(): void {
     const now = this.#options.clock.now()
     for (const caller of this.#callers.values()) caller.look(now)
@@ -222,7 +221,6 @@ export class Mesh {
         const { from } = packet.message
         // Nobody speaks for another.
         if (link.peer.kind !== 'member' || link.peer.id !== from) return
-        this.#callers.get(addressOf(from))?.noteHeard()
         this.#options.onMessage(packet.message, packet.group ?? null)
         return
       }
@@ -232,7 +230,7 @@ export class Mesh {
         if (link.peer.kind !== 'member' || self.kind !== 'member') return
         if (to === self.id) this.#options.onMessage(packet.message, packet.group ?? null)
         // Only its author's connection counts, so a message is passed on once.
-        else if (link.peer.id === from) this.#callers.get(addressOf(to))?.sendUnanswered(text)
+        else if (link.peer.id === from) this.#callers.get(addressOf(to))?.send(text)
         return
       }
       case 'request': {
