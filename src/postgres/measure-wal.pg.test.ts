@@ -79,6 +79,7 @@ test('a missing or damaged segment is told apart from the end of the WAL', async
   await file.close()
   assert.ok(damaged && damaged.lsn < end)
   assert.match(damaged.damage ?? '', /cannot be read after/)
+  assert.equal(damaged.pagesEnd, damaged.lsn)
 })
 
 test('a standby that has replayed all its WAL shows the measured end, without any upstream', async () => {

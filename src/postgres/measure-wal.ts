@@ -54,7 +54,8 @@ export async function measureWal(
     lsn: walEnd(end),
     timeline: wal.timeline,
     damage,
-    pagesEnd: await endOfWrittenPages(wal, end, pageBytes),
+    // Damage is no torn record, and gigabytes of pages may follow it.
+    pagesEnd: damage === null ? await endOfWrittenPages(wal, end, pageBytes) : end,
     opensAsStandby: reader.hasCompleteSnapshot ?? true,
   }
 }
