@@ -4,11 +4,13 @@ import type { JsonObject } from '../cluster/json.ts'
 import { archiveNeed } from './archive-need.ts'
 import { Scene } from './testing/scene.ts'
 
+const LAST_LEADER = { name: 'b', conn_url: '', api_url: '', version: '4.1.0', lease_ms: 0 }
+
 /** Member a is at 1000 and has run one cycle. */
 async function needOf(leader: string | null, published: number, config: JsonObject = {}, keys: JsonObject = {}) {
   const s = new Scene().config({ maximum_lag_on_failover: 1e9, ...config }).leader(leader)
   s.server.lsn = 1000
-  for (const [key, value] of Object.entries({ status: { optime: published }, ...keys }))
+  for (const [key, value] of Object.entries({ status: { optime: published, last_leader: LAST_LEADER }, ...keys }))
     s.keys.set(key, JSON.stringify(value))
   const { rule } = await s.cycle()
   return [archiveNeed(s.ha), rule.startsWith('promote')]
@@ -21,6 +23,29 @@ test('a promotion needs the archive only for WAL that the last primary may have 
   assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, { sync }), ['nothing', true])
   const ordered = { sync: { leader: 'b', sync_standby: 'c' }, failover: { member: 'a' } }
   assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, ordered), ['missing WAL', true])
+})
+
+test('without a record of the last primary the archive is needed until the promotion has ended', async () => {
+  const nothingKnown = new Scene().config({ synchronous_mode: true }).leader(null)
+  const formerStandbyLeader = new Scene().config({ synchronous_mode: true }).leader('a')
+  formerStandbyLeader.keys.set('status', JSON.stringify({ optime: 1000 }))
+  for (const s of [nothingKnown, formerStandbyLeader]) {
+    s.server.lsn = 1000
+    assert.match((await s.cycle()).rule, /^promote/)
+    s.keys.set('status', JSON.stringify({ optime: 1000, last_leader: { ...LAST_LEADER, name: 'a' } }))
+    await s.cycle()
+    assert.equal(archiveNeed(s.ha), 'missing WAL')
+  }
+})
+
+test("the record that a winner writes does not replace what it knew of the last primary's", async () => {
+  const s = new Scene().leader(null)
+  s.server.lsn = 1000
+  for (const name of ['b', 'a']) {
+    s.keys.set('status', JSON.stringify({ optime: 1000, last_leader: { ...LAST_LEADER, name } }))
+    await s.cycle()
+    assert.equal(archiveNeed(s.ha), 'nothing')
+  }
 })
 
 test('a standby cluster and a paused cluster keep their archive', async () => {

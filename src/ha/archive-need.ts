@@ -5,9 +5,25 @@ import { leaderMember, lockOwner } from '../cluster/view.ts'
 import type { ArchiveNeed } from '../ports/archive-watch.ts'
 import { acknowledgedEnd } from './leadership/lost-bytes.ts'
 import { isSyncActive } from './sync/active.ts'
-import type { Ha } from './world.ts'
+import type { Cycle, Ha } from './world.ts'
 
 type Known = Pick<Ha, 'name' | 'memory' | 'identity' | 'postgres'>
+
+type Recorded = Pick<Cycle, 'name' | 'memory' | 'view'>
+
+/**
+ * After a restore by hand, a lost DCS or in a former standby cluster, the published position and the `sync` key are missing or the
+ * member's own. They say nothing about what the archive has.
+ */
+function lacksPrimaryRecord({ name, memory, view }: Recorded): boolean {
+  const { leader } = view.status
+  return leader === undefined || (leader.name === name && memory.primaryRecord.wasMissing)
+}
+
+/** For the owner of the lock, before it writes its own record. */
+export function notePrimaryRecord(c: Recorded, isPrimary: boolean): void {
+  c.memory.primaryRecord = { wasMissing: !isPrimary && lacksPrimaryRecord(c) }
+}
 
 export function archiveNeed({ name, memory, identity, postgres }: Known): ArchiveNeed {
   const { settings, store, position, freeLock } = memory
@@ -18,6 +34,7 @@ export function archiveNeed({ name, memory, identity, postgres }: Known): Archiv
   const owner = lockOwner(view)
   if (owner !== null && owner !== name)
     return leaderMember(view)?.data.state === 'running' ? 'beside a leader' : 'nothing'
+  if (lacksPrimaryRecord({ name, memory, view })) return 'missing WAL'
   // An operator may promote any member: then neither the `sync` key nor the votes say what it has.
   const isElected = owner === name ? (freeLock.win ?? 'order') !== 'order' : pending(view.failover)?.leader !== null
   // The winner rewrites the `sync` key, which has proven that it has every commit.

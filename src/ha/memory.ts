@@ -34,6 +34,8 @@ export interface Memory {
   bootstrap: Bootstrapping
   start: ServerStart
   promotion: Promotion
+  /** The DCS had no record of the last primary when this member began its promotion, which writes its own. A new agent assumes so. */
+  primaryRecord: { readonly wasMissing: boolean }
   divergence: Divergence
   rebuild: Rebuild
   failsafe: Consent

@@ -37,6 +37,7 @@ export function newMemory(
     bootstrap: NO_BOOTSTRAP,
     start: NO_START,
     promotion: NO_PROMOTION,
+    primaryRecord: { wasMissing: true },
     divergence: NO_DIVERGENCE,
     rebuild: NO_REBUILD,
     failsafe: noConsent(startedAt),

@@ -1,3 +1,4 @@
+import { notePrimaryRecord } from './archive-need.ts'
 import { swapObjectionToPromotion } from './cluster-swap.ts'
 import { forgetFailsafe } from './failsafe.ts'
 import { maintainHistory } from './history.ts'
@@ -25,6 +26,7 @@ export interface PrimaryReasons {
 export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise<CycleResult> {
   const { memory, settings, postgres, lifecycle, log, fence, coordinator } = c
   const primary = await isPrimary(c)
+  notePrimaryRecord(c, primary)
   const wasFenced = fence.isRunning
   // A standby that is not promoted now may lose the lock. No demotion follows, and the fence would end it, or reset its host.
   const staysStandby = async (): Promise<void> => {

@@ -3,7 +3,7 @@ import type { Timeline } from '../cluster/timeline.ts'
 /**
  * What a standby needs its WAL archive for.
  * - `only source`: it lives on the archive, or the agent leaves it alone.
- * - `missing WAL`: no other member leads, and it lacks WAL that the last primary acknowledged.
+ * - `missing WAL`: no other member leads, and it lacks WAL that the last primary acknowledged, or the DCS does not tell.
  * - `beside a leader`: it can stream instead, unless the leader has removed the WAL.
  * - `nothing`: by the DCS, it has every acknowledged commit.
  */
