@@ -75,6 +75,21 @@ const REFUSED: readonly (readonly [string, Partial<RecoveryFacts>, RegExp])[] = 
   ['a member hears a leader', { peers: [member(2, {}, { hasLeader: true })] }, /db2 hears a Raft leader/],
   ['another group with data works', { peers: [member(8, {}, REBUILT)] }, /db8 hears a Raft leader/],
   [
+    'only the witness of another group answers',
+    { peers: [{ ...member(8, {}, REBUILT), host: null }] },
+    /another Raft group, which may run a cluster on db9:2380/,
+  ],
+  [
+    'an empty member is cut off from another group',
+    { peers: [member(8, EMPTY, { ...REBUILT, hasLeader: false })] },
+    /another Raft group/,
+  ],
+  [
+    'it has no Raft log, and a witness hears a leader',
+    { own: member(3, {}, { group: null, voters: [] }), peers: [{ ...member(8, {}, REBUILT), host: null }] },
+    /another Raft group/,
+  ],
+  [
     'another host was recovered',
     { peers: [member(2, {}, { group: 'new', successor: SUCCESSOR })] },
     /raft add db3:2380/,
@@ -123,6 +138,10 @@ const ALLOWED: readonly (readonly [string, Partial<RecoveryFacts>])[] = [
   ['the other survivor has as much WAL', { peers: [member(2)] }],
   ['the other survivor went further on an earlier timeline', { peers: [member(2, at(1, 2000))] }],
   ['empty hosts have founded a group', { peers: [member(8, EMPTY, REBUILT), member(9, EMPTY, REBUILT)] }],
+  [
+    'a host that an earlier recovery left out answers',
+    { own: member(2, {}, { group: 'new', voters: [2, 6, 7].map(id), successor: SUCCESSOR }), peers: [dismissed(4)] },
+  ],
   ['the hosts of an earlier recovery are lost too', { own: dismissed(3), peers: [dismissed(4), dismissed(5)] }],
 ]
 

@@ -44,7 +44,7 @@ const STOP_IT = 'stop that agent and its PostgreSQL, and run this again'
 
 export function judgeRecovery(facts: RecoveryFacts): RecoveryVerdict {
   if (isFounded(facts)) return { kind: 'founded' }
-  const because = livingCluster(facts) ?? unfitSurvivor(facts)
+  const because = livingCluster(facts) ?? partlySeenGroup(facts) ?? unfitSurvivor(facts)
   if (because !== null) return { kind: 'refuse', because }
   // An unreachable primary may count on its lease, and hosts that boot together should find each other.
   const { leaderlessMs } = facts.own.survey
@@ -76,6 +76,21 @@ function livingCluster({ own, peers }: RecoveryFacts): string | null {
     survey.group === group || peers.some((peer) => peer.survey.group === survey.group && hasData(peer))
   const led = [own, ...peers].find((peer) => peer.survey.hasLeader && counts(peer))
   return led ? `${nameOf(led)} hears a Raft leader, so a majority runs. See matriarchctl status on that host` : null
+}
+
+/** The new group replaces the group of every peer, and so stops PostgreSQL on members of it that do not answer here. */
+function partlySeenGroup({ own, peers }: RecoveryFacts): string | null {
+  const answering = [own, ...peers].map(({ survey }) => survey.id)
+  const { group } = own.survey
+  for (const peer of peers) {
+    const { survey } = peer
+    // Without a log of its own, this host takes a group without a leader for the one that it has lost.
+    const isOwn = group === null ? !survey.hasLeader : survey.group === group || replaces(own.survey, survey.group)
+    const unseen = [...survey.voters, ...survey.learners].filter((id) => !answering.includes(id))
+    if (!isOwn && unseen.length > 0)
+      return `${nameOf(peer)} belongs to another Raft group, which may run a cluster on ${namesText(unseen.map(addressOf))}. See matriarchctl status there. If it has no data, stop the agent of ${nameOf(peer)}, and run this again`
+  }
+  return null
 }
 
 function replaces({ successor }: Survey, group: string | null): boolean {
