@@ -1,4 +1,4 @@
-import { mismatch } from '../backup/core/due.ts'
+import { repositoryAccess } from '../backup/access.ts'
 import { backupTool } from '../backup/tools/choose.ts'
 import { type Instant, later } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
@@ -83,19 +83,12 @@ export class Checkups {
     return outcome.found
   }
 
-  /** The keeper of the backups reads it only on the leader and on one replica. After a failover any member needs it. */
   async #readRepository(): Promise<Checkup['repository']> {
     const { ha, config, server, signal } = this.#parts
     const plan = ha.memory.settings.backup
     if (!plan) return null
-    const tool = backupTool(plan, plan.stanza ?? config().scope)
-    const outcome = await tool.list(signal)
-    if (outcome.kind === 'unknown') return { backups: 0, problem: outcome.reason }
-    const { repository } = outcome
     const { systemIdentifier } = ha.memory.bootstrap
     const major = String(Math.floor(server.ports.sql.serverVersion / 10000))
-    const problem =
-      repository.problem ?? repository.otherProblem ?? mismatch(repository, { systemIdentifier, major }, tool)
-    return { backups: repository.backups.filter(({ hasErrors }) => !hasErrors).length, problem }
+    return repositoryAccess(backupTool(plan, plan.stanza ?? config().scope), { systemIdentifier, major }, signal)
   }
 }

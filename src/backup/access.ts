@@ -1,0 +1,16 @@
+import type { Checkup } from '../ports/checkup.ts'
+import { mismatch } from './core/due.ts'
+import type { BackupTool } from './tools/port.ts'
+
+/** Whether this host can read the cluster's backups. The keeper reads them only on the leader and on one replica. */
+export async function repositoryAccess(
+  tool: BackupTool,
+  server: Parameters<typeof mismatch>[1],
+  signal: AbortSignal,
+): Promise<Checkup['repository']> {
+  const outcome = await tool.list(signal)
+  if (outcome.kind === 'unknown') return { backups: 0, problem: outcome.reason }
+  const { repository } = outcome
+  const problem = repository.problem ?? repository.otherProblem ?? mismatch(repository, server, tool)
+  return { backups: repository.backups.filter(({ hasErrors }) => !hasErrors).length, problem }
+}
