@@ -28,12 +28,12 @@ export class Commands {
   }
 
   /** Runs one of PostgreSQL's own programs. */
-  tool(name: string, args: readonly string[], options: RunOptions): Promise<RunResult> {
+  tool(name: string, args: readonly string[], options: RunOptions & TreeOptions): Promise<RunResult> {
     return this.run([this.path(name), ...args], { ...options, env: { ...UNTRANSLATED, ...options.env } })
   }
 
   /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
-  run(argv: readonly string[], options: RunOptions & AbortOptions): Promise<RunResult> {
+  run(argv: readonly string[], options: RunOptions & TreeOptions): Promise<RunResult> {
     const keepBytes = { stdout: OUTPUT_LIMIT, stderr: OUTPUT_LIMIT }
     return runProcess(argv, options, {
       clock: this.#clock,
@@ -44,12 +44,14 @@ export class Commands {
   }
 }
 
-interface AbortOptions {
+interface TreeOptions {
   /** An abort kills all that it started, at once: a shell that gets SIGTERM leaves its command running. */
   readonly killsTree?: boolean
+  readonly onStart?: (pid: number) => void
 }
 
-function processTree(pid: number, { killsTree }: AbortOptions): Started {
+function processTree(pid: number, { killsTree, onStart }: TreeOptions): Started {
+  onStart?.(pid)
   const identity = processStat(pid)
   return {
     terminate: () => void (identity && (killsTree ? killTree(identity) : signalProcess(pid, 'SIGTERM'))),

@@ -14,6 +14,7 @@ import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { LocalProbes } from './probes.ts'
 import { ArchivedTimelines } from './restore-command/timelines.ts'
 import { RestoreWatch } from './restore-command/watch.ts'
+import { ArchiveBacklog } from './rewind/backlog.ts'
 import { ServerRecovery } from './rewind/server-recovery.ts'
 import { StartGuard } from './rewind/start-guard.ts'
 import { SlotWitness } from './slots/slot-witness.ts'
@@ -54,6 +55,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       await ports.gate.adopt()
       await lifecycle.adopt(signal)
       await configuration.adopt(signal)
+      void ports.backlog.archiveCopies()
     },
     nodeTable: (database) => new CitusNodeTable(context, sql, database),
     close() {
@@ -85,6 +87,8 @@ function createPorts(context: Context, guard: StartGuard) {
     await restoreCalls.look(signal)
     await files.preparePromotion(signal)
   }
+  const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
+  lifecycle.beforeFollowing = (signal) => backlog.beforeFollowing(signal)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
   const walKeeper = new WalKeeper(parts)
   return {
@@ -96,7 +100,8 @@ function createPorts(context: Context, guard: StartGuard) {
     dataDirectory,
     bootstrap: new ClusterBootstrap(parts),
     copies: new ReplicaCopies(parts),
-    recovery: new ServerRecovery(parts),
+    recovery: new ServerRecovery({ ...parts, backlog }),
+    backlog,
     slots: new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper }),
     walKeeper,
     configuration,

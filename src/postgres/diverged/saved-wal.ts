@@ -197,7 +197,7 @@ async function writeReport(report: DivergedWal): Promise<void> {
 }
 
 /** Not a hard link: pg_rewind overwrites segments in place. */
-async function copyDurably(from: string, to: string, signal: AbortSignal): Promise<void> {
+export async function copyDurably(from: string, to: string, signal: AbortSignal): Promise<void> {
   const unfinished = `${to}.tmp`
   try {
     await copyFile(from, unfinished, constants.COPYFILE_FICLONE)

@@ -37,7 +37,7 @@ export interface RestoreSample {
 /** PostgreSQL tries its sources every 5 s, and needs two rounds to follow a new timeline. */
 export const SKIP_MS = 15_000
 const PAUSE_MS = 1000
-const MISSING_WAL_FACTOR = 10
+export const MISSING_WAL_FACTOR = 10
 
 export function limitMs({ vainSkips }: Patience, { need, timeoutMs }: RestoreSample): number {
   if (need === 'only source' || timeoutMs <= 0) return Number.POSITIVE_INFINITY

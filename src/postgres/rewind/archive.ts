@@ -34,10 +34,20 @@ export async function archiveSegment(
   command: string,
   name: string,
   signal: AbortSignal,
+  folder = walDirectory(config().postgresql.dataDir),
 ): Promise<string | null> {
-  const words = ['/bin/sh', '-c', substituted(command, walDirectory(config().postgresql.dataDir), name)]
-  const { code, failure } = await commands.run(words, { inheritOutput: true, signal })
-  return code === 0 ? null : `Failed to archive WAL segment ${name}: ${failure ?? `exit code ${code}`}`
+  const words = ['/bin/sh', '-c', substituted(command, folder, name)]
+  const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
+  const reason = failure === 'cancelled' ? 'archive_command has not ended in time' : (failure ?? `exit code ${code}`)
+  return code === 0 ? null : `Failed to archive WAL segment ${name}: ${reason}`
+}
+
+/** The finished segments that are not archived yet, oldest first. */
+export async function readySegments(wal: string): Promise<readonly string[]> {
+  return (await readdir(join(wal, 'archive_status')).catch(() => []))
+    .map((name) => /^([0-9A-F]{24}(?:\.partial)?)\.ready$/.exec(name)?.[1])
+    .filter((name) => name !== undefined)
+    .sort()
 }
 
 /**
@@ -54,10 +64,7 @@ export async function archiveReadySegments(
   const { config, log } = context
   const wal = walDirectory(config().postgresql.dataDir)
   const status = join(wal, 'archive_status')
-  const ready = (await readdir(status).catch(() => []))
-    .map((name) => /^([0-9A-F]{24}(?:\.partial)?)\.ready$/.exec(name)?.[1])
-    .filter((name) => name !== undefined)
-    .sort()
+  const ready = await readySegments(wal)
   if (ready.length === 0) return true
   const command = await archiveCommand(context, signal)
   if (command === null) return true

@@ -1,13 +1,18 @@
-import { basename } from 'node:path'
+import { rm } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { elapsedMs } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import type { RunResult } from '../command-runner.ts'
+import type { RunOptions, RunResult } from '../command-runner.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import { mainFilePath } from '../configuration/main-file.ts'
 import { valueOf } from '../configuration/parameters.ts'
 import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { walDirectory } from '../data-directory.ts'
+import { childrenOfOne, killTree, titleOf } from '../process-table.ts'
+import { MISSING_WAL_FACTOR } from '../restore-command/patience.ts'
 import { unwrapped } from '../restore-command/wrapper.ts'
 import { commandWords } from '../shell-words.ts'
 import { complaintOf } from '../tool-complaint.ts'
@@ -16,10 +21,17 @@ import { majorOf, type ServerVersion } from '../version.ts'
 import { substituted } from './archive.ts'
 import type { RecoveryParts } from './server-recovery.ts'
 
-type RewindContext = Pick<RecoveryParts, 'commands' | 'config' | 'files' | 'log' | 'passwordFile'>
+type RewindContext = Pick<
+  RecoveryParts,
+  'commands' | 'config' | 'files' | 'log' | 'passwordFile' | 'clock' | 'settings'
+>
+
+/** `archiveFault`: it ended because restore_command had delivered nothing in time. It had not begun to write then. */
+export type RewindResult = RunResult & { readonly archiveFault?: string }
 
 /** More segments than this are no gap in the local WAL but a broken archive. */
 const FETCHED_SEGMENTS_MAX = 100_000
+const LOOK_MS = 500
 
 /**
  * Runs pg_rewind until it is done, fetching from the archive each old segment that it misses (spec postgres.md 6.5
@@ -30,8 +42,8 @@ export async function runPgRewind(
   source: ConnectionKeywords,
   version: ServerVersion,
   signal: AbortSignal,
-): Promise<RunResult> {
-  const { commands, log, passwordFile } = context
+): Promise<RewindResult> {
+  const { log, passwordFile } = context
   const config = context.config()
   const restoreCommand = await wantedRestoreCommand(context, version, signal)
   const restore = restoreOptions(config, version, restoreCommand)
@@ -53,14 +65,58 @@ export async function runPgRewind(
     const env = { ...C_LOCALE, PGOPTIONS: '-c statement_timeout=0', ...passfile }
     let fetched = ''
     for (let i = 0; ; i++) {
-      const result = await commands.tool('pg_rewind', args, { env, signal })
+      const result = await watchedRewind(context, args, { env, signal })
       report(result, log)
       const segment = result.code === 0 || restore.length > 0 ? null : missingSegment(result)
       if (!segment || !restoreCommand || segment === fetched || i >= FETCHED_SEGMENTS_MAX) return result
-      if (!(await fetchSegment(context, restoreCommand, segment, signal))) return result
+      const { code, failure } = await withBudget(context.clock, fetchLimitMs(context), signal, (budget) =>
+        fetchSegment(context, restoreCommand, segment, budget.signal),
+      )
+      if (failure === 'cancelled' && !signal.aborted) return givenUp(context, result, segment)
+      if (code !== 0) return result
       fetched = segment
     }
   })
+}
+
+/** As long as a standby waits for WAL that it needs. `null`: no limit */
+function fetchLimitMs({ settings }: RewindContext): number | null {
+  return settings().restoreCommandTimeoutMs * MISSING_WAL_FACTOR || null
+}
+
+/** The next pg_rewind would take a part of the segment for the segment. */
+async function givenUp(context: RewindContext, result: RunResult, segment: string): Promise<RewindResult> {
+  await rm(join(walDirectory(context.config().postgresql.dataDir), segment), { force: true })
+  const within = `within ${(fetchLimitMs(context) ?? 0) / 1000} s`
+  return { ...result, archiveFault: `pg_rewind needs ${segment}, and restore_command has not delivered it ${within}` }
+}
+
+/** pg_rewind waits without limit for a restore_command that it runs itself, and exits when that is killed. */
+async function watchedRewind(
+  context: RewindContext,
+  args: readonly string[],
+  options: RunOptions,
+): Promise<RewindResult> {
+  const { commands, clock } = context
+  const over = new AbortController()
+  const late: string[] = []
+  const watch = async (pid: number): Promise<void> => {
+    let last = { pid: 0, since: clock.now() }
+    while (!over.signal.aborted) {
+      const limitMs = fetchLimitMs(context)
+      for (const child of childrenOfOne(pid)) {
+        const segment = /pg_wal\/([0-9A-F]{24})/.exec(titleOf(child.pid))?.[1]
+        if (child.pid !== last.pid) last = { pid: child.pid, since: clock.now() }
+        if (!segment || limitMs === null || elapsedMs(last.since, clock.now()) < limitMs) continue
+        late.push(segment)
+        killTree(child)
+      }
+      await clock.sleep(LOOK_MS, over.signal)
+    }
+  }
+  const result = await commands.tool('pg_rewind', args, { ...options, onStart: (pid) => void watch(pid) })
+  over.abort()
+  return late[0] === undefined || result.code === 0 ? result : givenUp(context, result, late[0])
 }
 
 /** Whether this output shows that pg_rewind had finished looking and begun to write. */
@@ -122,12 +178,12 @@ async function fetchSegment(
   restoreCommand: string,
   segment: string,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<Pick<RunResult, 'code' | 'failure'>> {
   const wal = walDirectory(config().postgresql.dataDir)
   const words = commandWords('restore_command', substituted(restoreCommand, wal, segment), log)
-  if (!words) return false
+  if (!words) return { code: null, failure: 'it cannot be parsed' }
   log.info(`Trying to fetch the missing WAL segment ${segment} with ${basename(words[0] ?? '')}`)
-  const { code, failure } = await commands.run(words, { inheritOutput: true, signal })
+  const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
   if (code !== 0) log.warning(`restore_command for ${segment} ${failure ?? `exited with code=${code}`}`)
-  return code === 0
+  return { code, failure }
 }

@@ -4,6 +4,7 @@ import type { DivergedWal } from '../../cluster/diverged-wal.ts'
 import { isStarting } from '../../cluster/instance.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import type { WalDoubt } from '../../cluster/wal-end.ts'
+import { withBudget } from '../../ports/clock.ts'
 import type {
   DivergedWalRequest,
   LastChange,
@@ -29,7 +30,8 @@ import { measureWal } from '../measure-wal.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import { dataFingerprint } from '../unfinished-work.ts'
 import type { WatchedServer } from '../watched-server.ts'
-import { archiveCommand, archiveReadySegments, archiveSegment } from './archive.ts'
+import { archiveCommand, archiveSegment } from './archive.ts'
+import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
 import { findLastChange } from './last-change.ts'
 import { hasBegunToWrite, lastLine, runPgRewind } from './pg-rewind.ts'
 import { paddedLsn, recordEnd, stoppedPosition } from './position.ts'
@@ -44,6 +46,7 @@ export interface RecoveryParts extends Context {
   readonly dataDirectory: LocalDataDirectory
   readonly files: ConfigurationFiles
   readonly guard: StartGuard
+  readonly backlog: ArchiveBacklog
 }
 
 /** Takes this server back into the history of another one, which it asks itself. Whether to, is decided in ha/. */
@@ -154,7 +157,9 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
         kind: 'postponed',
         reason: `its system identifier, ${found.systemIdentifier}, is not that of these data`,
       }
-    await archiveReadySegments(this.#parts, signal)
+    // A half-rewound directory has the source's marks.
+    const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
+    if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
     if ((await this.#lacksCheckpointOnItsTimeline(signal)) && (await this.recoverAlone(signal)) === 'failed') {
       await files.configureAsStandby(upstream, signal)
       const reason = 'the crash recovery that has to precede pg_rewind failed'
@@ -211,6 +216,8 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
     // pg_rewind may have made the shutdown clean itself: that is no damage
     if (!isHalfDone) await note.remove()
+    // An outage of the archive passes, and must not count as a failure for which the data may be removed.
+    if (result.archiveFault) return { kind: 'postponed', reason: result.archiveFault }
     const now = await this.rewindSource(upstream, signal)
     const sourceHealthy = now.kind === 'primary' && now.timeline === timeline
     if (isHalfDone && sourceHealthy && !signal.aborted) return this.#giveUp(reason, sourceHealthy)
@@ -237,7 +244,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   }
 
   async recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'> {
-    await archiveReadySegments(this.#parts, signal)
+    await this.#parts.backlog.secure(signal)
     try {
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
@@ -250,7 +257,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   }
 
   async archiveBacklog(signal: AbortSignal): Promise<void> {
-    await archiveReadySegments(this.#parts, signal)
+    await this.#parts.backlog.secure(signal)
   }
 
   async isArchiving(signal: AbortSignal): Promise<boolean> {
@@ -262,7 +269,9 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const segment = (await dataDirectory.controlData(signal))?.items["Latest checkpoint's REDO WAL file"]
     const command = segment === undefined ? null : await archiveCommand(this.#parts, signal)
     if (segment === undefined || command === null) return false
-    const failure = await archiveSegment(this.#parts, command, segment, signal)
+    const failure = await withBudget(this.#parts.clock, ARCHIVE_FILE_MS, signal, (budget) =>
+      archiveSegment(this.#parts, command, segment, budget.signal),
+    )
     if (failure !== null) log.error(failure)
     return failure === null
   }

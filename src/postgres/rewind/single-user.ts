@@ -1,4 +1,4 @@
-import { readdir, readFile, rm } from 'node:fs/promises'
+import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
@@ -14,13 +14,14 @@ export async function singleUserRecovery(
   signal: AbortSignal,
 ): Promise<'done' | 'failed'> {
   const { dataDir } = config().postgresql
-  await clearArchiveStatus(dataDir)
+  const restoreMarks = await clearArchiveStatus(dataDir)
   const text = await readFile(join(dataDir, 'postmaster.opts'), 'utf8').catch(() => '')
   // With no segment marked as archived, the checkpoint recycles none: pg_rewind and the diverged commits need them.
   const options = { ...parsePostmasterOptions(text), archive_mode: 'on', archive_command: 'false' }
   const settings = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1))
   const args = ['--single', '-D', dataDir, ...settings.flatMap(([name, value]) => ['-c', `${name}=${value}`])]
   const { code, stdout, stderr } = await commands.tool('postgres', [...args, 'template1'], { signal })
+  await restoreMarks()
   if (code === 0) return 'done'
   log.error(`Crash recovery finished with code=${code}`)
   log.info(` stdout=${stdout}`)
@@ -30,13 +31,20 @@ export async function singleUserRecovery(
   return 'failed'
 }
 
-/** The `.ready` marks stay: if the recovery fails, as on a full disk, only they tell what is not archived. */
-async function clearArchiveStatus(dataDir: string): Promise<void> {
+/**
+ * The `.ready` marks stay: if the recovery fails, as on a full disk, only they tell what is not archived.
+ * @returns what marks the archived segments again, which the checkpoint has marked as ready: many an archive_command fails on a repeat
+ */
+async function clearArchiveStatus(dataDir: string): Promise<() => Promise<void>> {
   const directory = join(walDirectory(dataDir), 'archive_status')
-  const names = await readdir(directory).catch(() => [])
-  await Promise.all(
-    names.filter((name) => !name.endsWith('.ready')).map((name) => rm(join(directory, name), { force: true })),
-  )
+  const names = (await readdir(directory).catch(() => [])).filter((name) => !name.endsWith('.ready'))
+  await Promise.all(names.map((name) => rm(join(directory, name), { force: true })))
+  return async () => {
+    for (const done of names.filter((name) => name.endsWith('.done')).map((name) => join(directory, name)))
+      await rename(done.replace(/done$/, 'ready'), done)
+        .catch(() => writeFile(done, ''))
+        .catch(() => undefined) // On a full disk the segment is archived twice.
+  }
 }
 
 /** The `--name=value` options of the last start, each in double quotes, as `postmaster.opts` holds them. */

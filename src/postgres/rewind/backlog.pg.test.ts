@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import type { TestMember } from '../../../test/support/member.ts'
+import { follow, Herd, until } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+import { exists } from '../files.ts'
+import { processIds, titleOf } from '../process-table.ts'
+import { readySegments } from './archive.ts'
+
+const never = new AbortController().signal
+const LIMIT_MS = 90_000
+const herd = new Herd()
+before(() => leaveRoot())
+after(() => herd.removeAll())
+
+/** Each command first runs a script beside the data directory, if that is there. */
+const first = (script: string): string => `{ [ ! -e ROOT/${script} ] || sh ROOT/${script} %p; }`
+const COMMANDS = {
+  archive_command: `${first('archive.sh')} && test ! -e ROOT/archive/%f && cp %p ROOT/archive/%f`,
+  restore_command: `${first('restore.sh')} && cp ROOT/archive/%f %p`,
+}
+
+/** The first has crashed with segments that its archive refused; the second has taken over. */
+async function crashedWithBacklog() {
+  const old = await herd.primary('node-1', { parameters: { archive_mode: 'on', archive_command: 'false' } })
+  const archive = join(old.root, 'archive')
+  await mkdir(archive)
+  const commands = Object.entries(COMMANDS).map(([name, line]) => [name, line.replaceAll('ROOT', old.root)] as const)
+  const current = await herd.replicaOf(old, 'node-2')
+  await writeFile(join(old.root, 'archive.sh'), 'exit 1')
+  const parameters = { archive_mode: 'on', ...Object.fromEntries(commands) }
+  old.change({ parameters, dynamic: { restore_command_timeout: 1 } })
+  await old.configuration.apply({ force: true }, never)
+  assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
+  await current.sql.checkpoint(never)
+  await old.ask('CREATE TABLE public.lost (i int)')
+  const last = String(await old.ask('SELECT pg_walfile_name(pg_switch_wal())'))
+  await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  const wal = join(old.dataDir, 'pg_wal')
+  const backlog = await readySegments(wal)
+  assert.ok(backlog.length >= 2 && backlog.includes(last))
+  return { old, current, archive, wal, backlog, last }
+}
+
+const problem = (member: TestMember): string =>
+  member.problems.list.find(({ code }) => code === 'wal_not_archived')?.text ?? ''
+
+test('a hanging archive_command does not hold up a rewind, and gets the WAL when it works again', async () => {
+  const { old, current, archive, wal, backlog, last } = await crashedWithBacklog()
+  const content = await readFile(join(wal, last))
+  const script = join(old.root, 'archive.sh')
+  // The first call delivers its file before it hangs, so that a repeat is refused.
+  await writeFile(script, `[ -z "$(ls ${archive})" ] || exit 1; cp $1 ${archive}; tail -f ${script}`)
+  assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' }, old.log.lines.join('\n'))
+  await until(async () => !processIds().some((pid) => titleOf(pid) === `tail -f ${script}`), 'the command has ended')
+  await follow(old, current)
+  assert.match(problem(old), new RegExp(`the archive lacks .*${last}`))
+
+  await rm(script)
+  await until(async () => problem(old) === '', 'the report ends', LIMIT_MS)
+  assert.deepEqual((await readdir(archive)).sort(), backlog)
+  assert.ok(content.equals(await readFile(join(archive, last))))
+})
+
+test('a rewind is postponed while it would destroy unarchived WAL, or restore_command hangs', async () => {
+  const { old, current, archive, wal, backlog, last } = await crashedWithBacklog()
+  const rewind = async (): Promise<string> => JSON.stringify(await old.recovery.rewind(current.upstream, never))
+  await writeFile(old.config().divergedWal.dir, 'no directory')
+  assert.match(await rewind(), /postponed.*WAL is neither archived nor saved/)
+  assert.deepEqual(await readySegments(wal), backlog)
+  assert.match(problem(old), /neither archived nor saved/)
+
+  await rm(join(old.root, 'archive.sh'))
+  await until(async () => (await old.backlog.secure(never)) === null, 'it is archived', LIMIT_MS)
+  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.ok(!(await readySegments(wal)).some((name) => backlog.includes(name)), 'nothing is archived twice')
+  assert.equal(problem(old), '')
+
+  await rm(join(wal, last))
+  await writeFile(join(old.root, 'restore.sh'), 'echo part > $1; sleep 3600')
+  assert.match(await rewind(), new RegExp(`postponed.*pg_rewind needs ${last}, and restore_command has not delivered`))
+  await rm(join(old.root, 'restore.sh'))
+  assert.ok(await exists(join(archive, last)))
+  assert.equal(await rewind(), '{"kind":"done"}')
+})
