@@ -1,4 +1,5 @@
 import type { Lsn } from './lsn.ts'
+import { type Timeline, timelineHex } from './timeline.ts'
 import { printUtcSeconds } from './timestamp.ts'
 
 /** What a server tells of its archiver (`pg_stat_archiver`). The server's own clock, milliseconds since 1970. */
@@ -55,6 +56,71 @@ export function segmentNumber(file: string | undefined, segmentBytes: number): n
   const parts = /^[0-9A-F]{8}([0-9A-F]{8})([0-9A-F]{8})/.exec(file ?? '')
   if (!parts) return null
   return Number.parseInt(parts[1] as string, 16) * (2 ** 32 / segmentBytes) + Number.parseInt(parts[2] as string, 16)
+}
+
+function segmentName(timelineId: string, number: number, segmentBytes: number): string {
+  const perFile = 2 ** 32 / segmentBytes
+  const hex = (part: number): string => part.toString(16).toUpperCase().padStart(8, '0')
+  return `${timelineId}${hex(Math.floor(number / perFile))}${hex(number % perFile)}`
+}
+
+export const SEGMENT_NAME = /^[0-9A-F]{24}$/
+
+/** What a successor has to archive if the primary is lost now. */
+export interface WalBacklog {
+  /** The oldest segment that the archive lacks. */
+  readonly oldest: string
+  /** The primary had finished that segment. */
+  readonly isWaiting: boolean
+  /** The segment that the successor's WAL ends in. */
+  readonly unfinished: string
+  readonly segmentBytes: number
+}
+
+/**
+ * The oldest segment of its own timeline that a primary has not archived. Where `pg_stat_archiver` names none, as after a promotion or
+ * a crash, it is the one that was published before, or else the current one.
+ */
+export function oldestUnarchived(
+  facts: ArchiverFacts,
+  now: { readonly timeline: Timeline; readonly lsn: Lsn },
+  before: string | undefined,
+): string {
+  const { segmentBytes, lastArchived, lastFailed } = facts
+  const id = timelineHex(now.timeline)
+  const own = (file: string | undefined): number | null =>
+    file?.startsWith(id) && SEGMENT_NAME.test(file) ? segmentNumber(file, segmentBytes) : null
+  const archived = own(lastArchived?.file)
+  const refused = isArchiverFailing(facts) ? own(lastFailed?.file) : null
+  // A backup's history file follows the segment in which the backup began, which may be long ago.
+  const backup = lastArchived?.file.endsWith('.backup') ? own(lastArchived.file.slice(0, 24)) : null
+  const known = backup === null ? own(before) : Math.max(backup + 1, own(before) ?? 0)
+  const oldest = refused ?? (archived === null ? known : archived + 1)
+  return segmentName(id, oldest ?? Math.floor(now.lsn / segmentBytes), segmentBytes)
+}
+
+/** @param at where the primary was when it published `oldest`, and where the successor's WAL ends */
+export function backlogAt(
+  oldest: string,
+  at: { readonly primary: Lsn; readonly own: Lsn },
+  segmentBytes: number,
+): WalBacklog {
+  const nameAt = (lsn: Lsn): string => segmentName(oldest.slice(0, 8), Math.floor(lsn / segmentBytes), segmentBytes)
+  return { oldest, isWaiting: oldest < nameAt(at.primary), unfinished: nameAt(at.own), segmentBytes }
+}
+
+/**
+ * @param files what the successor has in `pg_wal`, with the recycled segments beyond its end
+ * @returns its part of the backlog, and the first and last of the segments before that, which it has recycled
+ */
+export function inheritedSegments(
+  { oldest, unfinished, segmentBytes }: WalBacklog,
+  files: readonly string[],
+): { readonly present: readonly string[]; readonly missing: readonly string[] } {
+  const present = files.filter((name) => SEGMENT_NAME.test(name) && name >= oldest && name < unfinished).sort()
+  const first = present[0] ?? unfinished
+  const lastMissing = segmentName(oldest.slice(0, 8), (segmentNumber(first, segmentBytes) ?? 0) - 1, segmentBytes)
+  return { present, missing: first > oldest ? [oldest, lastMissing] : [] }
 }
 
 /** What the server says by itself, without knowing since when. */

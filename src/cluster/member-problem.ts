@@ -100,6 +100,12 @@ export const PROBLEMS = {
     meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
     remedy: 'The PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
   },
+  wal_not_archived: {
+    meaning:
+      'The archive lacks, or may lack, WAL [from before a change of primary](backups.md#the-archive-after-a-change-of-primary). PITR cannot pass such a gap.',
+    remedy:
+      'Repair the archive, or start the former primary. If the problem stays, take a new backup. Only then delete the directory that the text names.',
+  },
   restore_hangs: {
     meaning: '`restore_command` hangs, or keeps failing with an exit code above 125.',
     remedy:

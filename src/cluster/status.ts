@@ -1,3 +1,4 @@
+import { SEGMENT_NAME } from './archiving.ts'
 import { isObject, type Json, type JsonObject, parseJson } from './json.ts'
 import { parseSlotRecords, printSlotRecords, type SlotRecords } from './logical-slots.ts'
 import { type Lsn, parseLsn, ZERO_LSN } from './lsn.ts'
@@ -42,6 +43,8 @@ export interface LastLeader {
   readonly leaseMs: number
   /** Changes with each renewal. Only on a DCS that loses sessions, because it costs an idle leader a write per cycle. */
   readonly renewal?: number
+  /** The oldest WAL segment that it has not archived. Missing where it archives nothing. */
+  readonly unarchived?: string
 }
 
 export interface StoredStatus extends Status {
@@ -109,7 +112,9 @@ function parseLastLeader(value: Json | undefined): LastLeader | null {
   if (typeof name !== 'string' || name === '' || typeof connUrl !== 'string' || typeof apiUrl !== 'string') return null
   if (typeof agentVersion !== 'string' || typeof leaseMs !== 'number') return null
   const renewal = typeof value['renewal'] === 'number' ? { renewal: value['renewal'] } : {}
-  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs, ...renewal }
+  const { unarchived } = value
+  const backlog = typeof unarchived === 'string' && SEGMENT_NAME.test(unarchived) ? { unarchived } : {}
+  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs, ...renewal, ...backlog }
 }
 
 /** With the field names of a member key. */
@@ -121,6 +126,7 @@ export function printLastLeader({
   paused,
   leaseMs,
   renewal,
+  unarchived,
 }: LastLeader): JsonObject {
   const pause = paused ? { pause: true } : {}
   return {
@@ -131,6 +137,7 @@ export function printLastLeader({
     lease_ms: leaseMs,
     ...pause,
     ...(renewal === undefined ? {} : { renewal }),
+    ...(unarchived === undefined ? {} : { unarchived }),
   }
 }
 

@@ -1,10 +1,12 @@
+import { backlogAt } from '../cluster/archiving.ts'
 import { clusterTimeline } from '../cluster/history.ts'
 import { longAction } from '../cluster/long-action.ts'
+import { maxLsn } from '../cluster/lsn.ts'
 import { withSlotRecords } from '../cluster/status.ts'
 import type { Instant } from '../cluster/time.ts'
-import { highestCredible, type Timeline, timeline } from '../cluster/timeline.ts'
+import { highestCredible, type Timeline, timeline, timelineHex } from '../cluster/timeline.ts'
 import { isLeader } from './lease.ts'
-import { isPrimary, observation } from './local-server.ts'
+import { isPrimary, type Look, observation, walPosition } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
 import type { Memory } from './memory.ts'
 import type { CycleResult } from './messages.ts'
@@ -131,6 +133,7 @@ export async function reserveTimeline(
     Cycle,
     'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal' | 'settings' | 'slots'
   > &
+    Look &
     Pick<Cycle, 'archiveWatch'>,
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
@@ -139,6 +142,8 @@ export async function reserveTimeline(
   if (reserved !== null && !begun && view.status.timeline === reserved) return reserved
   const own = await sql.identifyTimeline(c.signal)
   if (own === null) return null
+  // The write below replaces the last primary's record.
+  await inheritBacklog(c, own)
   const told = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
   const seenBefore = timeline(Math.max(own, memory.store.trust.timeline))
   const archived = c.archiveWatch?.newestTimeline()
@@ -161,6 +166,17 @@ export async function reserveTimeline(
   if (written.kind !== 'done') return null
   change(memory, { reserved: next, begun: false })
   return next
+}
+
+/** In a switchover the former primary archives its WAL itself. A record of another timeline is left over from an earlier leader. */
+async function inheritBacklog(c: Look & Pick<Cycle, 'name' | 'view' | 'archiveWatch'>, own: Timeline): Promise<void> {
+  const { leader, lastLsn } = c.view.status
+  const oldest = leader?.unarchived
+  if (!oldest?.startsWith(timelineHex(own)) || leader?.name === c.name || c.view.failover?.leader) return
+  const seen = await observation(c)
+  if (!seen?.archiver) return
+  const at = { primary: lastLsn, own: maxLsn(walPosition(seen), c.memory.position.proof?.end) }
+  c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))
 }
 
 /**

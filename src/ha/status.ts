@@ -1,3 +1,4 @@
+import { oldestUnarchived } from '../cluster/archiving.ts'
 import type { SlotRecords } from '../cluster/logical-slots.ts'
 import { type Lsn, ZERO_LSN } from '../cluster/lsn.ts'
 import { isVersionBelow } from '../cluster/member.ts'
@@ -44,7 +45,7 @@ async function currentStatus(c: StatusScope): Promise<Status | null> {
     ...lastFailovers(c.view.status),
     // Who fails before its promotion ends has not moved the cluster to its site.
     ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
-    ...lastLeader(c, !seen.inRecovery || c.postgres.role === 'promoted'),
+    ...lastLeader(c, seen),
   }
 }
 
@@ -56,9 +57,16 @@ export function currentSlotRecords(
 }
 
 /** Only a primary names itself: the record also says that `timeline` is kept up to date, which it is not in a standby cluster. */
-function lastLeader(c: StatusScope, isPrimary: boolean): Pick<Status, 'leader'> {
-  const leader = isPrimary ? asLastLeader(c) : c.view.status.leader
+function lastLeader(c: StatusScope, seen: Observation): Pick<Status, 'leader'> {
+  const isPrimary = !seen.inRecovery || c.postgres.role === 'promoted'
+  const leader = isPrimary ? { ...asLastLeader(c), ...backlog(c, seen) } : c.view.status.leader
   return leader && !c.settings.standbyCluster ? { leader } : {}
+}
+
+function backlog({ view }: StatusScope, seen: Observation): Pick<LastLeader, 'unarchived'> {
+  if (seen.inRecovery || !seen.archiver?.isOn) return {}
+  const now = { timeline: seen.timeline, lsn: walPosition(seen) }
+  return { unarchived: oldestUnarchived(seen.archiver, now, view.status.leader?.unarchived) }
 }
 
 export function asLastLeader({

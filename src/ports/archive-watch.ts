@@ -1,3 +1,4 @@
+import type { WalBacklog } from '../cluster/archiving.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 
 /**
@@ -15,4 +16,6 @@ export interface ArchiveWatch {
   run(need: () => ArchiveNeed, signal: AbortSignal): Promise<void>
   /** The highest timeline beyond this standby's own that the archive was seen to have. */
   newestTimeline(): Timeline | null
+  /** Begins to archive what the last primary may not have, from this standby's `pg_wal`. */
+  inherit(backlog: WalBacklog): void
 }

@@ -55,7 +55,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       await ports.gate.adopt()
       await lifecycle.adopt(signal)
       await configuration.adopt(signal)
-      void ports.backlog.archiveCopies()
+      void ports.backlog.copies.archive()
     },
     nodeTable: (database) => new CitusNodeTable(context, sql, database),
     close() {
@@ -79,15 +79,16 @@ function createPorts(context: Context, guard: StartGuard) {
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
   const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
   const timelines = new ArchivedTimelines({ ...context, server, files })
+  const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
   const archiveWatch: ArchiveWatch = {
     run: async (need, signal) => void (await Promise.all([restoreCalls.run(need, signal), timelines.run(signal)])),
     newestTimeline: () => timelines.newest,
+    inherit: (left) => void backlog.inherit(left),
   }
   lifecycle.preparePromotion = async (signal) => {
     await restoreCalls.look(signal)
     await files.preparePromotion(signal)
   }
-  const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
   lifecycle.beforeFollowing = (signal) => backlog.beforeFollowing(signal)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
   const walKeeper = new WalKeeper(parts)

@@ -38,6 +38,8 @@ export class Lifecycle implements ServerLifecycle {
   onPromotion: () => void = () => {}
   /** Awaited before a promotion is requested. */
   preparePromotion: (signal: AbortSignal) => Promise<void> = async () => {}
+  /** Awaited before a stopped server starts as a standby. */
+  beforeFollowing: (signal: AbortSignal) => Promise<void> = async () => {}
   /** The agent's own question before a promotion. While it applies, it counts as a `pre_promote` script. */
   promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> } | null = null
 
@@ -118,6 +120,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
+    if (!this.#parts.server.isAlive()) await this.beforeFollowing(signal)
     const outcome = await this.#follow(request, signal)
     if (outcome === 'failed') await this.#tellForeignTimeline(request, signal)
     return outcome

@@ -42,6 +42,14 @@ export async function archiveSegment(
   return code === 0 ? null : `Failed to archive WAL segment ${name}: ${reason}`
 }
 
+export function markOf(wal: string, name: string, as: 'ready' | 'done'): string {
+  return join(wal, 'archive_status', `${name}.${as}`)
+}
+
+export function rangeText(names: readonly string[]): string {
+  return names.length > 1 ? `${names[0]} to ${names.at(-1)}` : String(names[0])
+}
+
 /** The finished segments that are not archived yet, oldest first. */
 export async function readySegments(wal: string): Promise<readonly string[]> {
   return (await readdir(join(wal, 'archive_status')).catch(() => []))
@@ -63,7 +71,6 @@ export async function archiveReadySegments(
 ): Promise<boolean> {
   const { config, log } = context
   const wal = walDirectory(config().postgresql.dataDir)
-  const status = join(wal, 'archive_status')
   const ready = await readySegments(wal)
   if (ready.length === 0) return true
   const command = await archiveCommand(context, signal)
@@ -79,7 +86,7 @@ export async function archiveReadySegments(
       continue
     }
     try {
-      await rename(join(status, `${name}.ready`), join(status, `${name}.done`))
+      await rename(markOf(wal, name, 'ready'), markOf(wal, name, 'done'))
     } catch (error) {
       log.warning(`Failed to mark WAL segment ${name} as archived: ${errorText(error)}`)
     }

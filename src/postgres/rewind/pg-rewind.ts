@@ -181,7 +181,7 @@ async function fetchSegment(
 ): Promise<Pick<RunResult, 'code' | 'failure'>> {
   const wal = walDirectory(config().postgresql.dataDir)
   const words = commandWords('restore_command', substituted(restoreCommand, wal, segment), log)
-  if (!words) return { code: null, failure: 'it cannot be parsed' }
+  if (!words) return { code: null, failure: 'not-started' }
   log.info(`Trying to fetch the missing WAL segment ${segment} with ${basename(words[0] ?? '')}`)
   const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
   if (code !== 0) log.warning(`restore_command for ${segment} ${failure ?? `exited with code=${code}`}`)

@@ -116,3 +116,72 @@ told('a timeline that a copy has archived during the outage is reported until it
   writeFileSync(foreign, readFileSync(join(next.dataDir, 'pg_wal', '00000002.history')))
   await until('the report ends', LIMIT_MS, async () => (await problemOf(next, 'timeline_collision')) === null)
 })
+
+/** @returns the segments that the primary has finished meanwhile */
+async function writeSegments(primary: Member, count: number): Promise<readonly string[]> {
+  const names: string[] = []
+  await primary.sql('CREATE TABLE IF NOT EXISTS marks (id int)')
+  while (names.length < count) {
+    await primary.sql('INSERT INTO marks VALUES (1)')
+    names.push(String((await primary.sql('SELECT pg_walfile_name(pg_switch_wal()) AS name'))[0]?.['name']))
+  }
+  await primary.sql('INSERT INTO marks VALUES (1)')
+  return names
+}
+
+async function archivedAfterRepair(keeper: Member, names: readonly string[]): Promise<void> {
+  await until('the gap is reported', LIMIT_MS, () => problemOf(keeper, 'wal_not_archived'))
+  site.before('archive', ':')
+  await until('the report ends', LIMIT_MS, async () => (await problemOf(keeper, 'wal_not_archived')) === null)
+  for (const name of names) assert.ok(existsSync(join(site.archive, name)), name)
+}
+
+told('after a switchover the former primary archives its backlog, also after a restart of its host', async () => {
+  const [old, next] = await site.whole()
+  site.before('archive', 'exit 1')
+  const names = await writeSegments(old, 3)
+  await old.rest('POST', '/switchover', { leader: old.name, candidate: next.name }, LIMIT_MS)
+  await site.cluster.writable(LIMIT_MS, { otherThan: old })
+  await site.whole()
+  await old.killHost()
+  for (const name of names) rmSync(join(old.dataDir, 'pg_wal', name), { force: true })
+  await old.start()
+  await archivedAfterRepair(old, names)
+})
+
+told('the new primary archives what a lost one had not', async () => {
+  const [old] = await site.whole()
+  await writeSegments(old, 1)
+  site.before('archive', 'exit 1')
+  const names = await writeSegments(old, 3)
+  await archivedAfterRepair(await loseHost(old), names)
+  for (const name of names)
+    assert.ok(readFileSync(join(site.archive, name)).equals(readFileSync(join(old.dataDir, 'pg_wal', name))), name)
+  await site.whole()
+  await until('its own copies are seen in the archive', LIMIT_MS, async () => {
+    const own = old.logSince().includes(`The archive has WAL segment ${names.at(-1)} now`)
+    return own && (await problemOf(old, 'wal_not_archived')) === null
+  })
+})
+
+told('a gap that the new primary cannot close is reported until the former one has closed it', async () => {
+  const [old, ...standbys] = await site.whole()
+  site.before('archive', 'exit 1')
+  const names = await writeSegments(old, 3)
+  const oldest = String(names[0])
+  for (const { dataDir } of standbys) {
+    const mark = (name?: string): string => join(dataDir, 'pg_wal', 'archive_status', `${name}.done`)
+    await until('the standby has all', LIMIT_MS, () => existsSync(mark(names.at(-1))))
+    // As a restartpoint does.
+    for (const path of [mark(oldest), join(dataDir, 'pg_wal', oldest)]) rmSync(path)
+  }
+  const next = await loseHost(old)
+  site.before('archive', ':')
+  await until('the rest is archived', LIMIT_MS, () => existsSync(join(site.archive, String(names.at(-1)))))
+  await next.stop(LIMIT_MS)
+  await next.start()
+  const text = await until('the gap is reported', LIMIT_MS, () => problemOf(next, 'wal_not_archived'))
+  assert.match(text, new RegExp(`the archive may lack ${oldest}.*take a new backup`))
+  await old.start()
+  await archivedAfterRepair(next, names)
+})

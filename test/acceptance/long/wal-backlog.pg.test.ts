@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import type { TestMember } from '../../../test/support/member.ts'
-import { follow, Herd, until } from '../../../test/support/pair.ts'
-import { leaveRoot } from '../../../test/support/postgres.ts'
-import { exists } from '../files.ts'
-import { processIds, titleOf } from '../process-table.ts'
-import { readySegments } from './archive.ts'
+import { exists } from '../../../src/postgres/files.ts'
+import { processIds, titleOf } from '../../../src/postgres/process-table.ts'
+import { readySegments } from '../../../src/postgres/rewind/archive.ts'
+import type { TestMember } from '../../support/member.ts'
+import { follow, Herd, until } from '../../support/pair.ts'
+import { leaveRoot } from '../../support/postgres.ts'
 
 const never = new AbortController().signal
 const LIMIT_MS = 90_000
@@ -56,7 +56,7 @@ test('a hanging archive_command does not hold up a rewind, and gets the WAL when
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' }, old.log.lines.join('\n'))
   await until(async () => !processIds().some((pid) => titleOf(pid) === `tail -f ${script}`), 'the command has ended')
   await follow(old, current)
-  assert.match(problem(old), new RegExp(`the archive lacks .*${last}`))
+  await until(async () => new RegExp(`has not taken .*${last}`).test(problem(old)), 'it is reported', LIMIT_MS)
 
   await rm(script)
   await until(async () => problem(old) === '', 'the report ends', LIMIT_MS)

@@ -1,0 +1,197 @@
+/**
+ * WAL segments that wait for the archive outside the data directory, in `<diverged_wal.dir>/unarchived-<system identifier>`.
+ * The folder looks like `pg_wal`, because pgBackRest's asynchronous mode and WAL-G read the marks beside a segment.
+ *
+ * Invariant: a `.ready` mark there is written after its copy is synced, and both are deleted only when the archive has the segment.
+ * A mark without a copy stands for a segment that only another member may have.
+ */
+import { createHash } from 'node:crypto'
+import { createReadStream } from 'node:fs'
+import { mkdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { bytesText } from '../../cluster/quantities.ts'
+import { checkOwnFolder, ownFolder } from '../../files/own-folder.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
+import { valueOf } from '../configuration/parameters.ts'
+import type { Context } from '../context.ts'
+import { peekSystemIdentifier } from '../control-data.ts'
+import { walDirectory } from '../data-directory.ts'
+import { copyDurably, saveLimit } from '../diverged/saved-wal.ts'
+import { errorText, exists, syncDirectory } from '../files.ts'
+import { fetchFromArchive } from '../restore-command/fetch.ts'
+import type { WatchedServer } from '../watched-server.ts'
+import { archiveCommand, archiveSegment, markOf, rangeText, readySegments } from './archive.ts'
+
+export interface CopiesParts extends Pick<Context, 'config' | 'commands' | 'clock' | 'log'> {
+  readonly server: Pick<WatchedServer, 'role' | 'state' | 'life'>
+  readonly files: Pick<ConfigurationFiles, 'inForce'>
+}
+
+/** For one segment. Nothing waits for it. */
+const ARCHIVE_MS = 300_000
+/** One segment that the archive refuses must not hold up the others. */
+const FAILURES_IN_ONE_PASS = 3
+const FIRST_PAUSE_MS = 1000
+const LONGEST_PAUSE_MS = 60_000
+/** An archive that works has a few segments sooner. */
+const REPORT_AFTER_MS = 10_000
+
+export class WalCopies {
+  readonly #parts: CopiesParts
+  readonly #report: (text: string | null) => void
+  #isArchiving = false
+  #hasNews = false
+
+  /** @param report gets what the archive lacks */
+  constructor(parts: CopiesParts, report: (text: string | null) => void) {
+    this.#parts = parts
+    this.#report = report
+  }
+
+  get restoreCommand(): string | null {
+    return valueOf(this.#parts.files.inForce.recoveryConf, 'restore_command') || null
+  }
+
+  async #folder(): Promise<string | null> {
+    const { postgresql, divergedWal } = this.#parts.config()
+    const system = await peekSystemIdentifier(postgresql.dataDir)
+    return system && join(divergedWal.dir, `unarchived-${system}`)
+  }
+
+  async #makeFolder(): Promise<string> {
+    const { dir } = this.#parts.config().divergedWal
+    const folder = await this.#folder()
+    if (folder === null) throw new Error('the control file cannot be read')
+    await mkdir(dir, { recursive: true, mode: 0o700 })
+    await ownFolder(join(await ownFolder(folder, 'write'), 'archive_status'), 'write')
+    await syncDirectory(dir)
+    return folder
+  }
+
+  /**
+   * Copies segments out of `pg_wal`, oldest first. @param onSaved is told of each one that is safe
+   * @throws where there is no room for all, or one cannot be copied
+   */
+  async save(names: readonly string[], signal: AbortSignal, onSaved: (name: string) => unknown): Promise<void> {
+    const wal = walDirectory(this.#parts.config().postgresql.dataDir)
+    const folder = await this.#makeFolder()
+    const { bavail, bsize } = await statfs(folder)
+    const { size } = await stat(join(wal, names.at(-1) ?? ''))
+    if (names.length * size > saveLimit(Number.POSITIVE_INFINITY, bavail * bsize).bytes)
+      throw new Error(`the disk of diverged_wal.dir has only ${bytesText(bavail * bsize)} free`)
+    this.#parts.log.info(`Copying ${rangeText(names)} to ${folder}, to archive it from there`)
+    for (const name of names) {
+      const copy = join(folder, name)
+      if (!((await exists(copy)) && (await exists(markOf(folder, name, 'ready'))))) {
+        await copyDurably(join(wal, name), `${copy}.new`, signal)
+        // A running server renames a segment before it writes into it again.
+        await ((await exists(join(wal, name))) ? rename(`${copy}.new`, copy) : rm(`${copy}.new`))
+        await this.#mark(folder, name)
+      }
+      await onSaved(name)
+    }
+  }
+
+  /** Notes segments that this member cannot give to the archive. */
+  async noteMissing(names: readonly string[]): Promise<void> {
+    for (const name of names) await this.#mark(await this.#makeFolder(), name)
+  }
+
+  async #mark(folder: string, name: string): Promise<void> {
+    await syncDirectory(folder)
+    await writeFile(markOf(folder, name, 'ready'), '')
+    await syncDirectory(join(folder, 'archive_status'))
+  }
+
+  /** Until nothing is left, also of an earlier agent. Never throws. */
+  async archive(): Promise<void> {
+    const { clock, server, log } = this.#parts
+    this.#hasNews = true
+    if (this.#isArchiving) return
+    this.#isArchiving = true
+    for (let pauseMs = FIRST_PAUSE_MS; !server.life.aborted; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+      this.#hasNews = false
+      const isDone = await this.#pass(server.life).catch((error: unknown) => {
+        log.warning(`The saved WAL cannot be archived: ${errorText(error)}`)
+        return false
+      })
+      if (isDone && !this.#hasNews) break
+      await clock.sleep(pauseMs, server.life)
+    }
+    this.#isArchiving = false
+  }
+
+  /** @returns whether nothing is left */
+  async #pass(signal: AbortSignal): Promise<boolean> {
+    const { clock, config } = this.#parts
+    const folder = await this.#folder()
+    // The data directory is being made anew.
+    if (folder === null) return !(await exists(config().divergedWal.dir))
+    const names = await readySegments(folder)
+    const over = new AbortController()
+    try {
+      if (names.length === 0) return true
+      void clock.sleep(REPORT_AFTER_MS, over.signal).then(() => (over.signal.aborted ? undefined : this.#tell(folder)))
+      await checkOwnFolder(folder, 'write')
+      const command = await archiveCommand(this.#parts, signal)
+      let failures = 0
+      for (const name of names) {
+        const isCopy = await exists(join(folder, name))
+        if (await this.#deliver(isCopy ? command : null, folder, name, signal)) continue
+        if (isCopy && ++failures >= FAILURES_IN_ONE_PASS) break
+      }
+      return (await readySegments(folder)).length === 0
+    } finally {
+      over.abort()
+      await this.#tell(folder)
+    }
+  }
+
+  async #tell(folder: string): Promise<void> {
+    const names = await readySegments(folder)
+    const isCopy = await Promise.all(names.map((name) => exists(join(folder, name))))
+    const missing = names.filter((_, i) => !isCopy[i])
+    if (missing.length > 0)
+      return this.#report(
+        `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap. Start the former primary, or take a new backup and then delete ${folder}`,
+      )
+    const text = `archive_command has not taken ${rangeText(names)}, and PITR cannot pass such a gap. The agent keeps trying with the copies in ${folder}`
+    this.#report(names.length === 0 ? null : text)
+  }
+
+  /** @param command `null`: it is only looked for in the archive */
+  async #deliver(command: string | null, folder: string, name: string, signal: AbortSignal): Promise<boolean> {
+    const { clock, log } = this.#parts
+    const failure =
+      command &&
+      (await withBudget(clock, ARCHIVE_MS, signal, (budget) =>
+        archiveSegment(this.#parts, command, name, budget.signal, folder),
+      ))
+    if ((command === null || failure !== null) && !(await this.#isInArchive(folder, name, signal))) {
+      if (failure) log.warning(failure)
+      return false
+    }
+    await rm(markOf(folder, name, 'ready'), { force: true })
+    await rm(join(folder, name), { force: true })
+    log.info(`The archive has WAL segment ${name} now`)
+    return true
+  }
+
+  /** Another member, or a call that was cut off, may have delivered it, and many an archive_command fails on a file that is there. */
+  async #isInArchive(folder: string, name: string, signal: AbortSignal): Promise<boolean> {
+    const command = this.#parts.server.state === 'running' ? this.restoreCommand : null
+    if (command === null) return false
+    const copy = join(folder, name)
+    const fits = async (path: string): Promise<boolean> =>
+      !(await exists(copy)) || (await digest(path)) === (await digest(copy))
+    const fetched = await fetchFromArchive(this.#parts, { command, name }, fits, signal)
+    return fetched.kind === 'delivered' && fetched.value
+  }
+}
+
+async function digest(path: string): Promise<string> {
+  const hash = createHash('sha256')
+  for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer)
+  return hash.digest('hex')
+}
