@@ -35,7 +35,7 @@ async function start(from: DebianHost, host: DebianHost, directory: string): Pro
   )
 }
 
-/** As in a power cut, packets to it get no answer. */
+/** Packets to it get no answer. Its PostgreSQL may outlive the agent, and then the returning agent has to stop it. */
 const powerOff = (host: DebianHost) =>
   host.do('ip link set eth0 down; systemctl kill -s KILL matriarch; systemctl stop matriarch')
 const powerOn = (host: DebianHost) => host.do('ip link set eth0 up; systemctl start --no-block matriarch')
@@ -87,7 +87,7 @@ test("the runbook recovers the quick start's cluster on its primary and on each 
           'matriarchctl status',
           new RegExp(`192.0.2.1${one}:2380[^!]* stays out with its Raft log`),
         )
-        assert.equal((await host(one).tryTo('pgrep -x postgres')).status, 1)
+        await shows(host(one), 'pgrep -x postgres || echo stopped', /^stopped/)
       }
       for (const one of back) await survivor.do(step('5. Take back').replace('192.0.2.12', `192.0.2.1${one}`))
     }
