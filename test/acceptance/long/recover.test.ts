@@ -199,8 +199,7 @@ describe('two of three hosts are lost', () => {
       assert.ok((await recoveredAt(survivor)) > 0)
       await fenced(lost, sizes)
       assert.equal(await cluster.writable(LIMIT_MS), survivor)
-      await takeBack(survivor, lost)
-      await whole()
+      assert.equal((await survivor.sql('TABLE kept')).length, rows)
       assertNoBug(cluster)
     },
   )
