@@ -10,9 +10,10 @@ import { chooseReaders, NO_READERS, type Reader } from './core/readers.ts'
 import type { Action, Facts, Route, Target } from './core/route.ts'
 import { step } from './core/step.ts'
 import { Haproxy } from './haproxy/haproxy.ts'
-import { discover } from './members/discovery.ts'
+import { discover, fallBackToHosts } from './members/discovery.ts'
 import { Members } from './members/members.ts'
 import { isSilent, refusesConnections } from './members/probe.ts'
+import { hostsInIncludeFile } from './pgbouncer/include-file.ts'
 import { type Held, Pooler, textOf } from './pgbouncer/pooler.ts'
 
 export interface RouterParts {
@@ -94,7 +95,10 @@ export class Router {
     const { clock } = this.#parts
     signal.addEventListener('abort', this.#news, { once: true })
     this.#members.start()
-    if (this.#config.discover !== null) void discover(this.#config.discover, this.#members, clock, signal)
+    const { discover: name, members: seeds, poolers } = this.#config
+    const hosts = (await Promise.all(poolers.map(({ include }) => hostsInIncludeFile(include)))).flat()
+    if (name === null) void fallBackToHosts({ seeds, hosts }, this.#members, clock, signal)
+    else void discover(name, this.#members, clock, signal)
     await this.#noteWaitingClients()
     while (!signal.aborted) {
       this.#hasNews = false

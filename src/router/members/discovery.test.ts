@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '../../ports/clock.ts'
-import { discover } from './discovery.ts'
+import { discover, fallBackToHosts } from './discovery.ts'
 
 /** @returns the schemes that are tried in each of six rounds */
 async function rounds(url: string, isHeard: boolean): Promise<readonly string[]> {
@@ -21,4 +21,20 @@ test('members that no longer answer HTTP are tried with TLS, but none is ever tr
   assert.deepEqual((await rounds('http://127.0.0.1:8008', false)).slice(3), ['http:', 'http:https:', 'http:https:'])
   assert.deepEqual(await rounds('http://127.0.0.1:8008', true), Array(6).fill('http:'))
   assert.deepEqual(await rounds('https://127.0.0.1:8008', false), Array(6).fill('https:'))
+})
+
+test('where no configured member answers, the hosts that clients were last led to are asked', async () => {
+  const asked = async (isHeard: boolean): Promise<readonly string[]> => {
+    const urls: string[] = []
+    const members = {
+      seen: [{ picture: null, isHeard, isTried: true, refuses: false }],
+      found: (more: readonly string[]) => void urls.push(...more),
+    }
+    const places = { seeds: ['https://192.0.2.11:8008'], hosts: ['192.0.2.14', '2001:db8::e'] }
+    const clock = { sleep: async () => undefined } as unknown as Clock
+    await fallBackToHosts(places, members, clock, new AbortController().signal)
+    return urls
+  }
+  assert.deepEqual(await asked(false), ['https://192.0.2.14:8008', 'https://[2001:db8::e]:8008'])
+  assert.deepEqual(await asked(true), [])
 })

@@ -1,4 +1,5 @@
 import { lookup } from 'node:dns/promises'
+import { joinHostPort } from '../../cluster/host-port.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Members } from './members.ts'
 
@@ -30,4 +31,27 @@ export async function discover(
     unheard = members.seen.some(({ isHeard }) => isHeard) ? 0 : unheard + 1
     await clock.sleep(unheard === 0 ? HEARD_MS : UNHEARD_MS, signal)
   }
+}
+
+/** The configured members have had so long to answer. */
+const SEEDS_MS = 3000
+
+/**
+ * All configured members may have been replaced since the file was written. If none answers after the start, the router also asks
+ * the hosts to which it last led clients, with the scheme and port of the configured ones.
+ */
+export async function fallBackToHosts(
+  { seeds, hosts }: { readonly seeds: readonly string[]; readonly hosts: readonly string[] },
+  members: Pick<Members, 'seen' | 'found'>,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  if (hosts.length === 0) return
+  await clock.sleep(SEEDS_MS, signal)
+  if (signal.aborted || members.seen.some(({ isHeard }) => isHeard)) return
+  const urls = seeds.flatMap((seed) => {
+    const { protocol, port } = new URL(seed)
+    return hosts.map((host) => `${protocol}//${joinHostPort(host, port)}`)
+  })
+  members.found(urls.filter((url) => URL.canParse(url)))
 }

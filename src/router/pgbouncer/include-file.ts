@@ -25,6 +25,12 @@ export function includeText(
   )
 }
 
+/** Where the file leads clients, as an earlier run of the router has left it. */
+export async function hostsInIncludeFile(path: string): Promise<readonly string[]> {
+  const text = await readFile(path, 'utf8').catch(() => '')
+  return [...text.matchAll(/ = host=(\S+)/g)].flatMap(([, hosts = '']) => hosts.split(','))
+}
+
 /** @returns whether it had to be changed */
 export async function putIncludeFile(path: string, text: string): Promise<boolean> {
   const before = await readFile(path, 'utf8').catch(() => null)
