@@ -21,6 +21,8 @@ unix_socket_dir = ${dirname(socket)}
 pidfile = ${dirname(socket)}/pgbouncer.pid
 auth_type = scram-sha-256
 auth_file = /etc/pgbouncer/userlist.txt
+; Before PgBouncer 1.20 the default is no TLS. To verify the servers, use verify-full with server_tls_ca_file.
+server_tls_sslmode = prefer
 ; Clients can wait only between transactions.
 pool_mode = transaction
 ; After a failed connection the next one is tried at once: the default of 15 s is the longest part of most outages.

@@ -10,7 +10,7 @@ import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/p
 import { freePorts, LogBook, systemClock } from '../../../test/support/real.ts'
 import type { Target } from '../core/route.ts'
 import { checkPooler } from './check.ts'
-import { Console } from './console.ts'
+import { Console, setting } from './console.ts'
 import { type Held, Pooler } from './pooler.ts'
 
 const skip = spawnSync('pgbouncer', ['--version']).status === 0 ? false : 'pgbouncer is not installed'
@@ -131,6 +131,25 @@ test('clients that only read go to another server, and that is no problem', { sk
   const one = new Pooler({ ...pooler.config, readers: { reports: 'postgres' } }, { clock: systemClock, log })
   assert.equal(await one.lead(targetOf(primary), [{ member: 'r', host: '127.0.0.1', port: standby.port }]), true)
   assert.deepEqual(log.lines, [])
+  one.close()
+})
+
+test('a setting that was changed just after clients were let go is not set back', { skip }, async () => {
+  let endPause = (): void => {}
+  const pause = new Promise<void>((resolve) => {
+    endPause = resolve
+  })
+  const one = new Pooler(pooler.config, { clock: { ...systemClock, sleep: () => pause }, log: new LogBook() })
+  const console = await Console.open(pooler.config.socket)
+  const retry = async () => setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
+  await until('earlier tests have set it back', async () => (await retry()) === '0.1')
+  await one.lead(targetOf(primary))
+  await console.tell("SET server_login_retry = '0.2'")
+  endPause()
+  await sleep(300)
+  assert.equal(await retry(), '0.2')
+  await console.tell('RELOAD')
+  console.close()
   one.close()
 })
 

@@ -248,7 +248,9 @@ export class Pooler {
     await this.#clock.sleep(EAGER_MS, NEVER)
     try {
       const console = await Console.open(this.config.socket)
-      await console.tell(`SET server_login_retry = '${retry.replaceAll("'", '')}'`)
+      // Otherwise PgBouncer has read its file since, which may have a newer value.
+      if (setting(await console.ask('SHOW CONFIG'), 'server_login_retry') === '0')
+        await console.tell(`SET server_login_retry = '${retry.replaceAll("'", '')}'`)
       console.close()
     } catch {
       // The pooler has ended: the next one reads its configuration.
