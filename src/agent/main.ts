@@ -6,6 +6,7 @@ import { loadConfiguration } from '../config/configuration.ts'
 import { effectiveConfig } from '../config/effective.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { type LocalConfiguration, printProblem } from '../config/local.ts'
+import { isWitness } from '../config/section-store.ts'
 import type { Config, Problem } from '../config/types.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
@@ -98,6 +99,10 @@ async function run(args: Arguments): Promise<number> {
   const origin: ConfigOrigin = { path: args.configPath, environment }
   const loaded = await loadConfiguration({ path: args.configPath, env: environment })
   if (loaded.kind === 'broken') return complain(loaded.problems, loaded.exitCode)
+  if (isWitness(loaded.local.document)) {
+    const { runWitness } = await import('./raft-controller.ts')
+    return runWitness(loaded.local.document)
+  }
   const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
   if (first.kind === 'broken') return complain(first.problems, first.exitCode)
   if (process.getuid?.() === 0) {

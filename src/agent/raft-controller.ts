@@ -1,4 +1,5 @@
-import { isObject } from '../cluster/json.ts'
+import { isObject, type JsonObject } from '../cluster/json.ts'
+import { answerCertificates } from '../config/certificate-change.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { realFiles } from '../config/files.ts'
 import { loadLocal, printProblem } from '../config/local.ts'
@@ -11,6 +12,7 @@ import { createLogging } from '../log/logging.ts'
 import { RaftNode } from '../raft/node/node.ts'
 import { systemClock } from '../system/clock.ts'
 import { systemRandom } from '../system/random.ts'
+import { serviceState } from './systemd.ts'
 
 /** How often it looks whether the member has failed. */
 const LOOK_MS = 1000
@@ -26,7 +28,11 @@ export async function runController(configPath: string | null): Promise<number> 
   for (const variable of environment.consumed) delete process.env[variable]
   const loaded = await loadLocal({ path: configPath, environment, files: realFiles })
   if (loaded.kind === 'broken') return complain(loaded.problems)
-  const { document } = loaded.local
+  return runWitness(loaded.local.document)
+}
+
+/** The same for a file with `raft.witness`, which the packages' service runs in place of an agent. @returns the exit code */
+export async function runWitness(document: JsonObject): Promise<number> {
   const store = storeConfig({ raft: document['raft'] ?? {} })
   const parsed = parseRaftOptions(store.section)
   if (parsed.kind === 'problems') return complain(parsed.problems)
@@ -48,7 +54,15 @@ export async function runController(configPath: string | null): Promise<number> 
   const log = logging.log('raft')
 
   const end = new AbortController()
-  const started = await RaftNode.start({ selfAddress, ...rest }, { clock: systemClock, random: systemRandom, log })
+  const started = await RaftNode.start(
+    { selfAddress, ...rest },
+    {
+      clock: systemClock,
+      random: systemRandom,
+      log,
+      onCertificates: (request) => answerCertificates(document, request, systemClock.wallMs()),
+    },
+  )
   if (started.kind === 'impossible') {
     log.critical(started.text)
     await logging.flush()
@@ -57,6 +71,7 @@ export async function runController(configPath: string | null): Promise<number> 
   for (const name of ['SIGTERM', 'SIGINT'] as const) process.on(name, () => end.abort())
   process.on('SIGHUP', () => log.info('raft: nothing of the configuration of a voter can be changed while it runs'))
   log.info(`raft: voting as ${selfAddress}`)
+  serviceState(process.env, systemClock, log).runs()
   const exit = await watch(started.node, log, end.signal)
   await started.node.stop()
   await logging.flush()

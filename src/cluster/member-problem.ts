@@ -143,7 +143,7 @@ export const PROBLEMS = {
   certificate_unusable: {
     meaning:
       'A TLS certificate has expired, lacks a name or does not match its key, so new connections to this member fail.',
-    remedy: '[Renew it](hosts.md#expired-certificates-and-witnesses), or replace the file and reload the agent.',
+    remedy: '[Renew it](hosts.md#expired-certificates), or replace the file and reload the agent.',
   },
   certificate_expires: {
     meaning: 'A TLS certificate of this member, or its CA, expires within 30 days or has expired.',

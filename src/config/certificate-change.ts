@@ -3,6 +3,7 @@ import type { JsonObject } from '../cluster/json.ts'
 import { putFile } from '../files/put-file.ts'
 import type { CertificateChange, HostCertificates } from '../ports/certificates.ts'
 import { certificatesIn, certificateUses, judgeCertificates, readCertificateFiles } from './certificates.ts'
+import { textAt } from './document-path.ts'
 
 /** The files of a host that has one certificate, one key and one CA file for all its servers, as `matriarch init` writes it. */
 export interface HostTls {
@@ -61,6 +62,27 @@ export async function changeHostCertificates(
   if (harm.length > 0) return `after this change ${harm.map((one) => one.text).join('; ')}`
   await rewrite(await realpath(files[part]), text)
   return null
+}
+
+/** A witness has no REST API, so it is asked by way of its Raft port. Raft reads changed files for its next connection. */
+export async function answerCertificates(
+  document: JsonObject,
+  { part, pem }: JsonObject,
+  nowMs: number,
+): Promise<JsonObject> {
+  const files = hostTls(document)
+  if (!files) return { failed: OTHER_LAYOUT }
+  try {
+    if (part !== undefined) {
+      if ((part !== 'certificate' && part !== 'authorities') || typeof pem !== 'string')
+        return { failed: 'expected either certificate or authorities, as a text in PEM format' }
+      const failed = await changeHostCertificates(document, { part, pem }, nowMs)
+      if (failed !== null) return { failed }
+    }
+    return { name: textAt(document, ['name']), ...(await readHostCertificates(files)) }
+  } catch (error) {
+    return { failed: (error as Error).message }
+  }
 }
 
 /** The packages' /etc/matriarch belongs to root. There the file is overwritten by one write, padded so that nothing old remains. */

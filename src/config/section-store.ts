@@ -1,4 +1,5 @@
 import { isObject, type JsonObject } from '../cluster/json.ts'
+import { flagAt } from './document-path.ts'
 import type { StoreConfig } from './types.ts'
 
 /** In the order in which they are looked for. */
@@ -34,4 +35,9 @@ export function noStoreMessage(): string {
     'Can not find suitable configuration of distributed configuration store\n' +
     `Available implementations: ${STORE_KINDS.join(', ')}`
   )
+}
+
+/** Whether the file is that of a Raft voter without PostgreSQL. */
+export function isWitness(document: JsonObject): boolean {
+  return flagAt(document, ['raft', 'witness'])
 }

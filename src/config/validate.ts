@@ -5,6 +5,7 @@ import { bootstrapWarnings, effectiveConfig, localWarnings } from './effective.t
 import { readEnvironment } from './environment.ts'
 import { type ConfigFiles, realFiles } from './files.ts'
 import { type LocalConfiguration, loadLocal, locate, minimalProblems, printProblem } from './local.ts'
+import { isWitness } from './section-store.ts'
 import type { Problem } from './types.ts'
 import type { Issue } from './validation/check.ts'
 import { machineWarnings } from './validation/machine-warnings.ts'
@@ -61,8 +62,7 @@ export async function validation(request: ValidationRequest, means: ValidationMe
     document: local.document,
   })
   const found = [
-    ...agentProblems(local),
-    ...(await machineWarnings(local, means.world)),
+    ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, means.world))]),
     ...(await certificateProblems(local, means.world)),
   ]
   const others = found.filter(({ key }) => !issues.some(({ path }) => isSamePlace(path.join('.'), key)))

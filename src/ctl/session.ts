@@ -2,7 +2,7 @@ import type { JsonObject } from '../cluster/json.ts'
 import type { Store } from '../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import type { SuccessionRequest } from '../raft/node/lineage.ts'
+import type { HostRequest } from '../raft/node/requests.ts'
 import type { SqlClient } from './sql/client.ts'
 import type { Terminal } from './term/terminal.ts'
 import type { Tools } from './term/tools.ts'
@@ -147,5 +147,5 @@ export interface RaftGroup {
   status(budget: Budget): Promise<RaftStatus>
   change(action: 'add' | 'remove' | 'transfer', address: string, budget: Budget): Promise<RaftAnswer>
   /** Asks one member, with or without a majority. @returns a text: why it cannot be reached */
-  ask(address: string, request: SuccessionRequest, budget: Budget): Promise<JsonObject | string>
+  ask(address: string, request: HostRequest, budget: Budget): Promise<JsonObject | string>
 }

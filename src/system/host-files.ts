@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isIP, SocketAddress } from 'node:net'
 import { dirname, join, resolve } from 'node:path'
+import { isObject, type JsonObject } from '../cluster/json.ts'
 import { certify, type KeyPair, newServerCertificate, type Validity } from './x509.ts'
 
 /* What `matriarch init` and `matriarchctl member` write for a host. */
@@ -44,6 +45,18 @@ export function hostNetwork(address: string): string {
 /** Every majority of the hosts, which Raft needs anyway, then includes one that has each commit. */
 export function synchronousCount(hosts: number): number {
   return Math.floor(hosts / 2)
+}
+
+/** What a witness needs of a member's file. The passwords of PostgreSQL and of the REST API stay off its host. */
+export function witnessFile({ scope = null, namespace, name = null, ctl, raft }: JsonObject): JsonObject {
+  const { cacert } = isObject(ctl) ? ctl : {}
+  return {
+    scope,
+    ...(namespace === undefined ? {} : { namespace }),
+    name,
+    ...(cacert === undefined ? {} : { ctl: { cacert } }),
+    raft: { witness: true, ...(isObject(raft) ? raft : {}) },
+  }
 }
 
 /** Valid since yesterday: the clocks of the other hosts may be behind. No certificate outlasts its CA. */

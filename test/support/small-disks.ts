@@ -25,9 +25,9 @@ interface SmallDisks {
 /** The dynamic configuration of `matriarch init --replication quorum --fast-failover`, without its access rules, which need TLS. */
 function quickStart(parameters: ConfigDocument): ConfigDocument {
   const host = { name: 'n1', address: '127.0.0.1' }
-  const passwords = { rest: '', raft: '', superuser: '', replication: '', rewind: '' }
+  const passwords = { rest: '', router: '', raft: '', superuser: '', replication: '', rewind: '' }
   const paths = { configDir: '', binDir: '', dataDir: '' }
-  const cluster = { cluster: 'disks', hosts: [host, host, host], clients: [], passwords, ...paths }
+  const cluster = { cluster: 'disks', hosts: [host, host, host], witnesses: [], clients: [], passwords, ...paths }
   const file = memberFile({ ...cluster, replication: 'quorum', fastFailover: true }, host)
   const { dcs } = file['bootstrap'] as { dcs: { postgresql: { pg_hba: string[]; parameters: JsonObject } } }
   const { pg_hba: _, ...postgresql } = dcs.postgresql

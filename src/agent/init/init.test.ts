@@ -52,6 +52,18 @@ test('init writes strict mode, and a synchronous standby for each host that Raft
   assert.deepEqual(written('async', '--replication', 'asynchronous').settings, [undefined, undefined])
 })
 
+test('a witness gets a vote and no database password, and two servers are not strict', () => {
+  const argv = ['init', ...GOOD.slice(0, -1), '--witness', 'vote=192.0.2.13', '--out', 'two', '--bin-dir', directory]
+  const { status, stdout, stderr } = spawnSync(resolve('bin/matriarch'), argv, { cwd: directory, encoding: 'utf8' })
+  assert.equal(status, 0, stderr)
+  assert.match(stdout, /the primary commits alone/)
+  const [server, witness] = ['db2', 'vote'].map((host) => parse(read(`two/${host}/patroni.yml`)))
+  assert.deepEqual([server.bootstrap.members, server.bootstrap.dcs.synchronous_mode_strict], [['db-1', 'db2'], false])
+  assert.deepEqual(server.raft.partner_addrs, ['192.0.2.11:2380', '192.0.2.12:2380', '192.0.2.13:2380'])
+  assert.deepEqual(witness.raft, { ...server.raft, witness: true, self_addr: '192.0.2.13:2380' })
+  assert.deepEqual(Object.keys(witness), ['scope', 'name', 'ctl', 'raft'])
+})
+
 test('OpenSSL accepts each certificate for a server and a client, at its own address only', () => {
   assert.equal(init('--out', 'tls').status, 0)
   for (const [host, address] of Object.entries({ db2: '192.0.2.12', db3: '2001:db8::d' })) {
@@ -88,6 +100,8 @@ test('init names the argument that is bad or repeated', () => {
     [[...GOOD, '--clients', '192.0.2.0/33'], /--clients "192.0.2.0\/33"/],
     [[...GOOD, '--data-dir', 'data'], /--data-dir "data": expected an absolute path/],
     [GOOD.slice(0, -1), /at least 3 hosts, got 2/],
+    [[...GOOD, '--witness', 'w=192.0.2.12'], /db2 has this one/],
+    [[...GOOD.slice(0, -2), '--witness=a=192.0.2.21', '--witness=b=192.0.2.22'], /2 hosts with PostgreSQL, got 1/],
     [GOOD.toSpliced(2, 2), /--replication is missing: expected asynchronous or/],
   ] as const)
     assert.match(readInitOptions(argv) as string, message)

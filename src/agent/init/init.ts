@@ -8,11 +8,12 @@ import {
   synchronousCount,
   TLS_FILES,
   validityFrom,
+  witnessFile,
   writeNewDirectory,
 } from '../../system/host-files.ts'
 import { newAuthority, type Validity } from '../../system/x509.ts'
 import { findPostgres } from '../installed-postgres.ts'
-import { memberFile, type NewCluster } from './member-file.ts'
+import { isStrict, memberFile, type NewCluster } from './member-file.ts'
 import { INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from './options.ts'
 
 /** Content by relative path. */
@@ -23,6 +24,7 @@ export const CLIENT_TIMEOUTS = 'connect_timeout=3 keepalives_idle=5 keepalives_i
 
 const VERSION_LIMIT_MS = 10_000
 const OLDEST_MAJOR = 12
+const NEXT_LINE = `\n${' '.repeat(16)}`
 const HEADER = '# bootstrap.dcs is read once, at the first start. Afterwards use: matriarchctl edit-config\n'
 
 /** `matriarch init`. @returns the exit code @throws when PostgreSQL is missing or the files cannot be written */
@@ -52,7 +54,14 @@ function newCluster(options: InitOptions): NewCluster {
     ...options,
     binDir,
     dataDir: options.dataDir ?? join(home, major, options.cluster),
-    passwords: { rest: secret(), raft: secret(), superuser: secret(), replication: secret(), rewind: secret() },
+    passwords: {
+      rest: secret(),
+      router: secret(),
+      raft: secret(),
+      superuser: secret(),
+      replication: secret(),
+      rewind: secret(),
+    },
   }
 }
 
@@ -81,9 +90,13 @@ function filesOf(cluster: NewCluster, validity: Validity): Files {
     [TLS_FILES.ca, authority.certificate],
     [TLS_FILES.caKey, authority.key],
   ])
-  for (const host of cluster.hosts) {
+  for (const host of [...cluster.hosts, ...cluster.witnesses]) {
     const { certificate, key } = newHostCertificate(authority, host, Date.now())
-    files.set(join(host.name, 'patroni.yml'), HEADER + printYaml(memberFile(cluster, host), { sortKeys: false }))
+    const file = memberFile(cluster, host)
+    const text = cluster.witnesses.includes(host)
+      ? printYaml(witnessFile(file), { sortKeys: false })
+      : HEADER + printYaml(file, { sortKeys: false })
+    files.set(join(host.name, 'patroni.yml'), text)
     files.set(join(host.name, TLS_FILES.ca), authority.certificate)
     files.set(join(host.name, TLS_FILES.certificate), certificate)
     files.set(join(host.name, TLS_FILES.key), key)
@@ -95,17 +108,22 @@ function replicationText(cluster: NewCluster): string {
   const { replication, hosts } = cluster
   if (replication === 'asynchronous') return REPLICATION_MODES.asynchronous
   const [count, replicas] = [synchronousCount(hosts.length), hosts.length - 1]
+  if (!isStrict(cluster))
+    return [
+      'a commit waits for the replica. While the replica is away, the primary commits alone and cannot be replaced.',
+      'To stop writes instead: matriarchctl edit-config --set synchronous_mode_strict=true',
+    ].join(NEXT_LINE)
   const failover =
     replication === 'quorum' ? `A failover needs ${replicas - count + 1} of them.` : 'Only those can take over.'
   return [
     `a commit waits for ${count} of the ${replicas} replicas. ${failover}`,
     'Strict mode is on: while no replica streams, writes stop, and a primary that has just started refuses clients.',
     'To write on one copy instead: matriarchctl edit-config --set synchronous_mode_strict=false',
-  ].join(`\n${' '.repeat(16)}`)
+  ].join(NEXT_LINE)
 }
 
 function summary(cluster: NewCluster, out: string, { untilMs }: Validity): string {
-  return `Wrote ${cluster.hosts.map(({ name }) => join(out, name)).join(', ')}.
+  return `Wrote ${[...cluster.hosts, ...cluster.witnesses].map(({ name }) => join(out, name)).join(', ')}.
   PostgreSQL:   ${cluster.binDir}, data directory ${cluster.dataDir}
   Replication:  ${cluster.replication}: ${replicationText(cluster)}
   TLS:          valid until ${new Date(untilMs).toISOString().slice(0, 10)}. Clients need ${join(out, TLS_FILES.ca)}. Keep ${join(out, 'ca.key')} off the database hosts.

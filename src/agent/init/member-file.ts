@@ -8,13 +8,18 @@ import type { InitOptions } from './options.ts'
 export interface NewCluster extends Omit<InitOptions, 'out' | 'binDir' | 'dataDir'> {
   readonly binDir: string
   readonly dataDir: string
-  readonly passwords: Readonly<Record<'rest' | 'raft' | 'superuser' | 'replication' | 'rewind', string>>
+  readonly passwords: Readonly<Record<'rest' | 'router' | 'raft' | 'superuser' | 'replication' | 'rewind', string>>
 }
 
 const SYNCHRONOUS_MODE = { asynchronous: false, synchronous: true, quorum: 'quorum' } as const
 const REPLICATION_USER = 'replicator'
 /** `StateDirectory` of the systemd unit. */
 const STATE_DIR = '/var/lib/matriarch'
+
+/** With two servers, strict mode would stop writes at the loss of either. */
+export function isStrict({ hosts }: NewCluster): boolean {
+  return hosts.length >= 3
+}
 
 /** The `patroni.yml` of one host. */
 export function memberFile(cluster: NewCluster, { name, address }: Host): JsonObject {
@@ -31,6 +36,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
       listen: `${everywhere}:8008`,
       connect_address: joinHostPort(address, '8008'),
       authentication: { username: 'admin', password: passwords.rest },
+      routers: { username: 'router', password: passwords.router },
       cafile: cacert,
       certfile: cert,
       keyfile: key,
@@ -39,7 +45,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
     ctl: { cacert },
     raft: {
       self_addr: joinHostPort(address, '2380'),
-      partner_addrs: hosts.map((host) => joinHostPort(host.address, '2380')),
+      partner_addrs: [...hosts, ...cluster.witnesses].map((host) => joinHostPort(host.address, '2380')),
       data_dir: join(STATE_DIR, 'raft'),
       password: passwords.raft,
       cacert,
@@ -52,7 +58,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
         synchronous_mode: SYNCHRONOUS_MODE[cluster.replication],
         ...(cluster.replication === 'asynchronous'
           ? {}
-          : { synchronous_mode_strict: true, synchronous_node_count: synchronousCount(hosts.length) }),
+          : { synchronous_mode_strict: isStrict(cluster), synchronous_node_count: synchronousCount(hosts.length) }),
         fast_failover: cluster.fastFailover,
         rebuild_replicas: true,
         maximum_lag_on_failover: 1048576,

@@ -15,7 +15,9 @@ export interface InitOptions {
   readonly cluster: string
   readonly replication: ReplicationMode
   readonly fastFailover: boolean
+  /** Those with PostgreSQL. */
   readonly hosts: readonly Host[]
+  readonly witnesses: readonly Host[]
   /** Networks of the applications, as pg_hba.conf writes them. */
   readonly clients: readonly string[]
   readonly out: string
@@ -33,12 +35,14 @@ replication modes:
 ${Object.entries(REPLICATION_MODES)
   .map(([mode, meaning]) => `  ${mode.padEnd(20)}${meaning}`)
   .join('\n')}
-Both synchronous modes are written as strict: without any replica, writes stop.
+From three hosts with PostgreSQL on, both synchronous modes are written as strict: without any replica, writes stop.
 
 options:
   --cluster NAME      name of the cluster
   --replication MODE  see above; there is no default
   --fast-failover     replace a lost primary within seconds instead of after ttl; see docs/fast-failover.md for its limits
+  --witness NAME=ADDRESS
+                      a host without PostgreSQL that only votes, such as the third of three; repeatable
   --clients CIDR      network of the applications, repeatable; default: the networks that each host is on
   --out DIR           directory to create; default: the name of the cluster
   --config-dir DIR    where the files will be on each host; default: /etc/matriarch
@@ -72,6 +76,7 @@ function parse(argv: readonly string[]): InitOptions | null {
       cluster: text,
       replication: text,
       clients: { ...text, multiple: true },
+      witness: { ...text, multiple: true },
       'fast-failover': { type: 'boolean' },
       out: text,
       'config-dir': text,
@@ -88,11 +93,14 @@ function parse(argv: readonly string[]): InitOptions | null {
     const path = values[option] ?? null
     return path === null || isAbsolute(path) ? path : refuse(`--${option}`, path, 'an absolute path')
   }
+  const all = parseHosts([...positionals, ...(values.witness ?? [])])
+  if (positionals.length < 2) throw new Error(`expected at least 2 hosts with PostgreSQL, got ${positionals.length}`)
   return {
     cluster,
     replication,
     fastFailover: values['fast-failover'] ?? false,
-    hosts: parseHosts(positionals),
+    hosts: all.slice(0, positionals.length),
+    witnesses: all.slice(positionals.length),
     clients: values.clients?.map(parseNetwork) ?? ['samenet'],
     out: values.out ?? cluster,
     configDir: directory('config-dir') ?? '/etc/matriarch',
@@ -119,7 +127,9 @@ function parseHosts(words: readonly string[]): readonly Host[] {
     hosts.push(host)
   }
   if (hosts.length < HOSTS_MIN)
-    throw new Error(`expected at least ${HOSTS_MIN} hosts, got ${hosts.length}: a failover needs a majority of them`)
+    throw new Error(
+      `expected at least ${HOSTS_MIN} hosts, got ${hosts.length}: a failover needs a majority of them. One of them can be a --witness`,
+    )
   return hosts
 }
 

@@ -31,6 +31,7 @@ export const STORE_KEYS = [
       { otherwise: 'all interfaces with a password or TLS, otherwise `self_addr`' },
     ],
     partner_addrs: 'Addresses and ports of the other members.',
+    witness: ['This host only votes, and runs no PostgreSQL.', { default: false }],
     data_dir: ['Directory of the Raft log.', { otherwise: 'the working directory' }],
     password: 'Shared secret for authentication and encryption.',
     cacert: 'Dedicated CA file of the Raft group; enables mutual TLS.',

@@ -4,7 +4,7 @@ import type { FileRule, Setting } from '../../cluster/setting.ts'
 import { POSTGRESQL_SETTINGS, SETTINGS } from '../../cluster/setting-table.ts'
 import { KEYS } from '../keys/all.ts'
 import { RESERVED_NAME } from '../local.ts'
-import { STORE_KINDS } from '../section-store.ts'
+import { isWitness, STORE_KINDS } from '../section-store.ts'
 import {
   boolean,
   booleanLike,
@@ -193,6 +193,7 @@ const STORES: Readonly<Record<(typeof STORE_KINDS)[number], Check>> = {
   raft: mapping({
     self_addr: needed(address),
     bind_addr: listen({}),
+    witness: boolean,
     partner_addrs: needed(list(partner, 'an array', true)),
     ...all(string, 'data_dir password cacert cert key'),
     ...all(
@@ -275,6 +276,7 @@ const afterStores = mapping({
 /** Everything that is wrong with a local configuration, in the order of the table (spec configuration.md 9.3). */
 export async function configurationIssues(document: JsonObject, context: Context): Promise<readonly Issue[]> {
   const stores = mapping(STORES, [...STORE_KINDS])
+  if (isWitness(document)) return stores(document, context)
   return [
     ...(await beforeStores(document, context)),
     ...(await stores(document, context)),

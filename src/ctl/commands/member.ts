@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { JsonObject } from '../../cluster/json.ts'
 import { lockOwner } from '../../cluster/view.ts'
+import { isWitness } from '../../config/section-store.ts'
 import { printYaml } from '../../config/yaml-print.ts'
 import { canonicalAddress, type Host, newHostCertificate, parseHost } from '../../system/host-files.ts'
 import { defineCommand } from '../cli/command.ts'
@@ -26,11 +27,15 @@ export default defineCommand({
   options: {
     ca: text('--ca', 'Directory with ca.crt and ca.key, as matriarch init wrote them', 'DIRECTORY'),
     out: text('--out', "Directory to create for the new host's files; default: its name", 'DIRECTORY'),
+    witness: flag('--witness', 'The new host runs no PostgreSQL and only votes'),
     force: flag('--force', 'Do not ask for confirmation at any point'),
   },
-  async run(session, { action, first, second }, { ca, out, force }) {
+  async run(session, { action, first, second }, { ca, out, witness, force }) {
     const { terminal } = session
-    const request = requestOf(action, first, second)
+    const request = { ...requestOf(action, first, second), isWitness: witness }
+    if (witness && action === 'remove') throw new UsageError('--witness describes a new host; remove has none.')
+    if (isWitness(session.config.document))
+      throw new CtlError('This host is a witness: run the command on a host with PostgreSQL')
     const own = await localHolder(session)
     const joining = request.joining && {
       host: request.joining,
@@ -70,7 +75,7 @@ export default defineCommand({
   },
 })
 
-function requestOf(action: string, first: string, second: string | null): MemberRequest {
+function requestOf(action: string, first: string, second: string | null): Omit<MemberRequest, 'isWitness'> {
   if (action === 'replace' && second === null) throw new UsageError("Missing argument 'NAME=ADDRESS'.")
   if (action !== 'replace' && second !== null) throw new UsageError(`Got unexpected extra argument (${second})`)
   const named = action === 'add' ? first : second
@@ -98,9 +103,12 @@ function writeHost(
     [basename(paths.certificate)]: certificate,
     [basename(paths.key)]: key,
   })
-  terminal.write(`Wrote ${directory}. Copy it to ${host.address}. There, as root, with Matriarch and PostgreSQL installed:
+  const next = isWitness(file)
+    ? '; matriarchctl raft status shows it.'
+    : ' and copies the primary; matriarchctl list shows it. Add it to connection strings, routers and load balancers.'
+  terminal.write(`Wrote ${directory}. Copy it to ${host.address}. There, as root, with Matriarch${isWitness(file) ? '' : ' and PostgreSQL'} installed:
   install -o postgres -g postgres -m 600 ${basename(directory)}/* ${dirname(paths.certificate)}
   systemctl enable --now matriarch
-${host.name} then joins the Raft group and copies the primary; matriarchctl list shows it. Add it to connection strings, routers and load balancers.
+${host.name} then joins the Raft group${next}
 `)
 }

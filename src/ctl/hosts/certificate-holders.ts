@@ -1,6 +1,7 @@
 import { hostOf, splitHostPort } from '../../cluster/host-port.ts'
-import { isObject, parseJson } from '../../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { raftAddressOf } from '../../cluster/member.ts'
+import { textForm } from '../../cluster/values.ts'
 import {
   changeHostCertificates,
   type HostTls,
@@ -9,7 +10,9 @@ import {
   readHostCertificates,
 } from '../../config/certificate-change.ts'
 import { textAt } from '../../config/document-path.ts'
+import { isWitness } from '../../config/section-store.ts'
 import type { CertificateChange, HostCertificates } from '../../ports/certificates.ts'
+import { withBudget } from '../../ports/clock.ts'
 import { errorText } from '../../postgres/files.ts'
 import type { Host } from '../../system/host-files.ts'
 import { answerText, callMember, QUICK_MS } from '../calls.ts'
@@ -37,12 +40,14 @@ export interface Holders {
 
 /** Longer than the member waits for its own reload. */
 const CHANGE_MS = 40_000
+const AGAIN = 'The members still trust each other; run the same command again'
 
 /** This host, by its files. It needs no agent and no DCS. @throws {CtlError} */
 export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<LocalHolder> {
   const { document, member } = config
-  if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")
-  const { name } = member
+  if (member === null && !isWitness(document))
+    throw new CtlError("Run this command on a member's host, with its agent's configuration file")
+  const name = textAt(document, ['name'])
   const files = hostTls(document)
   if (!files) throw new CtlError(`${name}: ${OTHER_LAYOUT}`)
   const refuse = (error: unknown): never => {
@@ -51,7 +56,8 @@ export async function localHolder({ config, clock }: Pick<Session, 'config' | 'c
   return {
     name,
     files,
-    address: splitHostPort(textAt(document, ['postgresql', 'connect_address']), null).host,
+    address: splitHostPort(textAt(document, member ? ['postgresql', 'connect_address'] : ['raft', 'self_addr']), null)
+      .host,
     ...(await readHostCertificates(files).catch(refuse)),
     async change(change) {
       const refusal = await changeHostCertificates(document, change, clock.wallMs()).catch(refuse)
@@ -71,12 +77,32 @@ export async function clusterHolders(session: Session): Promise<Holders> {
   const found: (Holder | string)[] = []
   for (const target of targets) found.push(await memberHolder(session, target))
   const unlisted = (group ?? []).filter(({ address }) => !targets.some((target) => isAt(target, address)))
+  for (const { address } of unlisted) found.push(await witnessHolder(session, address))
   return {
     present: found.filter((one) => typeof one !== 'string'),
-    absent: [
-      ...found.filter((one) => typeof one === 'string'),
-      ...unlisted.map(({ address }) => `${address}: it is down, or a witness`),
-    ],
+    absent: found.filter((one) => typeof one === 'string'),
+  }
+}
+
+async function witnessHolder({ raft, clock, signal }: Session, at: string): Promise<Holder | string> {
+  const ask = (change?: CertificateChange): Promise<JsonObject | string> =>
+    withBudget(clock, CHANGE_MS, signal, (budget) => raft.ask(at, { do: 'certificates', ...change }, budget))
+  const answer = await ask()
+  if (typeof answer === 'string') return `${at}: it is down (${answer})`
+  const { name, certificate, authorities, failed } = answer
+  if (typeof certificate !== 'string' || typeof authorities !== 'string')
+    return `${at}: it has no member key, and does not answer as a witness of release 5.1 or later (${textForm(failed)})`
+  const address = splitHostPort(at, null).host
+  return {
+    name: typeof name === 'string' && name !== '' ? name : address,
+    address,
+    certificate,
+    authorities,
+    async change(change) {
+      const done = await ask(change)
+      const reason = typeof done === 'string' ? done : done['failed']
+      if (reason !== undefined) throw new CtlError(`${at}: ${textForm(reason)}. ${AGAIN}`)
+    },
   }
 }
 
@@ -111,8 +137,7 @@ async function memberHolder(session: Session, target: Target): Promise<Holder | 
         body: { [part]: pem },
         limitMs: CHANGE_MS,
       })
-      if (done.kind !== 'answered' || done.status !== 200)
-        throw new CtlError(`${name}: ${reasonOf(done)}. The members still trust each other; run the same command again`)
+      if (done.kind !== 'answered' || done.status !== 200) throw new CtlError(`${name}: ${reasonOf(done)}. ${AGAIN}`)
     },
   }
 }

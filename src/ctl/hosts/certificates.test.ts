@@ -3,9 +3,16 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { changeHostCertificates, hostTls, readHostCertificates } from '../../config/certificate-change.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import {
+  answerCertificates,
+  changeHostCertificates,
+  hostTls,
+  readHostCertificates,
+} from '../../config/certificate-change.ts'
 import { certificatesIn, isSignedBy } from '../../config/certificates.ts'
 import type { CertificateChange } from '../../ports/certificates.ts'
+import { witnessFile } from '../../system/host-files.ts'
 import { ADDRESSES, hostsWorld, NOW_MS } from '../testing/hosts.ts'
 import { answered, memberKey } from '../testing/world.ts'
 
@@ -92,7 +99,7 @@ test('a host that is down, or an older agent, prevents a rotation', async () => 
     ...made.voters,
     { address: '192.0.2.14:2380', isVoter: true, isLeader: false, isThere: false, match: 1 },
   ]
-  assert.match((await rotate()).err, /Nothing was changed. 192.0.2.14:2380: it is down, or a witness/)
+  assert.match((await rotate()).err, /Nothing was changed. 192.0.2.14:2380: it is down \(connect ECONNREFUSED/)
   world.answer = () => answered(503, '{"state": "running"}')
   assert.match((await rotate()).err, /db1: its agent is older than 5.1/)
   assert.equal(state.changes, 0)
@@ -128,4 +135,20 @@ test('a member refuses files with which its servers would not work', async () =>
     /do not share one certificate/,
   )
   assert.deepEqual([read('db1', 'server.crt'), read('db1', 'ca.crt')], before)
+})
+
+test('a witness takes part in a rotation by way of its Raft port', async () => {
+  const { run, read, all, at, world, documents, state } = cluster()
+  const { 'members/db3': _, ...keys } = world.clusters.get('orders') ?? {}
+  world.clusters.set('orders', keys)
+  const witness = witnessFile(documents['db3'] ?? {})
+  world.raft = {
+    ...world.raft,
+    ask: (_address, request) => answerCertificates(witness, { ...request } as JsonObject, NOW_MS),
+  }
+  const { code, err, out } = await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
+  assert.equal(code, 0, err)
+  assert.match(out, /db3: no longer trusts the old CA/)
+  assert.deepEqual([all('ca.crt'), state.distrust], [Array(3).fill(read('new', 'ca.crt')), []])
+  assert.ok(isSignedBy(first(read('db3', 'server.crt')), first(read('new', 'ca.crt'))))
 })

@@ -5,7 +5,7 @@ import { slotName } from '../../cluster/slot-name.ts'
 import { parseInteger, textItems } from '../../cluster/values.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
-import { type Host, hostNetwork, synchronousCount } from '../../system/host-files.ts'
+import { type Host, hostNetwork, synchronousCount, witnessFile } from '../../system/host-files.ts'
 import type { RaftMember } from '../session.ts'
 
 /*
@@ -28,6 +28,7 @@ export interface MemberRequest {
   /** A name or an address. */
   readonly leaving: string | null
   readonly joining: Host | null
+  readonly isWitness: boolean
 }
 
 export interface MemberPlan {
@@ -43,7 +44,10 @@ export interface MemberPlan {
 const HBA = ['postgresql', 'pg_hba']
 
 /** @returns a text for a refusal */
-export function planMembers(facts: MemberFacts, { leaving: named, joining }: MemberRequest): MemberPlan | string {
+export function planMembers(
+  facts: MemberFacts,
+  { leaving: named, joining, isWitness }: MemberRequest,
+): MemberPlan | string {
   const { own, dynamic, running, group } = facts
   const listed = at(dynamic, HBA)
   const rules = Array.isArray(listed) ? textItems(listed) : []
@@ -53,21 +57,24 @@ export function planMembers(facts: MemberFacts, { leaving: named, joining }: Mem
   const known = [...hosts, ...group.map(voterHost)]
   const address = running.find(({ name }) => name === named)?.address ?? named
   const leaving = address !== null && known.includes(address) ? address : null
-  const isRepeated = joining !== null && hosts.includes(joining.address)
+  // A witness leaves no rule by which a repeated run could be told.
+  const isRepeated = joining !== null && (isWitness ? isIP(named ?? '') !== 0 : hosts.includes(joining.address))
   if (named !== null && leaving === null && !isRepeated) return unknownHost(named, facts, known)
   const refusal = (leaving && whyNotLeave(leaving, facts)) ?? (joining && whyNotJoin(joining, leaving, facts))
   if (refusal) return refusal
-  const kept = rules.filter((rule) => leaving === null || leaving === joining?.address || !isFor(rule, leaving))
-  const changed = joining && !isRepeated ? kept.flatMap((rule) => withCopy(rule, own.address, joining.address)) : kept
+  const server = isWitness ? null : joining
+  const kept = rules.filter((rule) => leaving === null || leaving === server?.address || !isFor(rule, leaving))
+  const changed = server && !isRepeated ? kept.flatMap((rule) => withCopy(rule, own.address, server.address)) : kept
   const { patch, notes } = countChange(dynamic, hosts.length, hostsIn(changed).length)
   const next = mergePatch(dynamic, { ...patch, postgresql: { pg_hba: changed } })
   const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
   const voters = group.filter((one) => voterHost(one) !== leaving)
+  const file = joining && joiningFile(facts, joining, voters, next)
   return {
     leaving,
     leavingVoters,
     dynamic: next,
-    file: joining && joiningFile(facts, joining, voters, next),
+    file: file && isWitness ? witnessFile(file) : file,
     notes: [...notes, ...(!joining && voters.length < 3 ? [FEW_HOSTS] : [])],
   }
 }

@@ -129,3 +129,25 @@ test("another cluster's CA is refused before anything changes", async () => {
   assert.match(err, /db1 does not trust the CA in/)
   assert.deepEqual(config(), before)
 })
+
+test('a witness replaces a lost host without access to PostgreSQL, also when the command is run again', async () => {
+  const { member, hosts, lose, file, out } = cluster()
+  lose('db3', '192.0.2.13')
+  for (const round of [1, 2]) {
+    rmSync(out, { recursive: true, force: true })
+    const { code, err } = await member('replace', '192.0.2.13', 'vote=192.0.2.23', '--witness')
+    assert.equal(code, 0, `${round}: ${err}`)
+    assert.deepEqual(hosts('all'), ['192.0.2.11', '192.0.2.12'])
+    assert.deepEqual(Object.keys(file()), ['scope', 'name', 'ctl', 'raft'])
+    assert.deepEqual([file().raft.witness, file().raft.self_addr], [true, '192.0.2.23:2380'])
+  }
+})
+
+test('a DCS that does not answer is named, and no files are written', async () => {
+  const { made, member, out } = cluster()
+  made.world.storeAnswers = 'unknown'
+  const { code, err } = await member('add', 'db4=192.0.2.14')
+  assert.match(err, /^Error: .* did not answer: timed out/)
+  assert.deepEqual([code, existsSync(out)], [1, false])
+  assert.match((await made.run('certificates', 'status')).err, /^Error: .* did not answer: timed out/)
+})

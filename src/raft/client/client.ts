@@ -3,9 +3,8 @@ import type { Budget } from '../../ports/clock.ts'
 import type { Command } from '../kv/command.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from '../node/access.ts'
 import { atMost } from '../node/limits.ts'
-import type { SuccessionRequest } from '../node/lineage.ts'
 import type { NodeDeps } from '../node/options.ts'
-import { parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from '../node/requests.ts'
+import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from '../node/requests.ts'
 import { stretchPassword } from '../transport/keys.ts'
 import { Mesh } from '../transport/mesh.ts'
 import type { TlsFiles } from '../transport/tls-files.ts'
@@ -97,11 +96,11 @@ export class RaftClient implements KeyAccess {
   }
 
   /** Asks this member. */
-  async askAt(address: string, request: Request | SuccessionRequest, budget: Budget): Promise<AskOutcome> {
+  async askAt(address: string, request: Request | HostRequest, budget: Budget): Promise<AskOutcome> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)
     const time = clock.deadline(limited.deadline, budget.signal)
-    const outcome = await this.#mesh.call(address, printRequest(request as Request), {
+    const outcome = await this.#mesh.call(address, printRequest(request), {
       ...limited,
       signal: time.signal,
     })

@@ -104,8 +104,10 @@ export class RaftNode implements KeyAccess {
       log,
       group: () => this.#group,
       onMessage: (message, group) => this.#onMessage(message, group),
-      onRequest: (body, answer, group) =>
-        void (this.#succession.answer(body) ?? service.answer(body, this.#isOtherGroup(group))).then(answer),
+      onRequest: (body, answer, group) => {
+        const own = body['do'] === 'certificates' ? deps.onCertificates?.(body) : this.#succession.answer(body)
+        void (own ?? service.answer(body, this.#isOtherGroup(group))).then(answer)
+      },
       onLost: (address) => this.#onLost(address),
     })
     this.#joining = new Joining({

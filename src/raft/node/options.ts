@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import type { JsonObject } from '../../cluster/json.ts'
 import type { Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RaftHost } from '../../ports/raft-host.ts'
@@ -27,6 +28,8 @@ export interface NodeDeps {
   /** Why the log cannot be written; `null`: it can again. */
   readonly onStorage?: (problem: string | null) => void
   readonly host?: RaftHost
+  /** Of a witness, which has no REST API for this. */
+  readonly onCertificates?: (request: JsonObject) => Promise<JsonObject>
 }
 
 /**

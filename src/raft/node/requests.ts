@@ -1,9 +1,11 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import type { CertificateChange } from '../../ports/certificates.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 import { parseCommand } from '../kv/check-command.ts'
 import type { Command, Result } from '../kv/command.ts'
 import type { KeyValue } from '../kv/history.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { SuccessionRequest } from './lineage.ts'
 
 /**
  * What members and clients ask of a member. `hops`: how often it may still be passed on to the leader. `asker`: a member
@@ -17,7 +19,10 @@ export type Request =
   | { readonly do: 'join'; readonly id: NodeId; readonly asker: MembershipReport | null; readonly hops: number }
   | { readonly do: 'add' | 'remove' | 'transfer'; readonly address: string; readonly hops: number }
 
-export function printRequest(request: Request): JsonObject {
+/** What one member answers for itself, with or without a majority. */
+export type HostRequest = SuccessionRequest | ({ readonly do: 'certificates' } & Partial<CertificateChange>)
+
+export function printRequest(request: Request | HostRequest): JsonObject {
   return request as unknown as JsonObject
 }
 
