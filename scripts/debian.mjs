@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, st
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { mirror, olderPackage, run } from './older-package.mjs'
+import { mirror, olderPackage, run, updatedDebs } from './older-package.mjs'
 
 const RELEASE = 'bookworm'
 /** What a host has that somebody has set up for a database. */
@@ -71,6 +71,12 @@ export function makeDebian(file, options) {
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
+}
+
+/** @returns {string} a folder with what such a host may install later: PgBouncer, and a minor update of PostgreSQL */
+export function laterDebs() {
+  const packages = ['pgbouncer', 'libevent-2.1-7', 'libc-ares2', 'postgresql-15', 'postgresql-client-15', 'libpq5']
+  return updatedDebs(`debs-${RELEASE}`, RELEASE, packages)
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

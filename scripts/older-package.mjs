@@ -1,7 +1,7 @@
 // Programs for tests that this release of Debian or Ubuntu no longer has, from an older release of the same distribution. Nothing
 // is installed: apt fetches the package from the mirror that this machine uses, checks its signature, and it is unpacked into the cache.
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { cached } from './cache.mjs'
@@ -28,8 +28,25 @@ export function olderPackage(name, releases, packages = [name]) {
   })
 }
 
+/**
+ * @param {string} name
+ * @param {string} release of Debian
+ * @param {readonly string[]} packages
+ * @returns {string} a folder with their .deb files, security updates included; fetched on first use
+ */
+export function updatedDebs(name, release, packages) {
+  return cached(name, (making) => {
+    const state = mkdtempSync(join(tmpdir(), 'matriarch-apt-'))
+    try {
+      aptFor(state, name, { Debian: release }, true).download(packages, making)
+    } finally {
+      rmSync(state, { recursive: true, force: true })
+    }
+  })
+}
+
 /** An apt of its own in an empty folder, which knows the packages of one release. @param name for the error */
-function aptFor(folder, name, releases) {
+function aptFor(folder, name, releases, withSecurity = false) {
   const { origin, uri } = mirror()
   const release = releases[origin]
   if (!release) throw new Error(`no release of ${origin} is known to have the package ${name}`)
@@ -38,7 +55,8 @@ function aptFor(folder, name, releases) {
   }
   const components = origin === 'Ubuntu' ? 'main universe' : 'main'
   const source = `[signed-by=${KEYS[origin]}] ${uri} ${release} ${components}\n`
-  writeFileSync(join(folder, 'sources.list'), `deb ${source}`)
+  const security = `deb [signed-by=${KEYS[origin]}] ${uri.replace(/\/?$/, '-security')} ${release}-security main\n`
+  writeFileSync(join(folder, 'sources.list'), `deb ${source}${withSecurity ? security : ''}`)
   writeFileSync(join(folder, 'status'), '')
   const settings = {
     'Dir::State::lists': 'lists',
@@ -52,6 +70,10 @@ function aptFor(folder, name, releases) {
   const get = (...args) => run('apt-get', [...options, '-o', 'APT::Sandbox::User=root', '-qq', ...args], debs)
   get('update')
   return {
+    download: (names, into) => {
+      get('download', ...names)
+      cpSync(debs, into, { recursive: true })
+    },
     unpack: (names, root) => {
       get('download', ...names)
       for (const name of names) run('sh', ['-c', 'dpkg -x "$1"_*.deb "$2"', 'sh', name, root], debs)

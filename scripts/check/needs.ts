@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { findConsul } from '../consul.mjs'
-import { DEBIAN_ARCHIVE, whyNoHosts } from '../debian.mjs'
+import { DEBIAN_ARCHIVE, laterDebs, whyNoHosts } from '../debian.mjs'
 import { imageArchive } from '../image.mjs'
 import { findKubernetes } from '../kubernetes.mjs'
 import { findPatroni, OLDER_PATRONIS } from '../patroni.mjs'
@@ -85,6 +85,7 @@ const FINDS = {
     }
     return { variables: { MATRIARCH_DEBIAN: DEBIAN_ARCHIVE, MATRIARCH_IMAGE: imageArchive() } }
   },
+  'Debian updates': () => ({ variables: { MATRIARCH_LATER_DEBS: laterDebs() } }),
 } satisfies Record<string, Find | ((options: Options) => void)>
 
 export type Need = keyof typeof FINDS

@@ -29,6 +29,7 @@ const PERMITS: readonly Permit[] = [
 
   // The machine decides: only the very compiler that built the lease guard builds the same bytes.
   { files: ['src/fence/guard-binaries'], reason: /-gcc .* is not installed$/ },
+  { files: ['test/installation/long/host-changes'], reason: /^Debian has no newer PostgreSQL/ },
   { files: ['src/api/rest-server'], reason: /^this machine has no IPv6$/ },
 ]
 

@@ -1,123 +1,159 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { after, test } from 'node:test'
-import { parse } from 'yaml'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import { parse, stringify } from 'yaml'
 import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
-import { type DebianHost, debian, Hosts } from '../hosts.ts'
+import type { DebianHost, Hosts } from '../hosts.ts'
+import { changeMembers, copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
 
-const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '' } = process.env
-const GUIDE = 'docs/quick-start.md'
-const ADDRESSES = Object.fromEntries([1, 2, 3, 4, 5, 6].map((n) => [`db${n}`, `192.0.2.1${n}`]))
-const HEAL_MS = 240_000
+const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
+const HOSTS = 'docs/hosts.md'
+const ROUTING = 'docs/routing.md'
+const SERVERS = Object.fromEntries([1, 2, 3, 4, 5, 6].map((n) => [`db${n}`, `192.0.2.1${n}`]))
+const THROUGH_ROUTER = 'psql "host=127.0.0.1 port=6432 user=shop dbname=postgres" -XAt -v ON_ERROR_STOP=1'
 
-let booted: Hosts | string = './check --only installation makes the packages'
-after(() => (typeof booted === 'string' ? undefined : booted.close()))
+let hosts: Hosts | string = 'they have not booted'
+const named = (name: string) => (hosts as Hosts).get(name)
+const host = (n: number) => named(`db${n}`)
+const count = async (file: string) => Number(await named('app').do(`cat ${file} | wc -l`))
 
-async function copy(from: DebianHost, to: DebianHost, path: string): Promise<void> {
-  if (from !== to) await to.do('base64 -d | tar -x', await from.do(`tar -c ${path} | base64`))
+async function install(on: DebianHost, packages: RegExp): Promise<void> {
+  const files = readdirSync(debs).filter((name) => packages.test(name))
+  for (const name of files) await on.do(`cat > '${name}'`, readFileSync(join(debs, name)))
+  await on.do(`dpkg -i ${files.map((name) => `'${name}'`).join(' ')}`)
 }
 
-async function start(from: DebianHost, host: DebianHost, directory: string): Promise<void> {
-  await copy(from, host, directory)
-  await host.do(`install -o postgres -g postgres -m 600 ${directory}/* /etc/matriarch`)
-  await host.do('sudo -u postgres matriarch --validate-config /etc/matriarch/patroni.yml')
-  await host.do('systemctl enable --now matriarch')
-}
-
-/** @returns the leader */
-function settled(at: DebianHost, members: number): Promise<string> {
-  return until(`one leads and ${members - 1} vote`, HEAL_MS, async () => {
-    const { output } = await at.tryTo('matriarchctl list')
-    const isComplete = output.match(/Quorum Standby +\| streaming/g)?.length === members - 1
-    return isComplete && /\| (\w+) .*Leader +\| running/.exec(output)?.[1]
+/** As docs/routing.md says. The router knows only the first hosts. */
+async function setUpRouter(app: DebianHost, primary: DebianHost): Promise<void> {
+  const { restapi } = parse(await primary.do('cat /etc/matriarch/patroni.yml'))
+  await install(app, /^(pgbouncer|libevent|libc-ares)/)
+  await app.do('install -m 644 orders/ca.crt /etc/matriarch/ca.crt')
+  const orders = {
+    members: [1, 2, 3].map((n) => `https://192.0.2.1${n}:8008`),
+    credentials: restapi.routers,
+    tls: { ca: '/etc/matriarch/ca.crt' },
+    pgbouncer: { sockets: ['/var/run/postgresql/.s.PGSQL.6432'], include: '/etc/pgbouncer/matriarch/orders.ini' },
+  }
+  await app.do('cat > /etc/matriarch/router.yml', stringify({ clusters: { orders } }))
+  await app.do(stepOf(ROUTING, '2. Start the router')[0] ?? '')
+  await until('the router has written its file', HEAL_MS, async () => {
+    return (await app.tryTo(`test -e ${orders.pgbouncer.include}`)).status === 0
+  })
+  const [print = '', secrets = ''] = stepOf(ROUTING, '3. Change')
+  await app.do('cat > /etc/pgbouncer/pgbouncer.ini', await app.do(print))
+  await app.do('cat > /etc/pgbouncer/userlist.txt', await primary.do(`cd /; ${secrets}`))
+  await app.do('systemctl restart pgbouncer')
+  await until('the router has no objection', HEAL_MS, async () => {
+    return (await app.tryTo(stepOf(ROUTING, '4. Check')[0] ?? '')).status === 0
   })
 }
 
-test('all hosts of the quick start are replaced at new addresses and the CA is rotated, under writes', async (t) => {
-  if (archive !== '') booted = await Hosts.boot(debian(archive), ADDRESSES)
-  const hosts = booted
-  if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
-  const host = (n: number) => hosts.get(`db${n}`)
-  for (const one of hosts.all) {
-    await one.do('cat > matriarch_0_amd64.deb', readFileSync(deb))
-    for (const script of stepOf(GUIDE, '2. Install')) await one.do(script)
-  }
-  await host(1).do(stepOf(GUIDE, '3. Write the files')[0] ?? '')
+before(async () => {
+  hosts = await hostsWithPackage({ ...SERVERS, app: '192.0.2.21' })
+  if (typeof hosts === 'string') return
+  await host(1).do(stepOf(QUICK_START, '3. Write the files')[0] ?? '')
   for (const n of [1, 2, 3]) await start(host(1), host(n), `orders/db${n}`)
   for (const one of hosts.all) await copy(host(1), one, 'orders/ca.crt orders/ca.key')
-  await settled(host(1), 3)
+  const [app, primary] = [named('app'), named(await settled(host(1), 3))]
+  const schema = "CREATE ROLE shop LOGIN PASSWORD 'shop'; CREATE TABLE ledger (id int); GRANT ALL ON ledger TO shop"
+  await primary.do('cd /; sudo -u postgres psql -X -v ON_ERROR_STOP=1', schema)
+  await setUpRouter(app, primary)
+  await app.do('umask 077; cat > .pgpass', '*:*:*:shop:shop\n')
+  const loop = `for ((i = 1; i < 20000; i++)); do [ -e stop ] && break; ${THROUGH_ROUTER} -qc "INSERT INTO ledger VALUES ($i)" && echo $i >> acknowledged || date >> failed; sleep 0.2; done`
+  await app.do('cat > writer; touch failed acknowledged; setsid -f bash writer > writer.log 2>&1 < /dev/null', loop)
+})
+after(() => (typeof hosts === 'string' ? undefined : hosts.close()))
 
-  const client = host(6)
-  const { password } = parse(await host(1).do('cat /etc/matriarch/patroni.yml')).postgresql.authentication.superuser
-  const target = `host=${Object.values(ADDRESSES).join()} connect_timeout=3 target_session_attrs=read-write user=postgres sslmode=verify-full sslrootcert=trusted.crt`
-  await client.do('cp orders/ca.crt trusted.crt; umask 077; cat > .pgpass', `*:*:*:postgres:${password}\n`)
-  const sql = async (text: string) => (await client.do(`psql "${target}" -XAt`, text)).trim()
-  await sql('CREATE TABLE ledger (id int PRIMARY KEY)')
-  const loop = `for ((i = 1; i < 20000; i++)); do [ -e stop ] && break; psql "${target}" -Xqc "INSERT INTO ledger VALUES ($i)" && echo $i >> acknowledged || echo $i >> failed; sleep 0.3; done; touch stopped`
-  await client.do('cat > writer; touch failed; setsid -f bash writer > writer.log 2>&1 < /dev/null', loop)
-  const count = async (file: string) => Number(await client.do(`cat ${file} | wc -l`))
-  const leave = async (n: number, at: DebianHost, members: number) => {
-    if ((await settled(at, members)) === `db${n}`) {
-      await at.do(`matriarchctl switchover --force --candidate ${at.name}`)
-      await settled(at, members)
+/** A step under writes through the router: no client may see an error, and no row may be lost. */
+function step(title: string, act: (t: TestContext) => Promise<void>): void {
+  test(title, async (t) => {
+    if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
+    const app = named('app')
+    await act(t)
+    const written = await count('acknowledged')
+    await until('clients go on writing', HEAL_MS, async () => (await count('acknowledged')) > written + 3)
+    assert.equal(await app.do('cat failed writer.log'), '')
+    const ids = (await app.do('cat acknowledged')).trim().split('\n')
+    const found = await app.do(THROUGH_ROUTER, `SELECT count(*) FROM ledger WHERE id IN (${ids.join()})`)
+    assert.equal(Number(found), ids.length)
+    t.diagnostic(`${ids.length} rows acknowledged`)
+  })
+}
+
+async function switchOver(at: DebianHost): Promise<void> {
+  const leader = await settled(at, 3)
+  await at.do('matriarchctl switchover --force')
+  await until('another member leads', HEAL_MS, async () => (await settled(at, 3)) !== leader)
+}
+
+step('all hosts of the quick start are replaced at new addresses', async () => {
+  const leave = async (n: number, members: number) => {
+    if ((await settled(host(4), members)) === `db${n}`) {
+      await host(4).do('matriarchctl switchover --force --candidate db4')
+      await settled(host(4), members)
     }
     await host(n).do('systemctl disable --now matriarch')
   }
-  /** The group notices a stopped agent within seconds. */
-  const change = (at: DebianHost, words: string) =>
-    until(`member ${words}`, HEAL_MS, async () => {
-      const { status, output } = await at.tryTo(`matriarchctl member ${words} --ca orders --force`)
-      if (status !== 0 && !/runs, and would join again/.test(output)) throw new Error(output)
-      return status === 0
-    })
-
-  await change(host(2), 'add db4=192.0.2.14')
+  await changeMembers(host(2), stepOf(HOSTS, '## Add a host')[0] ?? '')
   await start(host(2), host(4), 'db4')
-  await leave(1, host(4), 4)
-  await change(host(4), 'remove 192.0.2.11')
+  await leave(1, 4)
+  await changeMembers(host(4), stepOf(HOSTS, '## Remove a host')[0] ?? '')
   for (const n of [2, 3]) {
-    await leave(n, host(4), 3)
-    await change(host(4), `replace 192.0.2.1${n} db${n + 3}=192.0.2.1${n + 3}`)
+    await leave(n, 3)
+    const [replace = ''] = stepOf(HOSTS, '## Replace a host')
+    await changeMembers(host(4), replace.replace('.11 db4=192.0.2.14', `.1${n} db${n + 3}=192.0.2.1${n + 3}`))
     await start(host(4), host(n + 3), `db${n + 3}`)
   }
   await settled(host(4), 3)
-  assert.deepEqual((await host(5).do('matriarchctl raft status')).match(/\d+(?=:2380 +\|)/g)?.sort(), [
-    '14',
-    '15',
-    '16',
-  ])
+  const voters = (await host(5).do('matriarchctl raft status')).match(/\d+(?=:2380 +\|)/g)
+  assert.deepEqual(voters?.sort(), ['14', '15', '16'])
   assert.doesNotMatch(await host(5).do('matriarchctl show-config'), /192\.0\.2\.1[123]\b/)
+})
 
-  const processes = () =>
-    Promise.all(
-      [4, 5, 6].map((n) =>
-        host(n).do('systemctl show -p MainPID matriarch; head -1 /var/lib/postgresql/*/orders/postmaster.pid'),
-      ),
-    )
-  const [before, failedBefore] = [await processes(), await count('failed')]
-  const rotate = 'matriarchctl certificates rotate-ca --ca orders-new'
-  assert.match((await client.tryTo(rotate, 'n\n')).output, /still use their old certificates/)
-  await client.do('cp orders-new/old-and-new-ca.crt next.crt && mv next.crt trusted.crt')
-  assert.match(await client.do(rotate, 'y\n'), /Success/)
-  await client.do('cp orders-new/ca.crt next.crt && mv next.crt trusted.crt')
-  const written = await count('acknowledged')
-  await until('clients write with the new CA alone', HEAL_MS, async () => (await count('acknowledged')) > written + 3)
-  assert.deepEqual([await processes(), await count('failed')], [before, failedBefore])
+step('a router that restarts finds the cluster, although every member in its file is gone', async () => {
+  const app = named('app')
+  await app.do('systemctl restart matriarch-router')
+  await until('it leads clients', HEAL_MS, async () => {
+    const since = '_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID matriarch-router)'
+    return /clients go to db/.test(await app.do(`journalctl ${since}`))
+  })
+})
+
+step('the CA is rotated, and nothing restarts', async () => {
+  const pids = 'systemctl show -p MainPID matriarch; head -1 /var/lib/postgresql/*/orders/postmaster.pid'
+  const processes = () => Promise.all([4, 5, 6].map((n) => host(n).do(pids)))
+  const trust = async (file: string) =>
+    named('app').do('cd /etc/matriarch; cat > next.crt && mv next.crt ca.crt', await host(6).do(`cat ${file}`))
+  const running = await processes()
+  const [rotate = ''] = stepOf(HOSTS, '## Rotate the CA')
+  assert.match((await host(6).tryTo(rotate, 'n\n')).output, /still use their old certificates/)
+  await trust('orders-new/old-and-new-ca.crt')
+  assert.match(await host(6).do(rotate, 'y\n'), /Success/)
+  await trust('orders-new/ca.crt')
+  assert.deepEqual(await processes(), running)
 
   // New connections of every kind: replication, Raft and REST.
-  const leader = await settled(host(4), 3)
-  await hosts.get(leader === 'db5' ? 'db4' : 'db5').do('systemctl restart matriarch')
-  await settled(host(6), 3)
-  await host(6).do('matriarchctl switchover --force')
-  await until('another member leads', HEAL_MS, async () => (await settled(host(6), 3)) !== leader)
-  await client.do('touch stop; until [ -e stopped ]; do sleep 0.2; done')
-  const ids = (await client.do('cat acknowledged')).trim().split('\n')
-  assert.equal(await sql(`SELECT count(*) FROM ledger WHERE id IN (${ids.join()})`), String(ids.length))
-  await until(
-    'status has nothing to do',
-    HEAL_MS,
-    async () => (await host(4).tryTo('matriarchctl status')).status === 0,
-  )
-  process.stdout.write(`# ${ids.length} rows acknowledged, ${await count('failed')} attempts failed\n`)
+  await named((await settled(host(4), 3)) === 'db5' ? 'db4' : 'db5').do('systemctl restart matriarch')
+  await switchOver(host(6))
+})
+
+step('PostgreSQL gets a minor update', async (t) => {
+  const versions = () =>
+    Promise.all([4, 5, 6].map((n) => host(n).do('cd /; sudo -u postgres psql -XAtc "SHOW server_version_num"')))
+  const installed = () => host(4).do('/usr/lib/postgresql/*/bin/postgres --version')
+  const [old, [oldNumber]] = [await installed(), await versions()]
+  for (const n of [4, 5, 6]) await install(host(n), /^(postgresql|libpq)/)
+  if ((await installed()) === old) return t.skip(`Debian has no newer PostgreSQL than ${old}`)
+  await until('all three are pending', HEAL_MS, async () => {
+    return (await host(4).do('matriarchctl list')).match(/\| \* /g)?.length === 3
+  })
+  await host(4).do(stepOf('docs/operations.md', '## Minor updates of PostgreSQL')[0] ?? '', 'y\n')
+  await settled(host(4), 3)
+  for (const version of await versions()) assert.ok(Number(version) > Number(oldNumber), version)
+})
+
+step('status has nothing to do afterwards', async () => {
+  await until('status exits with 0', HEAL_MS, async () => (await host(4).tryTo('matriarchctl status')).status === 0)
 })

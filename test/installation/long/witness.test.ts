@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { until } from '../../harness/wait.ts'
+import { stepOf } from '../documents.ts'
+import type { Hosts } from '../hosts.ts'
+import { changeMembers, HEAL_MS, hostsWithPackage, settled, start } from './quick-hosts.ts'
+
+let booted: Hosts | string = 'they have not booted'
+after(() => (typeof booted === 'string' ? undefined : booted.close()))
+
+test('two servers and a witness: it is replaced, gets a certificate of a new CA, and decides a failover', async (t) => {
+  booted = await hostsWithPackage({ db1: '192.0.2.11', db2: '192.0.2.12', vote1: '192.0.2.13', vote2: '192.0.2.14' })
+  const hosts = booted
+  if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
+  const db1 = hosts.get('db1')
+  const [init = '', replace = ''] = stepOf('docs/hosts.md', '## Two servers and a witness')
+  await db1.do(init)
+  for (const name of ['db1', 'db2', 'vote1']) await start(db1, hosts.get(name), `orders/${name}`)
+  await settled(db1, 2)
+
+  await hosts.get('vote1').do('systemctl disable --now matriarch')
+  await changeMembers(db1, replace)
+  await start(db1, hosts.get('vote2'), 'vote2')
+  await until('status has nothing to do', HEAL_MS, async () => {
+    const { output } = await db1.tryTo('matriarchctl raft status')
+    return /192.0.2.14:2380 +\| (Voter|Leader)/.test(output) && (await db1.tryTo('matriarchctl status')).status === 0
+  })
+  assert.doesNotMatch(await db1.do('matriarchctl show-config'), /192\.0\.2\.1[34]/)
+
+  const rotated = await db1.do('matriarchctl certificates rotate-ca --ca orders-new --force')
+  assert.match(rotated, /vote2: no longer trusts the old CA/)
+  await hosts.get('vote2').do('systemctl restart matriarch; matriarchctl raft status')
+
+  const leader = hosts.get(await settled(db1, 2))
+  const other = hosts.get(leader === db1 ? 'db2' : 'db1')
+  const psql = 'cd /; sudo -u postgres psql -XAt -v ON_ERROR_STOP=1'
+  await leader.do(psql, 'CREATE TABLE ledger AS SELECT 1 AS id')
+  await leader.do('ip address flush scope global')
+  await until('the other server takes writes', HEAL_MS, async () => {
+    return (await other.tryTo(psql, 'INSERT INTO ledger VALUES (2)')).status === 0
+  })
+  assert.equal(await other.do(psql, 'SELECT sum(id) FROM ledger'), '3\n')
+})
