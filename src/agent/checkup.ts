@@ -72,14 +72,24 @@ export class Checkups {
   }
 
   async #lookNow(): Promise<ServerCheckup | string> {
-    const { ha, server, signal } = this.#parts
-    const { clock } = ha
+    const { ha, server, signal, wake } = this.#parts
+    const { clock, problems, log } = ha
     const outcome = await withBudget(clock, LIMIT_MS, signal, (budget) =>
       checkServer(server.ports.sql, clock, budget.signal),
     ).catch(errorText)
     const hasFailed = typeof outcome === 'string'
     this.#dueAt = later(clock.now(), hasFailed ? SETTLE_MS : Math.max(EVERY_MS, outcome.databases * PER_DATABASE_MS))
     if (hasFailed) return outcome
+    const before = problems.list
+    for (const [code, what, names] of [
+      ['library_missing', 'libraries that functions need are not installed', outcome.found.missing_libraries],
+      ['collation_mismatch', 'collations differ from their recorded versions', outcome.found.changed_collations],
+    ] as const) {
+      // Members compare these texts, which may be cut: the count comes first.
+      const text = names.length === 0 ? null : `${what} (${names.length}): ${names.join(', ')}`
+      if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
+    }
+    if (problems.list !== before) wake()
     return outcome.found
   }
 

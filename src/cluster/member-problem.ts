@@ -154,6 +154,18 @@ export const PROBLEMS = {
     remedy:
       "The text has the tool's error. Correct that, then take a new [backup](backups.md). Keep the older backups until it succeeds.",
   },
+  library_missing: {
+    meaning:
+      "The library of a C function, such as an extension's, is not installed on this member. Calls of it fail there.",
+    remedy:
+      'Install the package of the extension on that host, or drop functions that are left over. Then `matriarchctl doctor` checks again.',
+  },
+  collation_mismatch: {
+    meaning:
+      "This member's ICU or glibc has another version of a collation than the catalog records, so indexes on text can give wrong results there.",
+    remedy:
+      'Install the same ICU and glibc on all hosts, and restart PostgreSQL. To [keep the new version](doctor.md#unfit-members), `REINDEX` on a primary that has it, then refresh the recorded version.',
+  },
   citus_nodes: {
     meaning: 'The Citus coordinator cannot update its list of nodes.',
     remedy: "The text has the reason. Check that the coordinator can log in to that [group's](citus.md) primary.",

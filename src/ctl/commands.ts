@@ -27,6 +27,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Demote cluster to a standby cluster',
     load: () => import('./commands/demote-cluster.ts'),
   },
+  doctor: { summary: 'Check what would spoil a failover or a restore', load: () => import('./commands/doctor.ts') },
   dsn: { summary: 'Generate a dsn for a member of the cluster', load: () => import('./commands/dsn.ts') },
   'edit-config': { summary: 'Edit cluster configuration', load: () => import('./commands/edit-config.ts') },
   failover: { summary: 'Failover to a replica', load: () => import('./commands/failover.ts') },

@@ -7,6 +7,7 @@ import { printNames } from '../cluster/values.ts'
 import { leaderMember, lockOwner, memberNamed } from '../cluster/view.ts'
 import { answerText, callMember } from './calls.ts'
 import { CtlError, messageOf } from './errors.ts'
+import { fitCandidate } from './fit-candidate.ts'
 import { follow, isInService, isLeading } from './follow.ts'
 import { requireKnownSite } from './known-site.ts'
 import { readSnapshot, tryStore } from './reading.ts'
@@ -32,6 +33,7 @@ export interface ManualOptions {
   /** Of a switchover: only if no client notices it. */
   readonly gentle?: boolean
   readonly allowSlotLoss?: boolean
+  readonly allowUnfit?: boolean
 }
 
 /** What will be asked of the cluster, after all questions. */
@@ -87,7 +89,9 @@ async function settle(session: Session, group: Group, options: ManualOptions): P
   const { action, force } = options
   const leader = lockOwner(group.view)
   if (action === 'switchover') await checkLeader(session, group, options)
-  const candidate = await chooseCandidate(session, group, options)
+  const named = await chooseCandidate(session, group, options)
+  const candidate =
+    action === 'switchover' && !options.allowUnfit ? fitCandidate(group, named, options.site ?? null) : named
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
   const site = candidate ? null : (options.site ?? null)

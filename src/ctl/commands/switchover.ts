@@ -15,6 +15,10 @@ export default defineCommand({
     scheduled: text('--scheduled', 'Timestamp of a scheduled switchover in unambiguous format (e.g. ISO 8601)'),
     gentle: flag('--gentle', 'Refuse rather than end a transaction of a client; needs matriarch router at the poolers'),
     allowSlotLoss: flag('--allow-slot-loss', 'Switch over even if the candidate lacks logical replication slots'),
+    allowUnfit: flag(
+      '--allow-unfit',
+      'Switch over even if the candidate lacks a library or has other collation versions',
+    ),
     wait: flag('--wait', 'Wait until every member follows the new leader'),
     force: flag('--force', 'Do not ask for confirmation at any point'),
   },

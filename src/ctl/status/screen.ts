@@ -79,7 +79,7 @@ function behind(bytes: number | null): string {
   return bytes === null ? '' : bytes === 0 ? 'all' : `-${bytesText(bytes)}`
 }
 
-function wrap(text: string, width: number, indent: string): string[] {
+export function wrap(text: string, width: number, indent: string): string[] {
   const lines: string[] = []
   let line = ''
   for (const word of text.split(' ')) {

@@ -1,3 +1,4 @@
+import { unfitness, unfitnessWords } from '../../cluster/fitness.ts'
 import type { Position, Verdict } from '../../cluster/journal-event.ts'
 import { requiredSlots, shortfallWords, slotShortfall } from '../../cluster/logical-slots.ts'
 import { mayBePromoted } from '../../cluster/member.ts'
@@ -111,8 +112,11 @@ export function slotWords({ view, settings }: ClusterFacts, name: string): strin
 export function candidateWords(facts: ClusterFacts, { member, verdict, detail }: Candidate): string {
   const { members } = facts
   const slots = slotWords(facts, member)
-  if (verdict === 'fit')
-    return dcsObstacle(members, member) ?? `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
+  const unfit = unfitnessWords(facts.view, member)
+  const words = unfit
+    ? `${unfit}, and is a last resort`
+    : `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
+  if (verdict === 'fit') return dcsObstacle(members, member) ?? words
   const report = members.find(({ name }) => name === member)?.report
   if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
   return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
@@ -127,5 +131,9 @@ export function successors(facts: ClusterFacts): readonly string[] {
   const fit = candidates
     .filter(({ member, verdict }) => verdict === 'fit' && dcsObstacle(members, member) === null)
     .map(({ member }) => member)
-  return fit.sort((a, b) => lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a) || lacksSlots(a) - lacksSlots(b))
+  const defects = (name: string): number => unfitness(view, name).length
+  return fit.sort(
+    (a, b) =>
+      lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a) || defects(a) - defects(b) || lacksSlots(a) - lacksSlots(b),
+  )
 }

@@ -1,3 +1,4 @@
+import { isDefect, unfitness } from '../../cluster/fitness.ts'
 import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { quoteLiteral } from '../../cluster/sql.ts'
@@ -176,6 +177,7 @@ function reportedProblems({ report }: HeardMember, facts: ClusterFacts): readonl
       severity: code === 'slot_unmanaged' || code === 'wal_retained' ? 'warning' : 'error',
       text,
       todo: '',
+      ...(isDefect({ code }) ? { command: commandLine`matriarchctl doctor ${facts.scope}` } : {}),
     }))
 }
 
@@ -337,7 +339,7 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
     return `If ${leader.name} were lost now: no failover, because the Raft group would lose its quorum.`
   const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
   const rank = (name: string): string =>
-    `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})} ${slotWords(facts, name) === null}`
+    `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})} ${unfitness(facts.view, name).length} ${slotWords(facts, name) === null}`
   // Among equals the faster one wins.
   const equals = successors(facts).filter((name) => rank(name) === rank(next))
   const loss = syncMode(settings) === 'off' ? lossText(leader, theirs) : synchronousLossText(facts, leader, equals)

@@ -1,4 +1,5 @@
 import { pending } from '../../cluster/failover-request.ts'
+import { unfitness } from '../../cluster/fitness.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
@@ -144,7 +145,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
       isLeader || !candidate
         ? null
         : {
-            can: successors(facts).includes(name),
+            can: successors(facts).includes(name) && unfitness(facts.view, name).length === 0,
             words: candidateWords(facts, candidate),
           },
     slots: report?.slots ?? [],

@@ -1,6 +1,7 @@
 import { bestCopy, betterCopyStarts } from './best-copy.ts'
 import { catchUpFirst } from './catch-up.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
+import { fitGoFirst } from './head-start.ts'
 import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {
   consentFromBeforeTheStart,
@@ -55,6 +56,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     currentTimeline,
     betterCopyStarts,
     bestCopy,
+    fitGoFirst,
     slotsGoFirst,
   ],
   'ordered-to-me': [outdatedRequest, primaryWithoutAgent, primaryWithLease, noSecondPrimary],
@@ -94,6 +96,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     hasShutdownWal,
     currentTimeline,
     bestCopyForRequest,
+    fitGoFirst,
     noSecondPrimary,
   ],
 }

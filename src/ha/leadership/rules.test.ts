@@ -117,6 +117,8 @@ const ONLY_C_HAS_SLOT = {
   'members/a': { api_url: 'http://a:8008/', logical_slots: {} },
   'members/c': { api_url: 'http://c:8008/', logical_slots: { cdc: 'ready' } },
 }
+const LACKS_CITEXT = { problems: [{ code: 'library_missing', text: 'citext' }] }
+const A_IS_UNFIT = { 'members/a': { api_url: 'http://a:8008/', ...LACKS_CITEXT } }
 const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), cameBy: null }
 
 /** Each rule by its name: where it decides, and the situation next to it where it does not. */
@@ -257,6 +259,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     decides: { keys: ONLY_C_HAS_SLOT },
     silent: { keys: ONLY_C_HAS_SLOT, c: { lsn: walEnd(999) } },
   },
+  'among members with the same WAL one that has the libraries and collation versions gets a head start': {
+    decides: { keys: A_IS_UNFIT },
+    silent: { keys: A_IS_UNFIT, b: { lsn: walEnd(999) }, c: { lsn: walEnd(999) } },
+  },
   'not even an order makes a second primary': {
     decides: { keys: ORDER, b: { inRecovery: false } },
     silent: { keys: ORDER, b: { lsn: walEnd(5000) } },
@@ -284,6 +290,17 @@ test('a member without the logical slots leads when the head start is over, or t
     { c: { watchdogFailed: true } },
   ]
   for (const other of others) assert.equal(deciding(situation({ keys: ONLY_C_HAS_SLOT, ...other })), null)
+})
+
+test('an unfit member leads when the head start is over, or no fit one can; a fit one does not wait for its slots', () => {
+  const unfitC = { 'members/c': { ...ONLY_C_HAS_SLOT['members/c'], ...LACKS_CITEXT } }
+  const situations: readonly Situation[] = [
+    { keys: A_IS_UNFIT, facts: { freeSince: (NOW - 3000) as Instant } },
+    { keys: A_IS_UNFIT, b: null, c: null },
+    { keys: { ...A_IS_UNFIT, ...unfitC }, b: null },
+    { keys: { ...ONLY_C_HAS_SLOT, ...unfitC } },
+  ]
+  for (const one of situations) assert.equal(deciding(situation(one)), null)
 })
 
 test('each rule of who may lead has a test with its name, and says what it prevents', () => {

@@ -1,17 +1,12 @@
+import { unfitness } from '../../cluster/fitness.ts'
 import { requiredSlots, type SlotShortfall, shortfallWords, slotShortfall } from '../../cluster/logical-slots.ts'
 import type { MemberData } from '../../cluster/member.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
-import { later } from '../../cluster/time.ts'
 import { type ClusterView, memberNamed } from '../../cluster/view.ts'
 import type { ClusterFacts } from './facts.ts'
-import { otherMembers, withEveryCommit } from './known-members.ts'
-import { inability } from './member-rules.ts'
+import { headStart } from './head-start.ts'
 import type { RaceRule } from './race-rules.ts'
-import { siteAdvantage, siteRanks } from './site-preference.ts'
 import { successorsToAsk } from './succession.ts'
-
-/** Counted from when the lock became free, so that slots never keep a cluster without a primary. */
-const HEAD_START_MS = 3000
 
 function shortfallOf(view: ClusterView, required: readonly string[], name: string): SlotShortfall {
   return slotShortfall(required, memberNamed(view, name)?.data.logicalSlots ?? null)
@@ -21,29 +16,15 @@ export const slotsGoFirst: RaceRule = {
   name: 'among members with the same WAL one that has the logical slots gets a head start',
   prevents: 'Change data capture has a gap although an equally good member had its slot.',
   judge(facts) {
-    const { view, name, tags, position, answers, request, freeSince, now } = facts
+    const { view, name } = facts
     const required = requiredSlots(view.status.logicalSlots)
-    const isOver = later(freeSince, HEAD_START_MS)
     const own = shortfallOf(view, required, name)
-    if (position === null || now >= isOver || own.missing.length === 0) return null
-    const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
-    const better = answers.find(
-      (peer) =>
-        peer.kind === 'reachable' &&
-        rivals.includes(peer.name) &&
-        peer.name !== request?.leader &&
-        inability(peer) === null &&
-        peer.lsn === position.lsn &&
-        peer.timeline === position.timeline &&
-        siteAdvantage(siteRanks(facts), peer.name, name) >= 0 &&
-        failoverPriority(peer.tags) >= failoverPriority(tags) &&
-        memberNamed(view, peer.name)?.data.logicalSlots != null &&
-        shortfallOf(view, required, peer.name).missing.length < own.missing.length,
-    )
-    if (!better) return null
-    const because = `it ${shortfallWords(own)}, and ${better.name} has the same WAL and more slots`
-    const text = `Leaving the lock to ${better.name} for at most ${HEAD_START_MS / 1000} s: this member ${shortfallWords(own)}`
-    return { verdict: 'stand-back', because, notes: [{ level: 'info', text }], lookAgainAt: isOver }
+    // Fitness counts first, so that two members never wait for each other.
+    const isBetter = (rival: string): boolean =>
+      unfitness(view, rival).length <= unfitness(view, name).length &&
+      memberNamed(view, rival)?.data.logicalSlots != null &&
+      shortfallOf(view, required, rival).missing.length < own.missing.length
+    return headStart(facts, isBetter, { lack: shortfallWords(own), merit: 'more slots' })
   },
 }
 

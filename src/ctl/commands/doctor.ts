@@ -1,0 +1,80 @@
+import { parseJson } from '../../cluster/json.ts'
+import { inOneLine } from '../../cluster/values.ts'
+import { type Finding, findingsOf } from '../../diagnostics/doctor/findings.ts'
+import { readCheckup } from '../../diagnostics/doctor/read-checkup.ts'
+import type { MemberState } from '../../diagnostics/status/state.ts'
+import type { Checkup } from '../../ports/checkup.ts'
+import { answerText, callAt } from '../calls.ts'
+import { defineCommand } from '../cli/command.ts'
+import { flag, integer, optional, text } from '../cli/options.ts'
+import { withProgress } from '../progress.ts'
+import { clusterName, groupOrConfigured } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { askAgents } from '../status/ask.ts'
+import { wrap } from '../status/screen.ts'
+
+const EXIT = { note: 0, warning: 1, error: 2, unknown: 3 } as const
+/** An agent gives up after two minutes. */
+const ASK_MS = 130_000
+
+export default defineCommand({
+  description:
+    'Check what would spoil a failover or a restore, and name the remedies. Changes nothing. Exit code: 0 fine, 1 warnings, 2 errors, 3 no error but something is unknown.',
+  arguments: { cluster: optional('CLUSTER_NAME') },
+  options: {
+    group: integer('--group', 'Citus group'),
+    ignore: text('--ignore', 'Leave out the findings with these codes, separated by commas', 'CODES'),
+    json: flag('--json', 'Print a JSON document'),
+  },
+  async run(session, args, options) {
+    const scope = clusterName(session, args.cluster)
+    const ignored = options.ignore?.split(',') ?? []
+    const { members, all } = await examine(session, scope, groupOrConfigured(session, options.group))
+    const findings = all.filter(({ code }) => members.length === 0 || !ignored.includes(code))
+    session.exitWith(EXIT[findings[0]?.severity ?? 'note'])
+    session.terminal.write(
+      options.json
+        ? `${JSON.stringify({ scope, members, findings }, null, 2)}\n`
+        : screen(scope, members, findings, session.terminal.width),
+    )
+  },
+})
+
+async function examine(
+  session: Session,
+  scope: string,
+  group: number | null,
+): Promise<{ readonly members: readonly string[]; readonly all: readonly Finding[] }> {
+  const first = await askAgents(session, scope, group)
+  const asked = (first.state?.members ?? []).map(async (one) => [one.name, await checkupOf(session, one)] as const)
+  const checkups = new Map(await withProgress(session, 'Checking the members', ASK_MS, () => Promise.all(asked)))
+  // Asked again, because a checkup may have ended a problem that the first answer lists.
+  const { state, failed } = first.state ? await askAgents(session, scope, group) : first
+  if (state) return { members: state.members.map(({ name }) => name), all: findingsOf({ state, checkups }) }
+  const why = `no agent of this cluster could be asked: ${failed.join('; ')}`
+  const remedy = 'See matriarchctl status.'
+  return { members: [], all: [{ code: 'not_checked', severity: 'unknown', member: null, text: why, remedy }] }
+}
+
+async function checkupOf(session: Session, { apiUrl, answers }: MemberState): Promise<Checkup | string> {
+  if (!answers || apiUrl === null) return 'its agent does not answer'
+  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'checkup', limitMs: ASK_MS })
+  if (answer.kind !== 'answered') return answer.reason
+  if (answer.status !== 200 && answer.status !== 503)
+    return `its agent answers ${answer.status}, ${inOneLine(answerText(answer.body), 200)}`
+  return readCheckup(parseJson(answer.body)) ?? 'its agent is Patroni or a release before 5.1'
+}
+
+function screen(scope: string, members: readonly string[], findings: readonly Finding[], width = 80): string {
+  const count = findings.length === 1 ? '1 finding' : `${findings.length || 'no'} findings`
+  const wrapped = (words: string, indent: string): string[] => wrap(words, Math.max(40, width) - indent.length, indent)
+  return `${[
+    `${scope}: ${count}${members.length === 0 ? '' : ` on ${members.join(', ')}`}.`,
+    ...findings.flatMap((one) => [
+      '',
+      `${one.severity.toUpperCase()} ${one.code}${one.member === null ? '' : ` on ${one.member}`}`,
+      ...wrapped(one.text, '  '),
+      ...wrapped(`Remedy: ${one.remedy}`, '  '),
+    ]),
+  ].join('\n')}\n`
+}

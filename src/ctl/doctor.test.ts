@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../cluster/json.ts'
+import type { Finding } from '../diagnostics/doctor/findings.ts'
+import type { MemberAnswer } from './session.ts'
+import { answered, memberKey, ORDERS, testWorld } from './testing/world.ts'
+
+const SERVER = { version: '17.4', settings: { fsync: 'on' }, archives_wal: true }
+const FINE = { server: SERVER, memory_bytes: 8e9, is_fenced: true, repository: { backups: 1, problem: null } }
+const DOWN: MemberAnswer = { kind: 'not sent', reason: 'connect ECONNREFUSED' }
+const checkup = (changes: JsonObject = {}): MemberAnswer =>
+  answered(200, JSON.stringify({ checkup: { ...FINE, ...changes } }))
+
+/** db1 leads and is fine. @returns the exit code, then `severity code` of each finding */
+async function doctor(
+  ofDb2: MemberAnswer,
+  problems: readonly JsonObject[] = [],
+  ...flags: string[]
+): Promise<unknown[]> {
+  const world = testWorld({ orders: ORDERS })
+  const members = [1, 2].map((i) => ({
+    name: `db${i}`,
+    apiUrl: `https://10.20.0.1${i}:8008/patroni`,
+    answers: true,
+    isLeader: i === 1,
+  }))
+  const verdict = { code: 'writable', sentence: 'x' }
+  const state = {
+    at: 1,
+    teller: 'db1',
+    scope: 'orders',
+    verdict,
+    members,
+    problems,
+    settings: { sync: 'quorum', strict: true },
+  }
+  world.answer = ({ url }) => {
+    if (url.endsWith('/dashboard/state')) return answered(200, JSON.stringify(state))
+    return url.includes('10.20.0.12') ? ofDb2 : checkup()
+  }
+  const { code, out } = await world.run('doctor', 'orders', '--json', ...flags)
+  const { findings } = JSON.parse(out) as { findings: Finding[] }
+  assert.ok(world.sent.every(({ method }) => method === 'GET') && world.written.length === 0)
+  for (const { remedy } of findings) assert.match(remedy, /^[^`[]{10,}$/)
+  return [code, ...findings.map((one) => `${one.severity} ${one.code}`)]
+}
+
+test('the exit code tells the worst finding that is not ignored', async () => {
+  assert.deepEqual(await doctor(checkup({ memory_bytes: 7.9e9 })), [0])
+  assert.deepEqual(await doctor(checkup({ memory_bytes: 4e9 })), [1, 'warning less_memory'])
+  const both = checkup({ memory_bytes: 4e9, repository: { backups: 0, problem: 'denied' } })
+  assert.deepEqual(await doctor(both), [2, 'error archive_access', 'warning less_memory'])
+  assert.deepEqual(await doctor(both, [], '--ignore', 'archive_access,less_memory'), [0])
+})
+
+test('what cannot be asked is unknown, never fine', async () => {
+  const answers = [
+    DOWN,
+    answered(503, '{"state": "running", "patroni": {"version": "4.1.0"}}'),
+    answered(401, 'no auth header received'),
+    answered(200, '{"checkup": {"server": 5}}'),
+    checkup({ server: 'PostgreSQL is not running' }),
+    checkup({ server: { ...SERVER, unchecked: ['database shop (no pg_hba.conf entry)'] } }),
+  ]
+  for (const answer of answers) assert.deepEqual(await doctor(answer), [3, 'unknown not_checked'])
+  const world = testWorld({ orders: ORDERS })
+  world.answer = () => DOWN
+  const { code, out } = await world.run('doctor', 'orders', '--ignore', 'not_checked')
+  assert.match(out, /UNKNOWN not_checked\n {2}no agent of this cluster could be asked/)
+  assert.equal(code, 3)
+})
+
+test('the problems of status are findings too, each once', async () => {
+  const expires = { code: 'certificate_expires', text: 'expires in 5 days' }
+  const ofStatus = [
+    { severity: 'error', member: 'db2', text: expires.text, todo: '' },
+    { severity: 'warning', text: 'the cluster is paused', todo: 'Turn it on again.' },
+  ]
+  assert.deepEqual(await doctor(checkup({ problems: [expires] }), ofStatus), [
+    1,
+    'warning certificate_expires',
+    'warning status',
+  ])
+})
+
+/** @returns the candidate that the leader is asked for, or the refusal */
+async function switchover(unfit: readonly number[], ...flags: string[]): Promise<unknown> {
+  const problems = [{ code: 'library_missing', text: 'lacks citext' }]
+  const keys = unfit.map((i) => [`members/db${i}`, memberKey(`10.20.0.1${i}`, { problems })])
+  const world = testWorld({ orders: { ...ORDERS, ...Object.fromEntries(keys) } })
+  world.answer = () => answered(200, 'Successfully switched over')
+  const { err } = await world.run('switchover', 'orders', '--force', ...flags)
+  const order = world.sent.find(({ method }) => method === 'POST')
+  return order ? order.body?.['candidate'] : err
+}
+
+test('a switchover to an unfit member needs --allow-unfit, unless the leader has the same defect', async () => {
+  assert.match(String(await switchover([2], '--candidate', 'db2')), /db2 is unfit: lacks citext\n.*--allow-unfit/)
+  assert.match(String(await switchover([2, 3])), /db2 is unfit.*\ndb3 is unfit/)
+  assert.equal(await switchover([2], '--candidate', 'db2', '--allow-unfit'), 'db2')
+  assert.equal(await switchover([2]), 'db3')
+  assert.equal(await switchover([1, 2, 3]), null)
+})

@@ -1,0 +1,238 @@
+import { PROBLEM_CODES, PROBLEMS } from '../../cluster/member-problem.ts'
+import { bytesText } from '../../cluster/quantities.ts'
+import { slotName } from '../../cluster/slot-name.ts'
+import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
+import type { Problem } from '../status/problems.ts'
+import type { ClusterState, MemberState } from '../status/state.ts'
+
+/** Worst first. `unknown`: something could not be checked. */
+const SEVERITIES = ['error', 'unknown', 'warning', 'note'] as const
+
+export interface Finding {
+  /** Stable, for scripts: a problem code, one of docs/doctor.md, or `status`. */
+  readonly code: string
+  readonly severity: (typeof SEVERITIES)[number]
+  /** `null`: it concerns the cluster. */
+  readonly member: string | null
+  readonly text: string
+  readonly remedy: string
+}
+
+export interface DoctorFacts {
+  readonly state: Pick<ClusterState, 'problems' | 'settings'> & {
+    readonly members: readonly Pick<MemberState, 'name' | 'isLeader' | 'answers' | 'disks'>[]
+  }
+  /** By member. A text says why it gave none. */
+  readonly checkups: ReadonlyMap<string, Checkup | string>
+}
+
+/** A member that has answered, and whose PostgreSQL has too. */
+type Examined = DoctorFacts['state']['members'][number] & Checkup & { readonly server: ServerCheckup }
+
+interface Cluster {
+  readonly state: DoctorFacts['state']
+  readonly members: readonly Examined[]
+  /** What the others are compared with: the leader, or else any member. */
+  readonly model: Examined
+}
+
+type Found = Omit<Finding, 'member'>
+
+/** A replica with less than this share of the leader's memory or disk is too small. */
+const ENOUGH = 0.75
+const NAMES_SHOWN = 5
+
+/** What would spoil a failover or a restore, worst first. An empty list needs an answer from every member. */
+export function findingsOf({ state, checkups }: DoctorFacts): readonly Finding[] {
+  const found: Finding[] = []
+  const members: Examined[] = []
+  for (const member of state.members) {
+    const checkup = checkups.get(member.name) ?? 'it was not asked'
+    const server = typeof checkup === 'string' ? checkup : checkup.server
+    if (typeof checkup !== 'string') found.push(...checkup.problems.map((one) => reported(member.name, one)))
+    if (typeof server === 'string') found.push({ ...notChecked(`not checked: ${server}`), member: member.name })
+    else if (typeof checkup !== 'string') members.push({ ...member, ...checkup, server })
+  }
+  const model = members.find(({ isLeader }) => isLeader) ?? members[0]
+  if (model) {
+    const cluster = { state, members, model }
+    found.push(...CLUSTER_CHECKS.flatMap((check) => check(cluster) || []).map((one) => ({ ...one, member: null })))
+    for (const one of members)
+      found.push(
+        ...MEMBER_CHECKS.flatMap((check) => check(one, cluster) || []).map((it) => ({ ...it, member: one.name })),
+      )
+  }
+  const isTold = ({ member, text }: Problem): boolean =>
+    state.members.some(({ name, answers }) => name === member && !answers) || found.some((one) => one.text === text)
+  return [...found, ...state.problems.filter((one) => !isTold(one)).map(fromStatus)].sort(
+    (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
+  )
+}
+
+function reported(member: string, { code: told, text }: Checkup['problems'][number]): Finding {
+  const code = PROBLEM_CODES.find((known) => known === told) ?? 'other'
+  const remedy = PROBLEMS[code].remedy
+    .replaceAll(/\[([^\]]*)\]\((#[^)]*)\)/g, '$1 (docs/problems.md$2)')
+    .replaceAll(/\[([^\]]*)\]\(([^)]*)\)/g, '$1 (docs/$2)')
+    .replaceAll('`', '')
+  const isMild = ['slot_unmanaged', 'certificate_expires'].includes(code)
+  return { code, severity: isMild ? 'warning' : 'error', member, text, remedy }
+}
+
+function fromStatus({ severity, member, text, todo, command }: Problem): Finding {
+  const remedy = `${todo || 'See matriarchctl status.'}${command === null ? '' : ` Run: ${command}`}`
+  return { code: 'status', severity, member, text, remedy }
+}
+
+function notChecked(text: string): Found {
+  const remedy = 'Remove the cause and run doctor again, or compare this host with the others by hand.'
+  return { code: 'not_checked', severity: 'unknown', text, remedy }
+}
+
+function some(names: readonly string[]): string {
+  return `${names.slice(0, NAMES_SHOWN).join(', ')}${names.length > NAMES_SHOWN ? ' and more' : ''}`
+}
+
+const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
+  ({ members, model }) =>
+    !model.is_standby_cluster &&
+    !members.some(({ repository }) => repository && (repository.backups > 0 || repository.problem !== null)) &&
+    (model.repository
+      ? {
+          code: 'no_backup',
+          severity: 'error',
+          text: 'the repository has no backup',
+          remedy: 'Run matriarchctl backups: it shows whether the first one is under way, or why it fails.',
+        }
+      : {
+          code: 'no_backup',
+          severity: model.server.archives_wal ? 'unknown' : 'error',
+          text: `no backups are scheduled${model.server.archives_wal ? ', and whether another tool takes any is unknown' : ', and WAL is not archived'}`,
+          remedy: 'Replicas are not backups. Set up archiving and the section backup (docs/backups.md).',
+        }),
+  ({ model: { server } }) =>
+    server.unlogged_tables.length > 0 && {
+      code: 'unlogged_tables',
+      severity: 'warning',
+      text: `unlogged tables are empty after a failover or a restore: ${some(server.unlogged_tables)}`,
+      remedy: 'Run ALTER TABLE ... SET LOGGED on those whose rows you need.',
+    },
+  ({ state, members, model }) => {
+    const replicas = members.filter((one) => one !== model)
+    const known = [
+      ...state.members.map(({ name }) => slotName(name)),
+      ...replicas.flatMap(({ server }) => server.physical_slots),
+    ]
+    const lonely = model.server.physical_slots.filter((slot) => !known.includes(slot))
+    return (
+      replicas.length > 0 &&
+      lonely.length > 0 && {
+        code: 'slot_unmanaged',
+        severity: 'warning',
+        text: `physical slots exist only on ${model.name}, and do not survive a failover: ${some(lonely)}`,
+        remedy: 'Add them to slots with matriarchctl edit-config, or drop those that are not needed.',
+      }
+    )
+  },
+  ({ state, model }) =>
+    state.settings.sync !== 'off' &&
+    model.local_commit_sources.length > 0 && {
+      code: 'unsafe_setting',
+      severity: 'warning',
+      text: `synchronous_commit is off or local by ${model.local_commit_sources.join(', ')}`,
+      remedy: 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.',
+    },
+  ({ state: { settings }, model }) =>
+    !model.is_standby_cluster &&
+    (settings.sync === 'off' || !settings.strict) && {
+      code: 'replication_mode',
+      severity: 'note',
+      text:
+        settings.sync === 'off'
+          ? 'replication is asynchronous, so a failover can lose the last commits'
+          : 'without synchronous_mode_strict, commits have one copy while no standby is available',
+      remedy:
+        'If that is not acceptable, set synchronous_mode and synchronous_mode_strict (docs/replication-modes.md).',
+    },
+  ({ state }) =>
+    state.members.length === 1 && {
+      code: 'no_replica',
+      severity: 'error',
+      text: 'the cluster has one member, so there is no failover',
+      remedy: 'Start the other members, or add a host (docs/hosts.md).',
+    },
+]
+
+const DURABILITY = ['fsync', 'full_page_writes']
+
+const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | readonly Found[] | false)[] = [
+  ({ server }) => server.unchecked.length > 0 && notChecked(`not checked: ${some(server.unchecked)}`),
+  ({ memory_bytes }) => memory_bytes === null && notChecked('not checked: the memory of its host'),
+  ({ server }, { model }) =>
+    server.version !== model.server.version && {
+      code: 'minor_version',
+      severity: 'warning',
+      text: `it runs PostgreSQL ${server.version}, and ${model.name} runs ${model.server.version}`,
+      remedy: 'Install the same release on all hosts and restart PostgreSQL there, replicas first.',
+    },
+  (member, { model }) =>
+    (['memory', 'data', 'wal'] as const).flatMap((what): readonly Found[] => {
+      const [own, wanted] = [sizeOf(member, what), sizeOf(model, what)]
+      const isOwnDisk = what !== 'wal' || [member, model].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
+      if (own === null || wanted === null || own >= wanted * ENOUGH || !isOwnDisk) return []
+      const words = { memory: 'memory', data: 'disk for its data', wal: 'disk for its WAL' }[what]
+      const text = `it has ${bytesText(own)} of ${words}, and ${model.name} has ${bytesText(wanted)}`
+      const remedy = 'Enlarge it, or make sure that it can carry the load of the primary.'
+      return [{ code: what === 'memory' ? 'less_memory' : 'less_disk', severity: 'warning', text, remedy }]
+    }),
+  ({ server }) =>
+    DURABILITY.filter((name) => server.settings[name] === 'off').map((name) => ({
+      code: 'unsafe_setting',
+      severity: 'error',
+      text: `${name} is off, so a power failure can corrupt its data`,
+      remedy: `Set ${name} to on in the dynamic configuration, the member's file or postgresql.auto.conf.`,
+    })),
+  ({ server }, { model }) =>
+    Object.entries(model.server.settings)
+      .filter(([name, value]) => !DURABILITY.includes(name) && (server.settings[name] ?? value) !== value)
+      .map(([name, value]) => ({
+        code: 'setting_differs',
+        severity: 'warning',
+        text: `${name} is '${server.settings[name]}', and '${value}' on ${model.name}`,
+        remedy:
+          "Set it only with matriarchctl edit-config, not in a member's file or by ALTER SYSTEM. Restart where that is pending.",
+      })),
+  ({ is_fenced }) =>
+    !is_fenced && {
+      code: 'not_fenced',
+      severity: 'warning',
+      text: 'it has no lease guard and requires no watchdog, so a hung agent can cause split-brain',
+      remedy: 'Set fence.mode to on, or watchdog.mode to required (docs/failover-timing.md).',
+    },
+  ({ server, repository, is_standby_cluster }, { model }) =>
+    !server.archives_wal &&
+    (model.server.archives_wal || (repository !== null && !is_standby_cluster)) && {
+      code: 'archive_access',
+      severity: 'error',
+      text: 'as the primary it archives no WAL',
+      remedy: 'Set archive_mode and archive_command with matriarchctl edit-config, and restart it.',
+    },
+  ({ repository }, { members }) => {
+    const luckier = members.find((one) => (one.repository?.backups ?? 0) > 0)
+    const blind = luckier && repository?.backups === 0 ? `it finds no backup there, but ${luckier.name} does` : null
+    const problem = repository?.problem ?? blind
+    return (
+      problem !== null && {
+        code: 'archive_access',
+        severity: 'error',
+        text: `it cannot use the backup repository: ${problem}`,
+        remedy: "Give this host the backup tool, its configuration and its credentials, readable by the agent's user.",
+      }
+    )
+  },
+]
+
+function sizeOf({ memory_bytes, disks }: Examined, what: 'memory' | 'data' | 'wal'): number | null {
+  if (what === 'memory') return memory_bytes
+  return (disks.find(({ of }) => of === what) ?? disks.find(({ of }) => of === 'data'))?.totalBytes ?? null
+}

@@ -1,0 +1,54 @@
+import { unfitness, unfitnessWords } from '../../cluster/fitness.ts'
+import { failoverPriority } from '../../cluster/tags.ts'
+import { later } from '../../cluster/time.ts'
+import type { RaceFacts } from './facts.ts'
+import { otherMembers, withEveryCommit } from './known-members.ts'
+import { inability } from './member-rules.ts'
+import type { RaceRule } from './race-rules.ts'
+import type { Ruling } from './rule.ts'
+import { siteAdvantage, siteRanks } from './site-preference.ts'
+
+/** Counted from when the lock became free, so that a tie-break never keeps a cluster without a primary. */
+const HEAD_START_MS = 3000
+
+/**
+ * Leaves the lock for a moment to a better member that has the same WAL, and a site and a priority that are no worse.
+ * @param lack what this member lacks, after its name
+ * @param merit what the better one has
+ */
+export function headStart(
+  facts: RaceFacts,
+  isBetter: (rival: string) => boolean,
+  { lack, merit }: { readonly lack: string | null; readonly merit: string },
+): Ruling | null {
+  const { name, tags, position, answers, request, freeSince, now } = facts
+  const isOver = later(freeSince, HEAD_START_MS)
+  if (position === null || now >= isOver || lack === null) return null
+  const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
+  const better = answers.find(
+    (peer) =>
+      peer.kind === 'reachable' &&
+      rivals.includes(peer.name) &&
+      peer.name !== request?.leader &&
+      inability(peer) === null &&
+      peer.lsn === position.lsn &&
+      peer.timeline === position.timeline &&
+      siteAdvantage(siteRanks(facts), peer.name, name) >= 0 &&
+      failoverPriority(peer.tags) >= failoverPriority(tags) &&
+      isBetter(peer.name),
+  )
+  if (!better) return null
+  const because = `it ${lack}, and ${better.name} has the same WAL and ${merit}`
+  const text = `Leaving the lock to ${better.name} for at most ${HEAD_START_MS / 1000} s: this member ${lack}`
+  return { verdict: 'stand-back', because, notes: [{ level: 'info', text }], lookAgainAt: isOver }
+}
+
+export const fitGoFirst: RaceRule = {
+  name: 'among members with the same WAL one that has the libraries and collation versions gets a head start',
+  prevents: 'Queries fail or indexes give wrong results on the new primary, although an equally good member was fit.',
+  judge(facts) {
+    const { view, name } = facts
+    const isBetter = (rival: string): boolean => unfitness(view, rival).length < unfitness(view, name).length
+    return headStart(facts, isBetter, { lack: unfitnessWords(view, name), merit: 'fewer defects' })
+  },
+}

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { copyFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before } from 'node:test'
+import { Cluster } from '../harness/cluster.ts'
+import { ctl } from '../harness/ctl.ts'
+import { until } from '../harness/wait.ts'
+import { doctor, installed, parametersOf } from '../support/doctor.ts'
+import { testStore } from '../support/store.ts'
+import { story } from '../support/story.ts'
+
+const LIMIT_MS = 60_000
+let cluster: Cluster
+
+before(async () => {
+  cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: testStore(),
+    scope: 'doctor',
+    members: ['n1', 'n2'],
+    timing: { ttl: 30, loopWait: 1, retryTimeout: 10 },
+    purpose: 'doctor',
+  })
+  for (const member of cluster.members) parametersOf(member)['dynamic_library_path'] = `$libdir:${member.folder}`
+  await cluster.bootstrap(LIMIT_MS)
+})
+
+after(() => cluster?.destroy())
+
+story(
+  'a replica that lacks a library is named by doctor, and is no target of a switchover until it has it',
+  () => cluster,
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const replica = cluster.member(leader.name === 'n1' ? 'n2' : 'n1')
+    const library = join(await installed(leader, 'PKGLIBDIR'), 'autoinc.so')
+    copyFileSync(library, join(leader.folder, 'own.so'))
+    await leader.sql("CREATE FUNCTION counted() RETURNS trigger AS 'own', 'autoinc' LANGUAGE c")
+    const lacking = async (): Promise<string[]> =>
+      (await doctor(cluster)).said.filter((one) => one.startsWith('library_missing'))
+    const said = await until('doctor names it', LIMIT_MS, async () => (await lacking()).join() || null)
+    assert.equal(said, `library_missing ${replica.name}: libraries that functions need are not installed (1): own`)
+    const statusSays = (pattern: RegExp): Promise<unknown> =>
+      until(`status says ${pattern}`, LIMIT_MS, async () => pattern.test((await ctl(cluster, ['status'])).stdout))
+    await statusSays(/no: lacks a library/)
+    const refused = await ctl(cluster, ['switchover', '--force'])
+    assert.match(refused.stderr, /is unfit: .*own[^]*--allow-unfit/)
+    assert.equal(refused.code, 1)
+
+    copyFileSync(library, join(replica.folder, 'own.so'))
+    assert.deepEqual(await lacking(), [])
+    await statusSays(/ yes$/m)
+  },
+)
