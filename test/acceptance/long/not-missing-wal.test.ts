@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe } from 'node:test'
+import pg from 'pg'
 import { configure } from '../../harness/cdc.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { type ConfigDocument, type Member, REPLICATION } from '../../harness/member.ts'
@@ -78,6 +79,14 @@ function logsInWith(replica: Member, keywords: ConfigDocument): Repair {
   }))
 }
 
+async function replicationSession({ server }: Member): Promise<pg.Client> {
+  const { username: user, password } = REPLICATION
+  const client = new pg.Client({ ...server, user, password, replication: 'true' } as pg.ClientConfig)
+  client.on('error', () => {})
+  await client.connect()
+  return client
+}
+
 describe('with rebuild_replicas, a replica keeps its data while the primary has its WAL', () => {
   before(() => startCluster({ parameters: { shared_buffers: '16MB', max_wal_senders: 4 } }))
   after(() => cluster?.destroy())
@@ -90,9 +99,31 @@ describe('with rebuild_replicas, a replica keeps its data while the primary has 
     logsInWith(replica, { sslmode: 'require' }),
   )
 
+  keepsItsData('a missing line in pg_hba.conf', /nothing shows .*no pg_hba.conf entry/, async (primary) => {
+    const others = (lines: unknown): unknown => (lines as string[]).filter((line) => !line.includes('replication'))
+    const repair = rewrite(primary, (postgresql) => ({ ...postgresql, pg_hba: others(postgresql['pg_hba']) }))
+    await until('the primary refuses replication', LIMIT_MS, () =>
+      replicationSession(primary).then(
+        (client) => client.end().then(() => false),
+        () => true,
+      ),
+    )
+    return repair
+  })
+
   keepsItsData('a role that may not replicate', /nothing shows .*WAL ?sender/i, async (primary) => {
     await primary.sql(`ALTER ROLE ${REPLICATION.username} NOREPLICATION`)
     return () => primary.sql(`ALTER ROLE ${REPLICATION.username} REPLICATION`)
+  })
+
+  keepsItsData('no free WAL sender', /nothing shows .*max_wal_senders/, async (primary) => {
+    const clients: pg.Client[] = []
+    await until(
+      'all WAL senders are taken',
+      LIMIT_MS,
+      async () => clients.push(await replicationSession(primary)) === 4,
+    )
+    return () => Promise.all(clients.map((client) => client.end()))
   })
 
   keepsItsData('another client on its slot', /although n1 has the WAL/, async (primary) => {
@@ -147,6 +178,19 @@ describe('with rebuild_replicas, a replica keeps its data while only the archive
 
   keepsItsData('an unreachable archive', /removed.* the archive may have it: restore_command also fails/, (primary) =>
     archiveFault(primary),
+  )
+
+  keepsItsData(
+    'a hanging archive',
+    /removed.* the archive may have it: restore_command has not ended/,
+    (primary, replica) => {
+      // A server whose archive hangs from the start would not come up.
+      void until('the replica runs', LIMIT_MS, async () => (await replica.report())?.state === 'running').then(
+        () => writeFileSync(path('hangs'), ''),
+        () => {},
+      )
+      return archiveFault(primary)
+    },
   )
 
   keepsItsData(
