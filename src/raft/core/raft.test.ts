@@ -28,9 +28,9 @@ class Group {
     }
   }
 
-  start(id: NodeId): Raft {
+  start(id: NodeId, termsToSkip = 0): Raft {
     const options = { id, heartbeatTicks: 2, electionTicks: 8, jitterTicks: 0, appendBytesMax: 1e6, random: () => 0.5 }
-    const raft = new Raft(options, this.disks.get(id) as Restored)
+    const raft = new Raft({ ...options, termsToSkip }, this.disks.get(id) as Restored)
     this.rafts.set(id, raft)
     this.applied.set(id, [])
     return raft
@@ -371,4 +371,20 @@ test('a member notices that the group has lost an entry that it has applied', ()
   assert.ok(group.of(B).isLeader)
   group.cut.clear()
   assert.throws(() => group.tick(4, [B]), /entry 3 is committed here, but the leader has another one/)
+})
+
+test('a leader that was reverted to before its election does not win the same term again unnoticed', () => {
+  const group = new Group([A, B, C])
+  const copy = group.disks.get(A) as Restored
+  group.cut.add(C)
+  group.elect(A)
+  group.propose(A, 'old')
+  group.disks.set(A, copy)
+  group.start(A, 7)
+  group.cut.clear()
+  group.cut.add(B)
+  group.elect(A)
+  group.propose(A, 'new')
+  group.cut.clear()
+  assert.throws(() => group.tick(4, [A]), /entry 2 is committed here, but the leader has another one/)
 })

@@ -106,6 +106,11 @@ export interface RaftOptions {
   readonly jitterTicks: number
   /** Entries in one append take about so many bytes at most; one entry always goes. */
   readonly appendBytesMax: number
+  /**
+   * Its first campaign passes over so many terms. A reverted disk has forgotten which terms this member won, and if it won one of
+   * them again, different entries would have the same index and term.
+   */
+  readonly termsToSkip?: number
   /** Uniform in [0, 1). */
   readonly random: () => number
 }

@@ -23,6 +23,7 @@ export interface DriverDeps {
 /** A full disk is tried again so often, and complained of so often. */
 const FULL_PAUSE_MS = 1000
 const FULL_COMPLAINTS = 30
+const TERMS_TO_SKIP_MAX = 10_000
 
 /**
  * Does what the replica asks for, in the order that keeps its promises: write and sync first, then answer, then apply.
@@ -43,9 +44,18 @@ export class Driver {
     this.#deps = deps
     const { clock, storage, random } = deps
     const { heartbeatTicks, electionTicks, jitterTicks } = TIMING
+    const termsToSkip = restored.hardState.term > 1 ? Math.floor(random() * TERMS_TO_SKIP_MAX) : 0
     this.replica = new Replica(
       {
-        raft: { id: storage.id, heartbeatTicks, electionTicks, jitterTicks, appendBytesMax: APPEND_BYTES_MAX, random },
+        raft: {
+          id: storage.id,
+          heartbeatTicks,
+          electionTicks,
+          jitterTicks,
+          appendBytesMax: APPEND_BYTES_MAX,
+          random,
+          termsToSkip,
+        },
         now: () => clock.now(),
         firstRead: Math.floor(random() * 2 ** 30) * 2 ** 20,
         snapshotEvery: SNAPSHOT_EVERY,
