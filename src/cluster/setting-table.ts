@@ -200,6 +200,11 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
     meaning: 'Set by `matriarchctl recover`, in seconds since 1970. Routers avoid members with a lower value.',
     isOurs: true,
   }),
+  recovered_timeline: setting(NUMBER, 0, {
+    meaning:
+      "Set by `matriarchctl recover`: the survivor's timeline. `raft add` takes back no old host with a later one.",
+    isOurs: true,
+  }),
   synchronous_cross_site: setting(CROSS_SITE, 'any', {
     meaning: `The sites of synchronous standbys: ${CROSS_SITE_MODES.join(', ')}.`,
     inFile: { kind: 'text' },

@@ -55,6 +55,8 @@ export interface ClusterSettings {
   readonly isStrictModeSuspended: boolean
   /** Seconds since 1970; 0: the cluster was never recovered. */
   readonly recoveredAt: number
+  /** 0: unknown. */
+  readonly recoveredTimeline: number
   readonly synchronousNodeCount: number
   readonly synchronousCrossSite: CrossSiteMode
   readonly failsafeMode: boolean
@@ -178,6 +180,7 @@ export function clusterSettings(
     synchronousModeStrict: read('synchronous_mode_strict') && !read('strict_mode_suspended'),
     isStrictModeSuspended: read('strict_mode_suspended'),
     recoveredAt: read('recovered_at'),
+    recoveredTimeline: read('recovered_timeline'),
     synchronousNodeCount: read('synchronous_node_count'),
     synchronousCrossSite: read('synchronous_cross_site'),
     failsafeMode: read('failsafe_mode'),

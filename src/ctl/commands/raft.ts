@@ -3,6 +3,7 @@ import { defineCommand } from '../cli/command.ts'
 import { optional, word } from '../cli/options.ts'
 import { UsageError } from '../errors.ts'
 import { changeRaftGroup, raftStatus } from '../raft-changes.ts'
+import { checkTakeBack } from '../recovery/take-back.ts'
 import type { RaftStatus, Session } from '../session.ts'
 
 /** The embedded Raft group (spec dcs.md 3.8, administration). */
@@ -19,6 +20,7 @@ export default defineCommand({
       return
     }
     if (address === null) throw new UsageError("Missing argument 'HOST:PORT'.")
+    if (action === 'add') await checkTakeBack(session, address)
     await changeRaftGroup(session, action, address)
   },
 })

@@ -76,7 +76,7 @@ export async function lookAround(
 }
 
 /** @returns a text: why it cannot be reached. @throws {CtlError} for one that answers, but not usefully */
-async function askPeer({ raft, clock, signal }: Session, address: string): Promise<Peer | string> {
+export async function askPeer({ raft, clock, signal }: Session, address: string): Promise<Peer | string> {
   const end = clock.now() + MEASURE_MS
   const refuse = (why: string): CtlError =>
     new CtlError(`Nothing was changed: ${address} cannot be compared: ${why}. Repair or stop the agent there`)

@@ -12,12 +12,13 @@ import { settingsOf } from '../snapshot.ts'
 import { isStrict, type RecoveryFacts } from './verdict.ts'
 
 /** A paused agent would start no PostgreSQL, and in strict mode one host takes no writes. */
-export function recoveredConfig(document: JsonObject, wallMs: number): JsonObject {
+export function recoveredConfig(document: JsonObject, wallMs: number, timeline: number | null = null): JsonObject {
   const settings = settingsOf(document)
   return mergePatch(document, {
     pause: null,
     // It must grow, whatever this host's clock says.
     recovered_at: Math.max(Math.floor(wallMs / 1000), settings.recoveredAt + 1),
+    recovered_timeline: timeline,
     ...(isStrict(settings) ? { strict_mode_suspended: true } : {}),
   })
 }
@@ -49,7 +50,7 @@ export function newGroup(
   // The reserved timeline and the slots stay. A position beyond this member's would count as its lag.
   const { leader: _leader, shutdownLsn: _shutdownLsn, ...status } = view.status
   const lastLsn = Math.min(status.lastLsn, walEnd?.lsn ?? ZERO_LSN) as Lsn
-  const config = recoveredConfig(view.config?.valid ? view.config.document : dynamic, wallMs)
+  const config = recoveredConfig(view.config?.valid ? view.config.document : dynamic, wallMs, walEnd?.timeline)
   const groups = surveys.flatMap(({ group: one, successor }) => [one, successor?.group, ...(successor?.replaces ?? [])])
   return {
     group,

@@ -187,6 +187,7 @@ test('the new group keeps configuration, history, timeline and slots, and names 
       synchronous_mode_strict: true,
       strict_mode_suspended: true,
       recovered_at: 5,
+      recovered_timeline: 2,
     },
     '/s/history': JSON.parse(STORED.history),
     '/s/status': { optime: 1000, timeline: 4, slots: { cdc: 900 } },
@@ -199,7 +200,7 @@ test("a second recovery outranks the first, and without a Raft log it takes the 
   const own = member(3, { dynamic: { ttl: 25, recovered_at: 900 } }, { successor: SUCCESSOR, keys: [] })
   const { keys, replaces, lastIndex } = newGroup(facts({ own }, {}), { group: 'third', prefix: '/s/', wallMs: 5_000 })
   assert.deepEqual([replaces, lastIndex], [['old', 'new'], 1e9 + 5])
-  assert.deepEqual(JSON.parse(keys['/s/config'] ?? ''), { ttl: 25, recovered_at: 901 })
+  assert.deepEqual(JSON.parse(keys['/s/config'] ?? ''), { ttl: 25, recovered_at: 901, recovered_timeline: 2 })
 })
 
 test('restored pg_hba rules admit the new hosts in place of the lost ones', () => {

@@ -67,7 +67,7 @@ function livingCluster({ own, peers }: RecoveryFacts): string | null {
   const { group, voters } = own.survey
   const heir = peers.find(({ survey }) => survey.successor?.group === survey.group && replaces(survey, group))
   if (heir)
-    return `the cluster was already recovered, and ${nameOf(heir)} belongs to it. If no old host was promoted since, take this one back there: matriarchctl raft add ${addressOf(own.survey.id)}`
+    return `the cluster was already recovered, and ${nameOf(heir)} belongs to it. To take this host back, run there: matriarchctl raft add ${addressOf(own.survey.id)}`
   const voting = [own, ...peers].filter(({ survey }) => voters.includes(survey.id) && !isDismissed(survey))
   if (voting.length >= majority(voters.length))
     return `${voting.length} of ${voters.length} Raft voters answer (${namesText(voting.map(nameOf))}), which is a majority. See matriarchctl status; without a primary, matriarchctl failover promotes a member`

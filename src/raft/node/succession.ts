@@ -71,7 +71,7 @@ export class Succession {
     if (successor === null) return null
     const { id } = raft.status
     if (!isDismissed({ id, group, successor })) return null
-    return `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. If no old host was promoted since, take it back on ${successor.members.map(addressOf)[0]}: matriarchctl raft add ${addressOf(id)}`
+    return `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. To take it back, run on ${successor.members.map(addressOf)[0]}: matriarchctl raft add ${addressOf(id)}`
   }
 
   /** Releases without group IDs send none, and the survivor has kept its node ID. */

@@ -200,6 +200,20 @@ describe('two of three hosts are lost', () => {
       await fenced(lost, sizes)
       assert.equal(await cluster.writable(LIMIT_MS), survivor)
       assert.equal((await survivor.sql('TABLE kept')).length, rows)
+      const { code, text } = await on(survivor, `raft add ${raftOf(stray).self_addr}`)
+      assert.equal(code, 1)
+      assert.match(text, /is on timeline \d+, which began without the cluster/)
+      for (const member of lost) {
+        await member.stop(LIMIT_MS)
+        rmSync(member.dataDir, { recursive: true })
+      }
+      const stopped = lost.map((member) => member.logSize())
+      await start(lost)
+      await until('both listen again', LIMIT_MS, () =>
+        lost.every((member, i) => /stays out/.test(member.logSince(stopped[i]))),
+      )
+      await takeBack(survivor, lost)
+      await whole()
       assertNoBug(cluster)
     },
   )

@@ -1,0 +1,40 @@
+import type { HostReport } from '../../cluster/host-report.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { parseSuccessor } from '../../raft/node/lineage.ts'
+import { addressOf } from '../../raft/replica/identity.ts'
+import { CtlError } from '../errors.ts'
+import { clusterName, readSnapshot } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { askPeer } from './look.ts'
+
+const ASK_MS = 10_000
+
+/**
+ * A timeline that old hosts began without the survivor can have the same number and start as the cluster's. No later check could
+ * tell the two apart, and the host would replay WAL that does not belong to its data.
+ * @param recoveredTimeline the survivor's at the recovery; 0: unknown
+ */
+export function takeBackObstacle(host: HostReport | null, recoveredTimeline: number): string | null {
+  if (!host?.systemIdentifier) return null
+  if (!host.walEnd || recoveredTimeline === 0)
+    return `it is unknown whether ${host.name} was promoted without the cluster`
+  return host.walEnd.timeline > recoveredTimeline
+    ? `${host.name} is on timeline ${host.walEnd.timeline}, which began without the cluster`
+    : null
+}
+
+/** Before `raft add`. @throws {CtlError} for a member that a recovery has left out, and that needs a new copy */
+export async function checkTakeBack(session: Session, address: string): Promise<void> {
+  const { raft, clock, signal } = session
+  const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(address, { do: 'successor' }, budget))
+  const successor = typeof answer === 'string' ? null : parseSuccessor(answer['successor'])
+  if (!successor || successor.members.map(addressOf).includes(address)) return
+  const peer = await askPeer(session, address)
+  if (typeof peer === 'string') throw new CtlError(`Nothing was changed: ${peer}`)
+  const { settings } = (await readSnapshot(session, clusterName(session, null), null)).groups[0]
+  const obstacle = takeBackObstacle(peer.host, settings.recoveredTimeline)
+  if (obstacle !== null)
+    throw new CtlError(
+      `Nothing was changed: ${obstacle}. It may hold commits that the cluster lacks. Stop its agent, move its data directory to a safe place, start the agent, and run this again`,
+    )
+}
