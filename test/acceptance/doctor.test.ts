@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
+import { SUPERUSER } from '../harness/member.ts'
 import { until } from '../harness/wait.ts'
 import { doctor, installed, parametersOf } from '../support/doctor.ts'
 import { testStore } from '../support/store.ts'
@@ -22,6 +23,8 @@ before(async () => {
     purpose: 'doctor',
   })
   for (const member of cluster.members) parametersOf(member)['dynamic_library_path'] = `$libdir:${member.folder}`
+  for (const { config } of cluster.members)
+    Object.assign(config['restapi'] as object, { authentication: { username: 'admin', password: SUPERUSER.password } })
   await cluster.bootstrap(LIMIT_MS)
 })
 

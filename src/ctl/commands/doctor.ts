@@ -58,7 +58,12 @@ async function examine(
 
 async function checkupOf(session: Session, { apiUrl, answers }: MemberState): Promise<Checkup | string> {
   if (!answers || apiUrl === null) return 'its agent does not answer'
-  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'checkup', limitMs: ASK_MS })
+  const answer = await callAt(session, apiUrl, {
+    method: 'GET',
+    endpoint: 'checkup',
+    limitMs: ASK_MS,
+    needsCredentials: true,
+  })
   if (answer.kind !== 'answered') return answer.reason
   if (answer.status !== 200 && answer.status !== 503)
     return `its agent answers ${answer.status}, ${inOneLine(answerText(answer.body), 200)}`

@@ -166,6 +166,7 @@ told('each seeded difference is named, and only on the member that has it', asyn
     `collation_mismatch ${odd.name}: .*"de-x-icu" in "the shop" \\(.*, here 1\\.1\\)$`,
     `library_missing ${odd.name}: .*: citext$`,
     `minor_version ${odd.name}: it runs PostgreSQL \\d+\\.0`,
+    `status ${odd.name}: a restart of PostgreSQL is pending for server_version`,
     `less_memory ${odd.name}: it has 1.0 GB`,
     `less_disk ${odd.name}`,
     `archive_access ${odd.name}: it cannot use the backup repository`,
@@ -210,8 +211,10 @@ told(
     // Both replicas get all WAL of a clean shutdown.
     await good.stop(LIMIT_MS)
     assert.equal((await cluster.healthy(LIMIT_MS)).name, leader.name)
-    assert.ok((await doctor(cluster)).said.some((one) => one.startsWith(`not_checked ${good?.name}`)))
-    await leader.stop(LIMIT_MS)
+    await leader.killHost()
     assert.equal((await cluster.writable(LIMIT_MS)).name, odd.name)
+    await until('doctor calls the lost member unknown', LIMIT_MS, async () =>
+      (await doctor(cluster)).said.some((one) => one.startsWith(`not_checked ${leader?.name}`)),
+    )
   },
 )
