@@ -80,6 +80,39 @@ test('6.1 and 6.3 to 6.5 a diverged primary is rewound and follows; the note of 
   assert.doesNotMatch(old.log.lines.join('\n'), /password=/)
 })
 
+test('a rewound server keeps its WAL from the redo point on, although the source has recycled it', async () => {
+  const settings = {
+    parameters: { max_wal_size: '12MB', min_wal_size: '2MB', wal_keep_size: '16MB', wal_keep_segments: 16 },
+    bootstrap: { initdb: [{ locale: 'C' }, { 'wal-segsize': '1' }, 'no-sync'] },
+  }
+  const old = await herd.primary('node-1', settings)
+  const current = await herd.replicaOf(old, 'node-2', settings)
+  await old.ask('CREATE TABLE public.dirty AS SELECT generate_series(1, 5000) AS i')
+  const isSpread = 'SELECT checkpoint_lsn - redo_lsn > 3 * 2 ^ 20 FROM pg_control_checkpoint()'
+  await until(
+    async () => (await old.ask('UPDATE public.dirty SET i = i + 1').then(() => old.ask(isSpread))) === true,
+    'a checkpoint spans several segments',
+    60_000,
+  )
+  const end = await old.ask('SELECT pg_current_wal_flush_lsn()::text')
+  await until(async () => (await current.ask(`SELECT pg_last_wal_replay_lsn() >= '${end}'`)) === true, 'it has all')
+  assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
+  await old.ask('CREATE TABLE public.lost (i int)')
+  await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  // The slot holds the WAL from the fork on, as that of a former primary does.
+  await current.sql.checkpoint(never)
+  await current.ask("SELECT pg_create_physical_replication_slot('node_1', true)")
+  await current.ask('CREATE TABLE public.kept (i int)')
+  await current.ask("SELECT pg_logical_emit_message(true, 'test', repeat('x', 18000000))")
+  await current.sql.checkpoint(never)
+
+  assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' }, old.log.lines.join('\n'))
+  assert.match(old.log.lines.join('\n'), /Put back \d+ WAL segments/)
+  await follow(old, current)
+  await hasNewHistory(old)
+})
+
 test('5.3 a primary that crashed and recovered alone: what fills its segment is no change that its successor lacks', async () => {
   const old = await herd.primary('node-1')
   const current = await herd.replicaOf(old, 'node-2')

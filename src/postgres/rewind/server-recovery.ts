@@ -35,6 +35,7 @@ import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
 import { findLastChange } from './last-change.ts'
 import { hasBegunToWrite, lastLine, runPgRewind } from './pg-rewind.ts'
 import { paddedLsn, recordEnd, stoppedPosition } from './position.ts'
+import { keepingRedoWal } from './redo-wal.ts'
 import { singleUserRecovery } from './single-user.ts'
 import { UpstreamQuestions } from './source.ts'
 import type { StartGuard } from './start-guard.ts'
@@ -202,7 +203,9 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     } catch (error) {
       return { kind: 'postponed', reason: errorText(error) }
     }
-    const result = await runPgRewind(this.#parts, source, files.majorVersion, signal)
+    const result = await keepingRedoWal(dataDirectory.path, this.#parts.log, () =>
+      runPgRewind(this.#parts, source, files.majorVersion, signal),
+    )
     if (result.code === 0) {
       await this.#dropOldSlots()
       await note.remove()

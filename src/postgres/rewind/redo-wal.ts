@@ -1,0 +1,57 @@
+import { type FileHandle, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { parseLsn } from '../../cluster/lsn.ts'
+import type { Log } from '../../ports/log.ts'
+import { walDirectory } from '../data-directory.ts'
+import { errorText, exists, readText } from '../files.ts'
+
+/** Each takes a file descriptor. */
+const HELD_MAX = 2000
+const UNFINISHED = 'pgsql_tmp.matriarch_redo'
+
+/**
+ * A rewound server replays from the redo point of the last common checkpoint. pg_rewind deletes the segments before that checkpoint's
+ * record if the source has recycled them, and the server then needs an archive or a new copy. So they are held open, and put back.
+ *
+ * Invariant: only segments that end before the common checkpoint are put back, so all their WAL is in both histories.
+ */
+export async function keepingRedoWal<T>(dataDir: string, log: Log, rewind: () => Promise<T>): Promise<T> {
+  const wal = walDirectory(dataDir)
+  const held = new Map<string, FileHandle>()
+  try {
+    const names = (await readdir(wal).catch(() => [])).filter((name) => /^[0-9A-F]{24}$/.test(name))
+    for (const name of names.sort().slice(0, HELD_MAX)) {
+      const file = await open(join(wal, name), 'r').catch(() => null)
+      if (file) held.set(name, file)
+    }
+    const result = await rewind()
+    await putBack(dataDir, held, log).catch(async (error: unknown) => {
+      log.warning(`WAL that pg_rewind has deleted could not be put back: ${errorText(error)}`)
+      await rm(join(wal, UNFINISHED), { force: true })
+    })
+    return result
+  } finally {
+    for (const file of held.values()) await file.close()
+  }
+}
+
+async function putBack(dataDir: string, held: ReadonlyMap<string, FileHandle>, log: Log): Promise<void> {
+  const wal = walDirectory(dataDir)
+  const label = (await readText(join(dataDir, 'backup_label'))) ?? ''
+  const redo = parseLsn(/^START WAL LOCATION: (\S+)/m.exec(label)?.[1])
+  const checkpoint = parseLsn(/^CHECKPOINT LOCATION: (\S+)/m.exec(label)?.[1])
+  if (redo === null || checkpoint === null) return
+  let count = 0
+  for (const [name, file] of held) {
+    const { size } = await file.stat()
+    const begin = Number.parseInt(name.slice(8, 16), 16) * 2 ** 32 + Number.parseInt(name.slice(16), 16) * size
+    if (begin + size > redo && begin + size <= checkpoint && !(await exists(join(wal, name)))) {
+      await writeFile(join(wal, UNFINISHED), await file.readFile(), { mode: 0o600, flush: true })
+      await rename(join(wal, UNFINISHED), join(wal, name))
+      count += 1
+    }
+    // That frees its space.
+    await file.close()
+  }
+  if (count > 0) log.info(`Put back ${count} WAL segments that pg_rewind deleted, and that recovery needs`)
+}
