@@ -64,6 +64,8 @@ export function memberFile(cluster: NewCluster, { name, address }: Host): JsonOb
         maximum_lag_on_failover: 1048576,
         postgresql: {
           use_pg_rewind: true,
+          // Otherwise a new copy first waits minutes for a spread checkpoint, while the cluster lacks that member.
+          basebackup: { checkpoint: 'fast' },
           parameters: { max_connections: 200, password_encryption: 'scram-sha-256', lc_messages: 'C' },
           pg_hba: accessRules(cluster),
         },
