@@ -173,7 +173,7 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       code: 'minor_version',
       severity: 'warning',
       text: `it runs PostgreSQL ${server.version}, and ${model.name} runs ${model.server.version}`,
-      remedy: 'Install the same release on all hosts and restart PostgreSQL there, replicas first.',
+      remedy: 'Install the same release on all hosts, and run matriarchctl restart --rolling.',
     },
   (member, { model }) =>
     (['memory', 'data', 'wal'] as const).flatMap((what): readonly Found[] => {
