@@ -14,6 +14,7 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   completion: ['bash'],
   dashboard: ['orders'],
   'demote-cluster': ['orders', '--host', 'h', '--force'],
+  doctor: ['orders'],
   dsn: ['orders'],
   'edit-config': ['orders', '-s', 'ttl=25', '--force'],
   failover: ['orders', '--candidate', 'db2', '--force'],
@@ -26,6 +27,7 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   'promote-cluster': ['orders', '--force'],
   raft: ['status'],
   query: ['orders', '-c', 'select 1', '-r', 'any'],
+  recover: ['--force'],
   reinit: ['orders', 'db2', '--force'],
   reload: ['orders', '--force'],
   remove: ['orders'],
@@ -42,8 +44,8 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   why: ['orders'],
 }
 /** These ask no store for the cluster, can do without, or first need a member's own files. */
-const WITHOUT_STORE = ['certificates', 'completion', 'dashboard', 'member', 'raft', 'status']
-/** Its exit code is its answer. */
+const WITHOUT_STORE = ['certificates', 'completion', 'dashboard', 'doctor', 'member', 'raft', 'recover', 'status']
+/** Of `status` and `doctor`, whose exit code is their answer. */
 const NOT_KNOWN = 3
 
 /** These take any number of names. */
@@ -114,7 +116,7 @@ for (const [command, args] of Object.entries(RIGHT)) {
         world.answer = way
         world.input = ['orders', 'Yes I am aware', 'db1']
       })
-      assert.ok(code === 0 || code === 1 || (command === 'status' && code === NOT_KNOWN), `${code}`)
+      assert.ok(code === 0 || code === 1 || (['doctor', 'status'].includes(command) && code === NOT_KNOWN), `${code}`)
       // A rolling restart shows its wait for the member before the next one.
       const told = command === 'restart' ? err.replace(/^db2: no answer \(\d+ s of at most 600 s\)$/gm, '') : err
       for (const line of told.split('\n').filter((one) => one !== ''))

@@ -194,9 +194,10 @@ describe('two of three hosts are lost', () => {
         await found?.sql('INSERT INTO kept VALUES (-1)')
         return found
       })
-      assert.equal(await recoveredAt(stray), 0)
+      // Earlier stories have recovered this cluster too.
+      const before = await recoveredAt(stray)
       survivor.signalAgent('SIGCONT')
-      assert.ok((await recoveredAt(survivor)) > 0)
+      assert.ok((await recoveredAt(survivor)) > before)
       await fenced(lost, sizes)
       assert.equal(await cluster.writable(LIMIT_MS), survivor)
       assert.equal((await survivor.sql('TABLE kept')).length, rows)
