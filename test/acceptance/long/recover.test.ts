@@ -161,6 +161,8 @@ describe('two of three hosts are lost', () => {
     await primary.killHost()
     other.signalAgent('SIGKILL')
     await shows(survivor, 'status', /matriarchctl recover/)
+    // It believes in its Raft leader for an election timeout, which is a reason to refuse too.
+    await shows(survivor, 'raft status', /No member leads the group/)
     await refused(survivor, /PostgreSQL at .* runs as a standby, so that host is not lost/)
     await other.killHost()
     const killed = await on(survivor, 'recover --force', { killAt: /Founded/ })
