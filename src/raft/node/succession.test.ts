@@ -86,3 +86,31 @@ test('a survivor replaces its group; an old majority ends when it hears of that,
   assert.equal(await put(a, 'new'), 'carried-out')
   assert.deepEqual([[...dismissed], node(b).replica.group], [[b], old])
 })
+
+test('a healthy group of rebuilt hosts follows the survivor that has replaced it', async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'raft-succession-'))
+  const [a = '', b = '', c = '', absent = ''] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`).sort()
+  const start = async (selfAddress: string, partners: readonly string[]): Promise<RaftNode> => {
+    const bind = { host: '127.0.0.1', port: Number(selfAddress.split(':')[1]) }
+    const started = await RaftNode.start({ selfAddress, bind, partners, dataDir, password: null, tls: null }, deps)
+    assert.equal(started.kind, 'started')
+    return started.node
+  }
+  const rebuilt = [await start(a, [b]), await start(b, [a])]
+  // Its partner is absent, so it has no group yet.
+  const survivor = await start(c, [absent])
+  const client = await RaftClient.create({ addresses: [c], password: null }, deps)
+  t.after(async () => {
+    await Promise.all([client.close(), ...[survivor, ...rebuilt].map((node) => node.stop())])
+    rmSync(dataDir, { recursive: true })
+  })
+  await until('the rebuilt hosts vote', LIMIT_MS, () => rebuilt.every(({ arrival }) => arrival.kind === 'arrived'))
+  const learners = rebuilt.map(({ replica }) => replica.raft.status.id)
+  const replaces = [rebuilt[0]?.replica.group as string]
+  const refounding = { group: 'new', replaces, learners, lastIndex: 0, keys: { '/k': 'kept' } }
+  await client.askAt(c, { do: 'refound', instead: null, refounding }, budget(LIMIT_MS))
+  await until('all three vote in the new group', LIMIT_MS, () =>
+    rebuilt.every(({ replica }) => replica.group === 'new' && replica.raft.log.membership.voters.length === 3),
+  )
+  assert.equal(rebuilt[1]?.replica.kvs.get('/k')?.value, 'kept')
+})

@@ -1,6 +1,6 @@
 /**
  * Keeps the members of a replaced group (see `replica/refounding.ts`) from going on with it. A member asks its peers for a successor
- * when it starts, while it has no leader, and while a follower is connected but silent.
+ * when it starts, while it has no leader, while a follower is connected but silent, and when another group's leader speaks to it.
  *
  * Invariant: from the moment that a member has heard of a successor it exchanges no Raft message with its old group, also after
  * a restart. It tells the others, so one contact with the new group ends an old majority for good.
@@ -52,6 +52,8 @@ export class Succession {
   #stored = ''
   #ledAt: Instant
   #isRefounding = false
+  /** Addresses whose Raft messages were of another group, since the last look. */
+  readonly #strangers = new Set<string>()
 
   constructor(deps: SuccessionDeps, stored: Successor | null) {
     this.#deps = deps
@@ -82,6 +84,11 @@ export class Succession {
     return group !== null || isMember(replica.raft.log.membership, from) || replacedGroups(replica) === null
   }
 
+  /** A healthy group has no other reason to ask, as one that rebuilt hosts have founded. */
+  noteStranger({ from }: Message): void {
+    this.#strangers.add(addressOf(from))
+  }
+
   maySend({ body }: Message): boolean {
     return this.#replacing === null || (this.nextGroup !== null && ANSWERS.includes(body.kind))
   }
@@ -105,7 +112,9 @@ export class Succession {
     const asking = new Set<string>()
     for (let look = 0; !signal.aborted; look += 1) {
       if (driver.replica.raft.leader !== null) this.#ledAt = clock.now()
-      for (const address of this.#toAsk(look === 0).filter((one) => !asking.has(one))) {
+      const addresses = new Set([...this.#toAsk(look === 0), ...this.#strangers])
+      this.#strangers.clear()
+      for (const address of [...addresses].filter((one) => !asking.has(one))) {
         asking.add(address)
         void this.#ask(address, signal).then((answer) => {
           asking.delete(address)
