@@ -94,7 +94,7 @@ test('a rewound server keeps its WAL from the redo point on, although the source
     'a checkpoint spans several segments',
     60_000,
   )
-  const end = await old.ask('SELECT pg_current_wal_flush_lsn()::text')
+  const end = String(await old.ask('SELECT pg_current_wal_flush_lsn()::text'))
   await until(async () => (await current.ask(`SELECT pg_last_wal_replay_lsn() >= '${end}'`)) === true, 'it has all')
   assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
   await old.ask('CREATE TABLE public.lost (i int)')
