@@ -412,6 +412,7 @@ export class RaftNode implements KeyAccess {
   #onMessage(message: Message, group: string | null): void {
     if (this.#isOtherGroup(group)) return this.#succession.noteStranger(message)
     if (!this.#succession.mayHear(message, group)) return
+    if (group !== null) this.#outsiders.forget(addressOf(message.from))
     if (this.replica.raft.log.lastIndex === 0) this.#firstGroup = group
     this.#driver.step(message)
   }

@@ -36,6 +36,11 @@ export class Outsiders {
     return isOutsider
   }
 
+  /** It has turned out to be of this member's group, as the survivor is after a recovery. */
+  forget(address: string): void {
+    this.#heardAt.delete(address)
+  }
+
   addresses(): readonly string[] {
     const now = this.#clock.now()
     for (const [address, at] of this.#heardAt) if (elapsedMs(at, now) > REMEMBERED_MS) this.#heardAt.delete(address)

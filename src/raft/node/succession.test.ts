@@ -105,6 +105,9 @@ test('a healthy group of rebuilt hosts follows the survivor that has replaced it
     rmSync(dataDir, { recursive: true })
   })
   await until('the rebuilt hosts vote', LIMIT_MS, () => rebuilt.every(({ arrival }) => arrival.kind === 'arrived'))
+  const asker = { id: survivor.replica.raft.status.id, voters: [], learners: [], leader: null, group: 'old' }
+  await client.askAt(a, { do: 'membership', asker }, budget(LIMIT_MS))
+  assert.deepEqual(rebuilt[0]?.outsiders, [c])
   const learners = rebuilt.map(({ replica }) => replica.raft.status.id)
   const replaces = [rebuilt[0]?.replica.group as string]
   const refounding = { group: 'new', replaces, learners, lastIndex: 0, keys: { '/k': 'kept' } }
@@ -113,4 +116,5 @@ test('a healthy group of rebuilt hosts follows the survivor that has replaced it
     rebuilt.every(({ replica }) => replica.group === 'new' && replica.raft.log.membership.voters.length === 3),
   )
   assert.equal(rebuilt[1]?.replica.kvs.get('/k')?.value, 'kept')
+  assert.deepEqual(rebuilt[0]?.outsiders, [])
 })
