@@ -142,6 +142,8 @@ test('a setting that was changed just after clients were let go is not set back'
   const one = new Pooler(pooler.config, { clock: { ...systemClock, sleep: () => pause }, log: new LogBook() })
   const console = await Console.open(pooler.config.socket)
   const retry = async () => setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
+  // Each earlier `lead` sets it back after a second, and would race with this test.
+  await sleep(2500)
   await until('earlier tests have set it back', async () => (await retry()) === '0.1')
   await one.lead(targetOf(primary))
   await console.tell("SET server_login_retry = '0.2'")
