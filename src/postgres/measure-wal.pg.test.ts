@@ -119,15 +119,18 @@ test('a crash amid many subtransactions is told: as a standby that server would 
 
 test('the pages of a torn record are told apart from the unused rest of a segment', async () => {
   const other = await herd.primary('node-5', SETTINGS)
-  await other.ask('SELECT pg_switch_wal()')
-  const begin = await position(other, 'pg_current_wal_insert_lsn')
-  const segment = String(await other.ask('SELECT pg_walfile_name(pg_current_wal_insert_lsn())'))
-  await other.ask("SELECT pg_logical_emit_message(true, 'test', repeat('x', 100000))")
+  // One statement, because between two a catalog lookup or the background writer may write a record.
+  const emitted = await other.ask(
+    "SELECT pg_logical_emit_message(true, 'test', repeat('x', 100000))::text FROM pg_switch_wal()",
+  )
+  const recordEnd = parseLsn(emitted) ?? assert.fail(String(emitted))
+  const begin = recordEnd - (recordEnd % 2 ** 20)
+  const segment = String(await other.ask(`SELECT pg_walfile_name('${String(emitted)}')`))
   await other.lifecycle.stop(CRASH, never)
-  const flushed = begin - (begin % 8192) + 5 * 8192
+  const flushed = begin + 5 * 8192
   const file = await open(join(other.dataDir, 'pg_wal', segment), 'r+')
   await file.write(Buffer.alloc(200_000), 0, 200_000, flushed % 2 ** 20)
   await file.close()
   const measured = await other.recovery.measureWal(null, never)
-  assert.deepEqual([measured?.lsn, measured?.pagesEnd], [begin - (begin % 2 ** 20), flushed])
+  assert.deepEqual([measured?.lsn, measured?.pagesEnd], [begin, flushed])
 })
