@@ -67,6 +67,7 @@ class Site {
     },
     fetch: async () => ({ kind: 'done', output: '' }),
     restore: async () => ({ kind: 'done', output: '' }),
+    histories: async () => new Map(),
     noteTest: async ({ label }, test) => {
       const backups = this.repository.backups.map((one) => (one.label === label ? { ...one, test } : one))
       this.repository = { ...this.repository, backups }

@@ -8,12 +8,13 @@ import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
 import { recoverWatched, restoreWatched } from './restore-progress.ts'
-import type { BackupTool, RecoveryEnd } from './tools/port.ts'
+import type { BackupTool, RecoveryEnd, RestoreRequest } from './tools/port.ts'
 
 export interface CopyRequest {
   readonly tool: BackupTool
   readonly backup: Backup
   readonly until: RecoveryEnd
+  readonly timeline: RestoreRequest['timeline']
   readonly place: CopyPlace
   readonly onProgress: ReportProgress
   /** Called when the files are there, and no server has run on them. */
@@ -74,12 +75,12 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
   }
   await stopCopy(place, 'immediate')
   await removeCopy(place)
-  return { kind: 'failed', reason: explained(failure, signal) }
+  return { kind: 'failed', reason: explained(failure, request, signal) }
 }
 
 /** @returns why the copy does not run; `null`: it does */
 async function recover(
-  { tool, backup, until, place, member, onProgress, beforeStart }: CopyRequest,
+  { tool, backup, until, timeline, place, member, onProgress, beforeStart }: CopyRequest,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -87,7 +88,7 @@ async function recover(
   // PostgreSQL refuses a folder that others may enter, and an empty one that was there before often is such a one.
   await chmod(place.dataDir, 0o700)
   const watched = { clock, signal, onProgress }
-  const restored = await restoreWatched(tool, { into: place.dataDir, backup, until }, watched)
+  const restored = await restoreWatched(tool, { into: place.dataDir, backup, until, timeline }, watched)
   if (restored.kind !== 'done') return restored.reason
   await beforeStart?.()
   return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWatched(place, watched)
@@ -100,9 +101,11 @@ export async function removeCopy({ dataDir, logFile }: CopyPlace): Promise<void>
   await rmdir(dataDir).catch(() => undefined)
 }
 
-function explained(failure: string, signal: AbortSignal): string {
+function explained(failure: string, { timeline, backup }: CopyRequest, signal: AbortSignal): string {
   if (signal.aborted) return 'cancelled'
+  const followed = timeline === 'current' ? backup.timeline : timeline
+  const whole = followed ? `With --timeline ${followed} and without --at` : 'Without --at'
   return failure.includes('before configured recovery target')
-    ? 'the archive ends before that moment, or nothing was committed after it. Without --at the copy is as new as the archive'
+    ? `the archive ends before that moment, or nothing was committed after it. ${whole} the copy is as new as the archive`
     : failure
 }

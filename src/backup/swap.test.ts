@@ -7,7 +7,7 @@ import { replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from './sw
 
 test('restored data take the place of the old ones with the settings of today, and their timeline is archived', async (t) => {
   const dataDir = place(t)
-  await swapIn(dataDir)
+  await swapIn(dataDir, 0)
   assert.equal(readFileSync(join(dataDir, 'PG_VERSION'), 'utf8'), 'restored')
   assert.equal(readFileSync(join(dataDir, 'postgresql.conf'), 'utf8'), 'of today')
   const status = join(dataDir, 'pg_wal/archive_status')
@@ -24,7 +24,7 @@ test('a restore that was interrupted is told with the way on, and so is what an 
     (await swapObstacle(dataDir)) ?? '',
     /data\.restored is left from a restore that was interrupted.*rm -r /,
   )
-  await swapIn(dataDir)
+  await swapIn(dataDir, 0)
   assert.match((await swapObstacle(dataDir)) ?? '', /data\.before-restore is there from an earlier restore/)
   rmSync(replacedBy(dataDir), { recursive: true })
   assert.equal(await swapObstacle(dataDir), null)

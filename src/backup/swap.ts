@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs'
-import { copyFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { copyFile, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { removeTree } from '../pg-tools/copy.ts'
+import { withInService } from './core/timelines.ts'
 import { tablespacesOf } from './make-copy.ts'
 import { newestHistoryFile, walFolder } from './timeline-files.ts'
 
@@ -41,14 +42,14 @@ const SETTINGS = [
 ] as const
 
 /** Puts the restored data in the place of those that are there; no server runs on either. */
-export async function swapIn(dataDir: string): Promise<void> {
+export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
   for (const name of SETTINGS) {
     const from = join(dataDir, name)
     if (existsSync(from)) await copyFile(from, join(restoredBeside(dataDir), name))
     else await rm(join(restoredBeside(dataDir), name), { force: true })
   }
   await removeTree(join(walFolder(restoredBeside(dataDir)), '.wal-g'))
-  await archiveTimeline(restoredBeside(dataDir))
+  await archiveTimeline(restoredBeside(dataDir), nowMs)
   await rename(dataDir, replacedBy(dataDir))
   await rename(restoredBeside(dataDir), dataDir)
 }
@@ -57,11 +58,14 @@ export async function swapIn(dataDir: string): Promise<void> {
  * The restored server began its timeline while it archived nothing, and PostgreSQL archives the history of a timeline only when it begins.
  * Without that file in the archive, a later copy would follow the timeline that was left and have none of what was written since; and the
  * next restore would begin a timeline of the same number, whose WAL the archive refuses.
+ * The file also gets the time, by which a later restore knows the moments of the timeline that was left.
  */
-export async function archiveTimeline(restored: string): Promise<void> {
+export async function archiveTimeline(restored: string, nowMs: number): Promise<void> {
   const newest = await newestHistoryFile(restored)
-  if (newest !== null)
-    await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
+  if (newest === null) return
+  const path = join(walFolder(restored), newest)
+  await writeFile(path, withInService(await readFile(path, 'latin1'), nowMs), { encoding: 'latin1', flush: true })
+  await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
 }
 
 /** @returns whether there was anything to put back */

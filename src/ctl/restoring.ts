@@ -1,13 +1,17 @@
 import { join } from 'node:path'
 import type { Backup, Repository } from '../backup/core/repository.ts'
 import { backupFor, parseMoment } from '../backup/core/restorable.ts'
+import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../backup/core/timelines.ts'
 import { backupTool } from '../backup/tools/choose.ts'
-import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd } from '../backup/tools/port.ts'
+import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RestoreRequest } from '../backup/tools/port.ts'
 import type { BackupToolName } from '../cluster/backup-plan.ts'
+import { type Timeline, timeline as timelineOf } from '../cluster/timeline.ts'
 import { printUtcSeconds } from '../cluster/timestamp.ts'
-import { lockOwner } from '../cluster/view.ts'
+import { leaderMember, lockOwner } from '../cluster/view.ts'
 import { runTool } from '../pg-tools/tool.ts'
+import { passTimelines } from '../postgres/lifecycle/passed-timelines.ts'
 import { callMember, isAnswer } from './calls.ts'
+import { integer } from './cli/options.ts'
 import { CtlError } from './errors.ts'
 import { withProgress } from './progress.ts'
 import { leaderFirst } from './roles.ts'
@@ -20,16 +24,25 @@ export interface Origin {
   readonly repository: Repository
   readonly backup: Backup
   readonly until: RecoveryEnd
+  readonly timeline: RestoreRequest['timeline']
+  /** The highest timeline that the archive or the cluster has used. */
+  readonly lastTimeline: number
   readonly binDir: string
 }
 
 /** What the command line says; `null`: it says nothing. */
-interface Given {
+export interface Given {
   readonly at: string | null
+  readonly timeline: number | null
   readonly tool: BackupToolName | null
   readonly stanza: string | null
   readonly binDir: string | null
 }
+
+export const TIMELINE_OPTION = integer(
+  '--timeline',
+  'The timeline to recover along. Without it: the one that the cluster was on at the target time',
+)
 
 const ARCHIVE_LIMIT_MS = 70_000
 const FOLDERS: readonly ((major: string) => string)[] = [
@@ -66,11 +79,68 @@ export async function findOrigin(
     throw new CtlError(
       `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${own}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
     )
-  const backup = backupFor(repository, atMs, tool.stanza, isForeign ? null : (group?.view.history ?? null))
-  if (typeof backup === 'string') throw new CtlError(backup)
+  const anyBackup = backupFor(repository, atMs, tool.stanza, null)
+  if (typeof anyBackup === 'string') throw new CtlError(anyBackup)
   const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)
   if (group) await archiveNow(session, group)
-  return { tool, repository, backup, until: atMs === null ? { kind: 'newest' } : { kind: 'moment', atMs }, binDir }
+  const isOwn = group !== null && !isForeign && tool.stanza === (plan?.stanza ?? cluster)
+  const live = (isOwn && leaderMember(group.view)?.data.timeline) || null
+  const histories = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () =>
+    tool.histories(repository, live, signal),
+  )
+  if (typeof histories === 'string') throw new CtlError(`The timelines of the archive cannot be read: ${histories}`)
+  const facts = { histories, backups: repository.backups, live }
+  const [newest = 0] = knownTimelines(facts)
+  if (live !== null && live > newest)
+    session.log.warning(`The cluster is on timeline ${live}, and the archive has nothing of that timeline`)
+  const followed = chooseTimeline(facts, atMs, given.timeline)
+  const backups = followed === null ? repository.backups : backupsLeadingTo(facts, followed)
+  const backup = backupFor({ ...repository, backups }, atMs, tool.stanza, null)
+  if (typeof backup === 'string')
+    throw new CtlError(
+      `No backup ${atMs === null ? '' : 'from before that moment '}leads to timeline ${followed}. For later moments: matriarchctl backups --make full`,
+    )
+  return {
+    tool,
+    repository,
+    backup,
+    until: atMs === null ? { kind: 'newest' } : { kind: 'moment', atMs },
+    // For a number PostgreSQL wants a history file, which the archive need not have for the backup's own timeline.
+    timeline: followed === null ? undefined : followed === backup.timeline ? 'current' : followed,
+    lastTimeline: Math.max(newest, live ?? 0),
+    binDir,
+  }
+}
+
+function chooseTimeline(facts: TimelineFacts, atMs: number | null, given: number | null): Timeline | null {
+  const known = knownTimelines(facts)
+  const chosen =
+    given === null
+      ? timelineAt(facts, atMs ?? Number.POSITIVE_INFINITY)
+      : (known.find((one) => one === given) ??
+        `--timeline ${given}: expected one that the repository has: ${known.toReversed().join(', ')}`)
+  if (typeof chosen === 'string') throw new CtlError(chosen)
+  return chosen
+}
+
+function followedBy({ timeline, backup }: Origin): Timeline | null {
+  return timeline === 'current' ? backup.timeline : (timeline ?? null)
+}
+
+/**
+ * For restored data that will archive, before their start. PostgreSQL takes the first number that the archive lacks, and that may be
+ * below one that is in use.
+ */
+export async function passUsedTimelines(origin: Origin, dataDir: string): Promise<void> {
+  const followed = followedBy(origin)
+  const passed = followed === null ? null : await passTimelines(dataDir, followed, timelineOf(origin.lastTimeline + 1))
+  if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
+}
+
+/** For the line that announces a restore. */
+export function sourceText(origin: Origin): string {
+  const followed = followedBy(origin)
+  return `from the backup ${origin.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
 }
 
 /** Another major version cannot start what is restored. */

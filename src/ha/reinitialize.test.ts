@@ -67,6 +67,20 @@ test('13.3 something long that runs is in the way, unless it is to be ended', as
   assert.equal(s.ha.actions.running?.kind, 'reinitialize')
 })
 
+test('force also ends an action that a cycle begins while the first one is being ended', async () => {
+  const s = new Scene().leader('b')
+  await s.cycle()
+  busyWith(s, 'restart')
+  const { actions } = s.ha
+  const cancel = actions.cancel.bind(actions)
+  actions.cancel = async () => {
+    await cancel()
+    actions.cancel = cancel
+    busyWith(s, 'restart')
+  }
+  assert.equal((await reinitialize(s.ha, { ...PLAIN, force: true }, never)).text, 'reinitialize started')
+})
+
 test('13.3 the data stay as long as the source does not answer: they may be the last copy (seed 20051424)', async () => {
   for (const force of [false, true]) {
     const s = new Scene().leader('b')

@@ -17,11 +17,15 @@ export interface ReinitializeRequest {
   readonly allowSlotLoss?: boolean
 }
 
+/** Between the end of one action and the start of the copy, a cycle can begin another, such as a rewind. */
+const CANCELLATIONS_MAX = 3
+
 /** Throws this member's data away and copies it anew, on the operator's order (spec ha.md 13.3). */
 export async function reinitialize(
   ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery' | 'slots'>,
   request: ReinitializeRequest,
   signal: AbortSignal,
+  attempt = 1,
 ): Promise<RequestAnswer> {
   if (request.force) {
     const plan = await ha.mutex.run(() => planCopy(ha, request, signal))
@@ -29,16 +33,18 @@ export async function reinitialize(
     // Not under the mutex: what is to end may be waiting for it.
     await ha.actions.cancel()
   }
-  return ha.mutex.run(async () => {
+  const answer = await ha.mutex.run(async (): Promise<RequestAnswer | null> => {
     const plan = await planCopy(ha, request, signal)
     if (plan.kind === 'refused') return plan.answer
     const begun = ha.actions.begin(longAction('reinitialize'), (running) =>
       reinitializeFrom(ha, plan.source, running, request.fromLeader),
     )
+    if (begun.kind === 'busy' && request.force && attempt < CANCELLATIONS_MAX) return null
     if (begun.kind === 'busy') return refusal(`${begun.running.text} already in progress`)
     if (plan.lastSlots !== null) ha.log.warning(`Reinitializing as requested, although ${plan.lastSlots}`)
     return { ok: true, text: 'reinitialize started' }
   })
+  return answer ?? reinitialize(ha, request, signal, attempt + 1)
 }
 
 type CopyPlan =

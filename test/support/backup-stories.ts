@@ -33,6 +33,8 @@ let setup: ToolSetup
 let cluster: Cluster
 /** Between the first row and the second. */
 let moment = ''
+/** After the second row, on the timeline that the restore leaves behind. */
+let abandoned = ''
 
 /** The tests that every backup tool has to pass, on one cluster. Afterwards n2 leads alone, with the tablespace `more`. Once in a file. */
 export function backupStories(tool: ToolSetup): void {
@@ -118,6 +120,9 @@ function restoring(): void {
 
   told('restore takes the cluster back, and keeps what it replaces', async () => {
     const leader = cluster.member('n2')
+    const [row] = await leader.sql("SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS now")
+    abandoned = String(row?.['now'])
+    await leader.sql('CREATE TABLE later ()')
     const wrong = await matriarchctl('n1', 'restore', 'kept', '--at', moment, '--force')
     assert.match(wrong.stderr, /Run this on the host of the leader, n2/)
     const declined = await matriarchctl('n2', 'restore', 'kept', '--at', moment)
@@ -132,6 +137,13 @@ function restoring(): void {
     assert.match((await matriarchctl('n2', 'why', '--since', '1h')).stdout, /^Restore at .*: n2$/m)
     await leader.sql('INSERT INTO kept VALUES (3)')
     assert.deepEqual(await rowsOfCopy(join(leader.folder, 'copy')), [{ id: 1 }, { id: 3 }], 'it archives again')
+  })
+
+  told('a moment on the timeline that the restore has left gives the data of that moment', async () => {
+    const { folder } = cluster.member('n1')
+    assert.deepEqual(await rowsOfCopy(join(folder, 'left'), '--at', abandoned), [{ id: 1 }, { id: 2 }])
+    const unknown = await clone('n1', join(folder, 'none'), '--timeline', '9')
+    assert.match(unknown.stderr, /--timeline 9: expected one that the repository has: 1, 2, 3/)
   })
 }
 

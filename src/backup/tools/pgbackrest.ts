@@ -1,3 +1,4 @@
+import { type Timeline, timeline as timelineOf } from '../../cluster/timeline.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
 import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
@@ -40,6 +41,23 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       if (repository) return { kind: 'read', repository }
       return { kind: 'unknown', reason: `its answer cannot be understood: ${inOneLine(outcome.output, 200)}` }
     },
+    async histories({ database, databaseId, backups }, _live, signal) {
+      const folder = `archive/${stanza}/${database?.version}-${databaseId}`
+      const ask = (...words: readonly string[]): Promise<ToolOutcome> =>
+        run([...quiet, ...repoOption(backups.at(-1)?.onlyRepository ?? target), ...words], {
+          limitMs: QUESTION_LIMIT_MS,
+          signal,
+        })
+      const listed = await ask('repo-ls', folder)
+      if (listed.kind === 'failed') return listed.reason
+      const found = new Map<Timeline, string>()
+      for (const name of listed.output.match(/^[0-9A-F]{8}\.history$/gm) ?? []) {
+        const read = await ask('repo-get', `${folder}/${name}`)
+        if (read.kind === 'failed') return read.reason
+        found.set(timelineOf(Number.parseInt(name, 16)), read.output)
+      }
+      return found
+    },
     createStanza: (source, signal, how = 'create') =>
       run([...quiet, ...serverOptions(source), `stanza-${how}`], {
         limitMs: 2 * QUESTION_LIMIT_MS,
@@ -65,7 +83,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
     },
     fetch: (backup, into, signal) =>
       run([...quiet, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
-    restore: ({ into, backup, until }, signal) =>
+    restore: ({ into, backup, until, timeline }, signal) =>
       run(
         [
           ...quiet,
@@ -73,6 +91,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
           `--tablespace-map-all=${into}.tablespaces`,
           ...setOptions(backup),
           ...recoveryOptions(until),
+          ...(timeline === undefined ? [] : [`--target-timeline=${timeline}`]),
           `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`], stanza))}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',

@@ -1,7 +1,9 @@
 import type { BackupToolName, Retention } from '../../cluster/backup-plan.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
 import type { Amount } from '../../cluster/work-progress.ts'
 import type { ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Backup, BackupType, Repository } from '../core/repository.ts'
+import type { Histories } from '../core/timelines.ts'
 
 /** The server that a backup is made of, as the tool reaches it: by its socket, as the user of the agent. */
 export interface BackupSource {
@@ -28,6 +30,8 @@ export interface RestoreRequest {
   readonly into: string
   readonly backup: WhichBackup
   readonly until: RecoveryEnd
+  /** PostgreSQL's `recovery_target_timeline`. Missing: the latest. */
+  readonly timeline?: Timeline | 'current' | undefined
 }
 
 /** `elsewhere`: the repository is on a host of its own, and only that one makes backups. */
@@ -43,6 +47,11 @@ export interface BackupTool {
   readonly stanza: string
   /** @param major for the backups from before an upgrade, where one repository has several versions */
   list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>
+  /**
+   * The history files of the archive, or why they cannot be read.
+   * @param live the timeline of the cluster, where it is known
+   */
+  histories(repository: Repository, live: Timeline | null, signal: AbortSignal): Promise<Histories | string>
   /** Missing where the repository needs no preparation. */
   createStanza?(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
   backup(

@@ -8,7 +8,7 @@ import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
-import { findOrigin, untilText } from '../restoring.ts'
+import { findOrigin, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
 import type { Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
 
@@ -24,12 +24,13 @@ export default defineCommand({
       "The recovery target time, with its time zone: '2026-12-17 17:21:30+00'. Without it: as new as possible",
       'TIME',
     ),
+    timeline: TIMELINE_OPTION,
     port: withDefault(integer('--port', 'Port of the copy, on 127.0.0.1 (default 5499)'), 5499),
     stanza: text('--stanza', 'Name in the repository of pgBackRest: no DCS is needed then'),
     tool: choice('--tool', BACKUP_TOOLS, 'The tool that made the backups: no DCS is needed then'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, args, { into, at, port, stanza, tool, binDir }) {
+  async run(session, args, { into, at, timeline, port, stanza, tool, binDir }) {
     const { terminal, clock, signal, config } = session
     if (into === null) throw new UsageError("Missing option '--into'.")
     if (!isAbsolute(into) || resolve(into) === '/')
@@ -46,6 +47,7 @@ export default defineCommand({
       {
         tool,
         at,
+        timeline,
         stanza,
         binDir,
       },
@@ -63,7 +65,7 @@ export default defineCommand({
     const obstacle = await copyPlaceObstacle(place, origin.backup)
     if (obstacle !== null) throw new CtlError(obstacle)
     const user = config.member?.superuser ?? 'postgres'
-    terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, from the backup ${origin.backup.label}\n`)
+    terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, ${sourceText(origin)}\n`)
     const display = new ProgressDisplay(session)
     const made = await display.during(() =>
       makeCopy({ ...origin, place, member: config.member, onProgress: display.report }, clock, signal),

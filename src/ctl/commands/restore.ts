@@ -13,7 +13,7 @@ import { follow, isInService } from '../follow.ts'
 import { setPause } from '../pause.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { readSnapshot } from '../reading.ts'
-import { findOrigin, untilText } from '../restoring.ts'
+import { findOrigin, type Origin, passUsedTimelines, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Group, Target } from '../snapshot.ts'
 import { confirmName } from '../term/prompts.ts'
@@ -30,18 +30,19 @@ export default defineCommand({
   arguments: { cluster: required('CLUSTER_NAME') },
   options: {
     at: text('--at', "The recovery target time, with its time zone: '2026-12-17 17:21:30+00'", 'TIME'),
+    timeline: TIMELINE_OPTION,
     force: flag('--force', 'Do not ask for confirmation at any point'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, { cluster }, { at, force, binDir }) {
-    if (at === null) throw new UsageError("Missing option '--at'.")
+  async run(session, { cluster }, { at, timeline, force, binDir }) {
+    if (at === null && timeline === null) throw new UsageError("Missing option '--at'.")
     const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
     const { own, target } = localLeader(session, group)
-    const origin = await findOrigin(session, cluster, group, { at, tool: null, stanza: null, binDir })
+    const origin = await findOrigin(session, cluster, group, { at, timeline, tool: null, stanza: null, binDir })
     const place = placeBeside(own, origin.binDir)
     const obstacle = (await swapObstacle(own.dataDir)) ?? (await copyPlaceObstacle(place, origin.backup))
     if (obstacle !== null) throw new CtlError(obstacle)
-    await prepare(session, own, place, { ...origin, member: own })
+    await prepare(session, own, place, origin)
     session.terminal.write(
       `From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(own.dataDir)}, on this host.\n`,
     )
@@ -54,9 +55,12 @@ export default defineCommand({
     await exchange(session, cluster, target, own, origin.binDir)
     await rm(place.logFile, { force: true })
     if (group.settings.backup) await backUp(session, target)
-    await copyAnew(session, paused, target)
+    const areCopied = await copyAnew(session, paused, target)
     await setPause(session, false, { cluster, group: group.number, wait: true })
-    session.terminal.write(`Success: ${cluster} is ${untilText(origin.until)}\n`)
+    const done = `${cluster} is ${untilText(origin.until)}`
+    session.terminal.write(
+      areCopied ? `Success: ${done}\n` : `${done}, but not every replica has a new copy yet: see matriarchctl list\n`,
+    )
   },
 })
 
@@ -87,16 +91,13 @@ function placeBeside({ dataDir }: LocalMember, binDir: string): CopyPlace {
   }
 }
 
-async function prepare(
-  session: Session,
-  own: LocalMember,
-  place: CopyPlace,
-  request: Omit<Parameters<typeof makeCopy>[0], 'place' | 'onProgress'>,
-): Promise<void> {
+async function prepare(session: Session, own: LocalMember, place: CopyPlace, origin: Origin): Promise<void> {
   const { terminal, clock, signal } = session
-  terminal.write(`Restoring beside ${own.dataDir}, from the backup ${request.backup.label}. Clients go on\n`)
+  terminal.write(`Restoring beside ${own.dataDir}, ${sourceText(origin)}. Clients go on\n`)
   const display = new ProgressDisplay(session)
-  const made = await display.during(() => makeCopy({ ...request, place, onProgress: display.report }, clock, signal))
+  const beforeStart = (): Promise<void> => passUsedTimelines(origin, place.dataDir)
+  const request = { ...origin, place, member: own, beforeStart, onProgress: display.report }
+  const made = await display.during(() => makeCopy(request, clock, signal))
   if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
   if (!(await stopCopy(place, 'fast')))
@@ -126,7 +127,7 @@ async function exchange(
   const server = { dataDir: own.dataDir, binDir }
   try {
     if (!(await stopCopy(server, 'fast'))) throw new CtlError('the server does not stop')
-    await swapIn(own.dataDir)
+    await swapIn(own.dataDir, session.clock.wallMs())
     await start(session, target, 'restore')
     await awaitLock(session, cluster, target)
     terminal.write(`${target.name} runs with the restored data\n`)
@@ -173,8 +174,8 @@ async function backUp(session: Session, leader: Target): Promise<void> {
   else reportFailure(session, 'backup of the restored data: matriarchctl backups --make incremental does it', answer)
 }
 
-/** The others have what the cluster does not have any more. */
-async function copyAnew(session: Session, group: Group, leader: Target): Promise<void> {
+/** The others have what the cluster does not have any more. @returns whether each has a new copy */
+async function copyAnew(session: Session, group: Group, leader: Target): Promise<boolean> {
   const started: Target[] = []
   for (const member of group.view.members) {
     if (member.name === leader.name) continue
@@ -189,10 +190,11 @@ async function copyAnew(session: Session, group: Group, leader: Target): Promise
     if (isAnswer(answer, 200)) started.push(target)
     else reportFailure(session, `new copy for ${target.name}: matriarchctl reinit does it later`, answer)
   }
-  await follow(session, started, {
+  const areDone = await follow(session, started, {
     announcement: 'Waiting for new copies on: ',
     finished: (name) => `${name} has a new copy`,
     isDone: (_name, status) => isInService(status),
     limitMs: DAY_MS,
   })
+  return areDone && started.length === group.view.members.length - 1
 }

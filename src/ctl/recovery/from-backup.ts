@@ -7,7 +7,6 @@ import {
   recoveredBeside,
   removeUnfinished,
 } from '../../backup/rebuild-member.ts'
-import type { BackupToolName } from '../../cluster/backup-plan.ts'
 import { splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
@@ -24,7 +23,7 @@ import { CtlError } from '../errors.ts'
 import { withHosts } from '../hosts/member-plan.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { askStore, readSnapshot } from '../reading.ts'
-import { findOrigin, type Origin, untilText } from '../restoring.ts'
+import { findOrigin, type Given, type Origin, passUsedTimelines, sourceText, untilText } from '../restoring.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { groupOf } from '../snapshot.ts'
 import { confirmName } from '../term/prompts.ts'
@@ -35,7 +34,7 @@ interface Request {
   readonly cluster: string
   readonly member: LocalMember
   readonly force: boolean
-  readonly origin: { readonly at: string | null; readonly tool: BackupToolName | null; readonly stanza: string | null }
+  readonly origin: Omit<Given, 'binDir'>
 }
 
 /** Until the last rename the data directory stays empty, so a run that is killed starts over. */
@@ -142,10 +141,11 @@ function restore(
     if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
     if (isRaft(session)) await makeRaftDirectory(ownRaft(session).dataDir)
     await writeFile(accessFile, 'local all all trust\n')
-    terminal.write(`Restoring ${untilText(until)}, from the backup ${backup.label}\n`)
-    let putSettingsBack = async (): Promise<void> => {}
+    terminal.write(`Restoring ${untilText(until)}, ${sourceText(origin)}\n`)
+    let putSettingsBack = async (_nowMs: number): Promise<void> => {}
     const beforeStart = async (): Promise<void> => {
       putSettingsBack = await keepClusterSettings(dataDir)
+      await passUsedTimelines(origin, dataDir)
     }
     const display = new ProgressDisplay(session)
     const made = await display.during(() =>
@@ -159,7 +159,7 @@ function restore(
     })
     if (!(await stopCopy(place, 'fast')))
       throw new CtlError(`Nothing was changed: the copy in ${dataDir} does not stop`)
-    await putSettingsBack()
+    await putSettingsBack(clock.wallMs())
     return { systemIdentifier, place }
   })
 }

@@ -1,11 +1,10 @@
 import { parseArgs } from 'node:util'
 import { backupFor } from '../../backup/core/restorable.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
-import { QUESTION_LIMIT_MS } from '../../backup/tools/port.ts'
 import { parseBackupTool } from '../../cluster/backup-plan.ts'
 import { roomObstacle } from '../../pg-tools/copy.ts'
+import { readArchived } from '../../pg-tools/read-archived.ts'
 import { strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { runTool } from '../../pg-tools/tool.ts'
 import { fillAtOnce } from './fill-at-once.ts'
 import { whyAmbiguous } from './forks.ts'
 
@@ -43,23 +42,12 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     // Only now: pgBackRest reads its archive only beside a data directory.
     const words = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command
     const restore = strictRestoreCommand(tool.name, words, scope)
-    return whyAmbiguous(backup.timeline, Date.parse(before), (file) => readArchived(restore, file, folder, signal))
+    return whyAmbiguous(backup.timeline, Date.parse(before), async (file) => {
+      const fetched = await readArchived(restore, file, folder, signal)
+      if (fetched.kind === 'failed') throw new Error(`${file} cannot be read: ${fetched.reason}`)
+      return fetched.output || null
+    })
   })
-}
-
-/** Fetches a text file as PostgreSQL would. @returns `null`: the archive has none. @throws when the archive fails */
-async function readArchived(
-  restore: string,
-  file: string,
-  dataDir: string,
-  signal: AbortSignal,
-): Promise<string | null> {
-  const path = 'pg_wal/RECOVERYHISTORY'
-  const fetch = restore.replace(/%[fp%]/g, (mark) => (mark === '%f' ? file : mark === '%p' ? path : '%'))
-  const script = `cd "$0" || exit; if (${fetch}) >&2; then cat ${path} && rm ${path}; else [ $? -eq 1 ]; fi`
-  const outcome = await runTool(['sh', '-c', script, dataDir], { limitMs: QUESTION_LIMIT_MS, signal })
-  if (outcome.kind === 'failed') throw new Error(`${file} cannot be read: ${outcome.reason}`)
-  return outcome.output || null
 }
 
 const ended = new AbortController()

@@ -1,8 +1,6 @@
-import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
+import { readPitr } from '../../backup/core/timelines.ts'
 
 const TIMELINES_MAX = 1000
-/** What PostgreSQL writes into a history file when a recovery has stopped before the end of the WAL. */
-const TAKEN_BACK = /^(?:reached consistency|at restore point .*|(?:before|after) (.*))$/
 
 /**
  * A cluster that was taken back has two histories in its archive, and the archive does not say which of them ran at a given time. PostgreSQL
@@ -19,9 +17,8 @@ export async function whyAmbiguous(
   for (let timeline = first + 1; timeline <= first + TIMELINES_MAX; timeline++) {
     const history = await read(`${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`)
     if (history === null) break
-    const found = TAKEN_BACK.exec(history.trim().split('\t').at(-1) ?? '')
-    const end = parseTimestamp(found?.[1] ?? '')
-    const isShared = end !== null && (epochMs(end) ?? 0) > atMs
+    const found = readPitr(history.trim().split('\t').at(-1) ?? '')
+    const isShared = (found?.forkMs ?? 0) > atMs
     if (found && !isShared)
       return `timeline ${timeline} began with a recovery to an earlier state, so the archive has two histories. Set CLONE_TARGET_TIMELINE to ${timeline - 1} for a time before that recovery was made, or to latest for a time after it`
   }

@@ -1,0 +1,107 @@
+import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/timeline.ts'
+import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../../cluster/timestamp.ts'
+import type { Backup } from './repository.ts'
+
+/*
+ * After a PITR the archive has two histories, and the same clock time can be in both. PostgreSQL follows the newest, whatever the target.
+ *
+ * Invariant: the timeline for a moment is the newest one that has no PITR in its ancestry which came after that moment. A failover
+ * only continues a history, so its timeline serves earlier moments too. Where the time of a PITR is unknown, nothing is chosen.
+ */
+
+/** The texts of the archive's history files. */
+export type Histories = ReadonlyMap<Timeline, string>
+
+export interface TimelineFacts {
+  readonly histories: Histories
+  readonly backups: readonly Backup[]
+  /** That of the cluster's leader; `null`: unknown. */
+  readonly live: Timeline | null
+}
+
+/** PostgreSQL records where a recovery stopped, but not when. Matriarch adds that to the reason. */
+const IN_SERVICE = '; in service since '
+/** What PostgreSQL writes when a recovery has stopped before the end of the WAL. */
+const TAKEN_BACK = /^(?:reached consistency|at restore point .*|(?:before|after) (.*))$/
+
+/** The history file of restored data that become the cluster's at `nowMs`. */
+export function withInService(history: string, nowMs: number): string {
+  return history.trim() === '' ? history : `${history.trimEnd()}${IN_SERVICE}${printTimestamp(utcTimestamp(nowMs))}\n`
+}
+
+/**
+ * @param reason of a line of a history file
+ * @returns a PITR: the time of the first commit that it left behind, and when it took effect, where known; `null`: a failover
+ */
+export function readPitr(reason: string): { readonly forkMs: number | null; readonly sinceMs: number | null } | null {
+  const [own = '', since] = reason.split(IN_SERVICE)
+  const found = TAKEN_BACK.exec(own)
+  const ms = (text = ''): number | null => {
+    const at = parseTimestamp(text)
+    return at && epochMs(at)
+  }
+  return found || since !== undefined ? { forkMs: ms(found?.[1]), sinceMs: ms(since) } : null
+}
+
+/** Newest first. The archive has no history of timeline 1, nor of one that began before archiving did. */
+export function knownTimelines({ histories, backups }: TimelineFacts): readonly Timeline[] {
+  const all = new Set([...histories.keys(), ...backups.flatMap(({ timeline }) => timeline ?? [])])
+  return [...all].sort((one, other) => other - one)
+}
+
+function switchesOf({ histories }: TimelineFacts, timeline: Timeline): readonly TimelineSwitch[] {
+  return parseTimelineHistory(histories.get(timeline) ?? '')
+}
+
+/** The backups from which PostgreSQL can reach that timeline. */
+export function backupsLeadingTo(facts: TimelineFacts, wanted: Timeline): readonly Backup[] {
+  const switches = switchesOf(facts, wanted)
+  return facts.backups.filter(({ timeline, stopLsn }) => {
+    const left = switches.find((one) => one.timeline === timeline)
+    return left ? stopLsn === null || stopLsn <= left.switchpoint : timeline === null || timeline === wanted
+  })
+}
+
+/**
+ * @param atMs `Infinity`: as new as possible
+ * @returns the timeline to recover along, or why the user has to choose; `null`: the repository names no timeline
+ */
+export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | string | null {
+  const known = knownTimelines(facts)
+  for (const candidate of known) {
+    const switches = switchesOf(facts, candidate)
+    if (switches.length === 0 && !hasBackupBy(facts, candidate, atMs)) continue
+    const steps = switches.map(({ reason }, i) => {
+      const begun = switches[i + 1]?.timeline ?? candidate
+      return { begun, verdict: hadBegun(facts, begun, reason, atMs) }
+    })
+    if (steps.some(({ verdict }) => verdict === 'no')) continue
+    const doubt = steps.find(({ verdict }) => verdict === 'unknown')?.begun
+    if (doubt === undefined) return candidate
+    const before = known.find((one) => one < doubt) ?? doubt - 1
+    return `timeline ${doubt} began with a recovery to an earlier state, and it is unknown whether the cluster ran on it at that moment. Choose: --timeline ${candidate} for the data after that recovery, or --timeline ${before} for those that it left behind`
+  }
+  return null
+}
+
+function hadBegun(facts: TimelineFacts, begun: Timeline, reason: string, atMs: number): 'yes' | 'no' | 'unknown' {
+  const pitr = readPitr(reason)
+  if (!pitr) return 'yes'
+  const { forkMs, sinceMs } = pitr
+  if ((sinceMs ?? forkMs ?? 0) > atMs) return 'no'
+  // A restore that was rolled back, or a copy that has archived.
+  if (facts.live !== null && facts.live < begun) return 'unknown'
+  if (sinceMs !== null || atMs === Number.POSITIVE_INFINITY || hasBackupBy(facts, begun, atMs)) return 'yes'
+  const isOlderStillUsed = facts.backups.some(({ timeline, stopMs }) => (timeline ?? begun) < begun && stopMs >= atMs)
+  return isOlderStillUsed ? 'no' : 'unknown'
+}
+
+/** On that timeline, or on one that descends from it. */
+function hasBackupBy(facts: TimelineFacts, wanted: Timeline, atMs: number): boolean {
+  return facts.backups.some(
+    ({ timeline, stopMs }) =>
+      timeline !== null &&
+      stopMs <= atMs &&
+      (timeline === wanted || switchesOf(facts, timeline).some((one) => one.timeline === wanted)),
+  )
+}
