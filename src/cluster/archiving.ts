@@ -1,6 +1,7 @@
 import type { Lsn } from './lsn.ts'
 import { type Timeline, timelineHex } from './timeline.ts'
 import { printUtcSeconds } from './timestamp.ts'
+import { SEGMENT_NAME, segmentName, segmentNumber } from './wal-segment.ts'
 
 /** What a server tells of its archiver (`pg_stat_archiver`). The server's own clock, milliseconds since 1970. */
 export interface ArchiverFacts {
@@ -50,21 +51,6 @@ function waitingSegments(facts: ArchiverFacts, position: Lsn): number | null {
   const archived = segmentNumber(facts.lastArchived?.file, facts.segmentBytes)
   return archived === null ? null : Math.max(0, current - archived - 1)
 }
-
-/** The number of a segment from the beginning of the WAL; `null`: the file is none. */
-export function segmentNumber(file: string | undefined, segmentBytes: number): number | null {
-  const parts = /^[0-9A-F]{8}([0-9A-F]{8})([0-9A-F]{8})/.exec(file ?? '')
-  if (!parts) return null
-  return Number.parseInt(parts[1] as string, 16) * (2 ** 32 / segmentBytes) + Number.parseInt(parts[2] as string, 16)
-}
-
-function segmentName(timelineId: string, number: number, segmentBytes: number): string {
-  const perFile = 2 ** 32 / segmentBytes
-  const hex = (part: number): string => part.toString(16).toUpperCase().padStart(8, '0')
-  return `${timelineId}${hex(Math.floor(number / perFile))}${hex(number % perFile)}`
-}
-
-export const SEGMENT_NAME = /^[0-9A-F]{24}$/
 
 /** What a successor has to archive if the primary is lost now. */
 export interface WalBacklog {

@@ -1,9 +1,9 @@
-import { SEGMENT_NAME } from './archiving.ts'
 import { isObject, type Json, type JsonObject, parseJson } from './json.ts'
 import { parseSlotRecords, printSlotRecords, type SlotRecords } from './logical-slots.ts'
 import { type Lsn, parseLsn, ZERO_LSN } from './lsn.ts'
 import type { StoredValue, Version } from './stored.ts'
 import { parseTimeline, type Timeline } from './timeline.ts'
+import { SEGMENT_NAME } from './wal-segment.ts'
 
 /** What the leader publishes about its WAL: the `status` key (spec dcs.md 2.7). */
 export interface Status {

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { type Lsn, lsn, parseLsn, printLsn } from '../../cluster/lsn.ts'
 import type { WalSearch } from '../../cluster/missing-wal.ts'
 import { type Timeline, timelineHex } from '../../cluster/timeline.ts'
+import { segmentName } from '../../cluster/wal-segment.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { askUpstream } from '../ask-upstream.ts'
@@ -84,12 +85,7 @@ async function backupStart(dataDir: string): Promise<Lsn | null> {
 function segmentAt(position: Lsn, ancestry: Ancestry, segmentBytes: number): Segment {
   const begin = lsn(position - (position % segmentBytes))
   const timeline = spansFrom(ancestry, lsn(begin + segmentBytes - 1))[0]?.timeline ?? ancestry.timeline
-  const hex = (n: number): string => Math.floor(n).toString(16).toUpperCase().padStart(8, '0')
-  return {
-    name: `${timelineHex(timeline)}${hex(begin / 2 ** 32)}${hex((begin % 2 ** 32) / segmentBytes)}`,
-    timeline,
-    begin,
-  }
+  return { name: segmentName(timelineHex(timeline), begin / segmentBytes, segmentBytes), timeline, begin }
 }
 
 function firstAbsent({ segments, segmentBytes }: LocalWal, ancestry: Ancestry, start: Lsn): Lsn {

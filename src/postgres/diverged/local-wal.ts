@@ -2,6 +2,7 @@ import { open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn } from '../../cluster/lsn.ts'
 import { type Timeline, timeline, timelineHex } from '../../cluster/timeline.ts'
+import { segmentStart } from '../../cluster/wal-segment.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import { type Ancestry, spansFrom } from './fork.ts'
@@ -43,10 +44,9 @@ export async function readLocalWal(
   const knownEnd = maxLsn(control?.checkpointLsn, control?.minRecoveryLsn)
   const segments: Segment[] = []
   for (const name of files) {
-    const part = (at: number): number => Number.parseInt(name.slice(at, at + 8), 16)
-    const begin = lsn(part(8) * 2 ** 32 + part(16) * segmentBytes)
+    const begin = lsn(segmentStart(name, segmentBytes))
     if (begin < knownEnd || (await isWritten(join(path, name), begin)))
-      segments.push({ name, timeline: timeline(part(0)), begin })
+      segments.push({ name, timeline: timeline(Number.parseInt(name.slice(0, 8), 16)), begin })
   }
   const recorded = timeline(Math.max(control?.checkpointTimeline ?? 1, control?.minRecoveryTimeline ?? 1))
   const ancestryOf = async (one: Timeline): Promise<Ancestry> => ({

@@ -1,6 +1,7 @@
 import { type FileHandle, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseLsn } from '../../cluster/lsn.ts'
+import { SEGMENT_NAME, segmentStart } from '../../cluster/wal-segment.ts'
 import type { Log } from '../../ports/log.ts'
 import { walDirectory } from '../data-directory.ts'
 import { errorText, exists, readText } from '../files.ts'
@@ -19,7 +20,7 @@ export async function keepingRedoWal<T>(dataDir: string, log: Log, rewind: () =>
   const wal = walDirectory(dataDir)
   const held = new Map<string, FileHandle>()
   try {
-    const names = (await readdir(wal).catch(() => [])).filter((name) => /^[0-9A-F]{24}$/.test(name))
+    const names = (await readdir(wal).catch(() => [])).filter((name) => SEGMENT_NAME.test(name))
     for (const name of names.sort().slice(0, HELD_MAX)) {
       const file = await open(join(wal, name), 'r').catch(() => null)
       if (file) held.set(name, file)
@@ -44,7 +45,7 @@ async function putBack(dataDir: string, held: ReadonlyMap<string, FileHandle>, l
   let count = 0
   for (const [name, file] of held) {
     const { size } = await file.stat()
-    const begin = Number.parseInt(name.slice(8, 16), 16) * 2 ** 32 + Number.parseInt(name.slice(16), 16) * size
+    const begin = segmentStart(name, size)
     if (begin + size > redo && begin + size <= checkpoint && !(await exists(join(wal, name)))) {
       await writeFile(join(wal, UNFINISHED), await file.readFile(), { mode: 0o600, flush: true })
       await rename(join(wal, UNFINISHED), join(wal, name))

@@ -1,5 +1,6 @@
 import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { SEGMENT_NAME, segmentStart } from '../../cluster/wal-segment.ts'
 
 /** A slot on the primary, as far as a copy depends on it. */
 export interface Original {
@@ -7,8 +8,6 @@ export interface Original {
   readonly confirmedFlushLsn: Lsn | null
   readonly isLost: boolean
 }
-
-const WAL_FILE = /^[0-9A-F]{24}$/
 
 /** Fetching more would keep the member from a failover for too long. */
 export const FETCHED_MOST_BYTES = 2 ** 30
@@ -19,13 +18,9 @@ export interface WalRange {
   readonly to: number
 }
 
-function startOf(file: string, segmentBytes: number): number {
-  return Number.parseInt(file.slice(8, 16), 16) * 2 ** 32 + Number.parseInt(file.slice(16), 16) * segmentBytes
-}
-
 /** Where the WAL in these files of pg_wal begins; `null`: there is none. */
 export function oldestWal(files: readonly string[], segmentBytes: number): number | null {
-  const starts = files.filter((name) => WAL_FILE.test(name)).map((name) => startOf(name, segmentBytes))
+  const starts = files.filter((name) => SEGMENT_NAME.test(name)).map((name) => segmentStart(name, segmentBytes))
   return starts.length === 0 ? null : starts.reduce((a, b) => Math.min(a, b))
 }
 
@@ -33,7 +28,9 @@ export function oldestWal(files: readonly string[], segmentBytes: number): numbe
 export function walFilesIn(files: readonly string[], { from, to }: WalRange, segmentBytes: number): readonly string[] {
   return files.filter(
     (name) =>
-      WAL_FILE.test(name) && startOf(name, segmentBytes) + segmentBytes > from && startOf(name, segmentBytes) < to,
+      SEGMENT_NAME.test(name) &&
+      segmentStart(name, segmentBytes) + segmentBytes > from &&
+      segmentStart(name, segmentBytes) < to,
   )
 }
 

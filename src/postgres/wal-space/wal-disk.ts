@@ -1,6 +1,6 @@
 import { readdir, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { segmentNumber } from '../../cluster/archiving.ts'
+import { SEGMENT_NAME, segmentStart } from '../../cluster/wal-segment.ts'
 
 /** `pg_wal` and its file system. Needs no running server. */
 export interface WalDisk {
@@ -21,11 +21,11 @@ export async function readSpace(path: string): Promise<Pick<WalDisk, 'freeBytes'
 export async function readWalDisk(directory: string): Promise<WalDisk | null> {
   try {
     const [space, names] = await Promise.all([readSpace(directory), readdir(directory)])
-    const files = names.filter((name) => /^[0-9A-F]{24}$/.test(name)).sort()
+    const files = names.filter((name) => SEGMENT_NAME.test(name)).sort()
     const segmentBytes = (await stat(join(directory, files.at(-1) ?? 'none'))).size
     // A copy or a restore may be writing the file.
     if (!space || segmentBytes < 2 ** 20 || !Number.isInteger(Math.log2(segmentBytes))) return null
-    const segments = files.map((name) => startOf(name, segmentBytes))
+    const segments = files.map((name) => segmentStart(name, segmentBytes))
     return { ...space, segmentBytes, segments }
   } catch {
     return null
@@ -36,12 +36,10 @@ export async function readWalDisk(directory: string): Promise<WalDisk | null> {
 export async function firstUnarchived(directory: string, { segmentBytes, segments }: WalDisk): Promise<number | null> {
   const names = await readdir(join(directory, 'archive_status')).catch(() => [])
   const present = new Set(segments)
-  const waiting = names.filter((name) => /^[0-9A-F]{24}\.ready$/.test(name)).map((name) => startOf(name, segmentBytes))
+  const waiting = names
+    .filter((name) => /^[0-9A-F]{24}\.ready$/.test(name))
+    .map((name) => segmentStart(name, segmentBytes))
   return least(waiting.filter((position) => present.has(position)))
-}
-
-function startOf(name: string, segmentBytes: number): number {
-  return (segmentNumber(name, segmentBytes) ?? 0) * segmentBytes
 }
 
 /** `Math.min` cannot take the files of a large `pg_wal` as arguments. */
