@@ -8,6 +8,14 @@ export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
+export function isCount(json: Json | undefined): json is number {
+  return typeof json === 'number' && Number.isSafeInteger(json) && json >= 0
+}
+
+export function isTexts(json: Json | undefined): json is readonly string[] {
+  return Array.isArray(json) && json.every((item) => typeof item === 'string')
+}
+
 /** Nothing of ours is nested so deep. What is nested thousands of times can be parsed, but neither compared nor printed. */
 const DEPTH_MAX = 100
 

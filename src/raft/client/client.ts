@@ -100,10 +100,7 @@ export class RaftClient implements KeyAccess {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)
     const time = clock.deadline(limited.deadline, budget.signal)
-    const outcome = await this.#mesh.call(address, printRequest(request), {
-      ...limited,
-      signal: time.signal,
-    })
+    const outcome = await this.#mesh.call(address, printRequest(request), { ...limited, signal: time.signal })
     time.done()
     return outcome.kind === 'answer' ? outcome : { kind: 'nobody', reason: outcome.reason }
   }

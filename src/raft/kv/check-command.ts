@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isCount, isObject, type Json, type JsonObject } from '../../cluster/json.ts'
 import type { Branch, Change, Command, Condition } from './command.ts'
 
 /** Reads a request from the network: what is wrong here would be wrong in the log of every member, for ever. */
@@ -53,8 +53,4 @@ function list<T>(json: Json | undefined, parse: (item: JsonObject) => T | null):
   if (!Array.isArray(json)) return null
   const items = (json as readonly Json[]).map((item) => (isObject(item) ? parse(item) : null))
   return items.includes(null) ? null : (items as T[])
-}
-
-function isCount(json: Json | undefined): json is number {
-  return typeof json === 'number' && Number.isSafeInteger(json) && json >= 0
 }

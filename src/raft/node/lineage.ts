@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isCount, isObject, isTexts, type Json, type JsonObject } from '../../cluster/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 import type { Refounding } from '../replica/refounding.ts'
 
@@ -35,32 +35,31 @@ export type SuccessionRequest =
   /** `instead`: the group that the member must still be of. */
   | { readonly do: 'refound'; readonly instead: string | null; readonly refounding: Refounding }
 
-const texts = (value: Json | undefined): readonly string[] | null =>
-  Array.isArray(value) && value.every((one) => typeof one === 'string') ? value : null
-
-const isCount = (value: Json | undefined): value is number => Number.isSafeInteger(value) && (value as number) >= 0
-
 export function parseSuccessor(value: Json | undefined): Successor | null {
   if (!isObject(value)) return null
-  const { group, lastIndex } = value
-  const [replaces, members] = [texts(value['replaces']), texts(value['members'])]
-  if (typeof group !== 'string' || !replaces || !members || !isCount(lastIndex)) return null
+  const { group, replaces, members, lastIndex } = value
+  if (typeof group !== 'string' || !isTexts(replaces) || !isTexts(members) || !isCount(lastIndex)) return null
   return { group, replaces, members: members.map(nodeId), lastIndex }
 }
 
 export function parseRefounding(value: Json | undefined): Refounding | null {
   if (!isObject(value) || !isObject(value['keys'])) return null
-  const { group, lastIndex, keys } = value
-  const [replaces, learners] = [texts(value['replaces']), texts(value['learners'])]
-  if (typeof group !== 'string' || !replaces || !learners || !isCount(lastIndex) || !texts(Object.values(keys)))
+  const { group, replaces, learners, lastIndex, keys } = value
+  if (
+    typeof group !== 'string' ||
+    !isTexts(replaces) ||
+    !isTexts(learners) ||
+    !isCount(lastIndex) ||
+    !isTexts(Object.values(keys))
+  )
     return null
   return { group, replaces, learners: learners.map(nodeId), lastIndex, keys: keys as Refounding['keys'] }
 }
 
 export function parseSurvey(answer: JsonObject): Survey | null {
-  const { id, group, leaderlessMs, lastIndex, host = null, keys } = answer
-  const [voters, learners] = [texts(answer['voters']), texts(answer['learners'])]
-  if (typeof id !== 'string' || !voters || !learners || !isCount(leaderlessMs) || !isCount(lastIndex)) return null
+  const { id, group, voters, learners, leaderlessMs, lastIndex, host = null, keys } = answer
+  if (typeof id !== 'string' || !isTexts(voters) || !isTexts(learners) || !isCount(leaderlessMs) || !isCount(lastIndex))
+    return null
   if (!Array.isArray(keys)) return null
   return {
     id: nodeId(id),

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, isTexts, type Json, type JsonObject } from '../../cluster/json.ts'
 import type { CertificateChange } from '../../ports/certificates.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 import { parseCommand } from '../kv/check-command.ts'
@@ -102,8 +102,4 @@ export function parseReadAnswer(json: JsonObject): readonly KeyValue[] | null {
     return lease === null || typeof lease === 'string' ? { key, value, version, lease } : null
   })
   return parsed.includes(null) ? null : (parsed as KeyValue[])
-}
-
-function isTexts(json: Json | undefined): json is readonly string[] {
-  return Array.isArray(json) && json.every((item) => typeof item === 'string')
 }

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isCount, isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
 import {
   type Body,
   type Entry,
@@ -143,8 +143,4 @@ function areInOrder(entries: readonly Entry[], prevIndex: number): boolean {
 
 function counts(json: JsonObject, ...keys: readonly string[]): boolean {
   return keys.every((key) => isCount(json[key]))
-}
-
-function isCount(json: Json | undefined): json is number {
-  return typeof json === 'number' && Number.isSafeInteger(json) && json >= 0
 }
