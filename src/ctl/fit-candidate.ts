@@ -15,8 +15,9 @@ import { type Group, promotionCandidates } from './snapshot.ts'
  */
 export function fitCandidate(group: Group, named: string | null, site: string | null): string | null {
   const { view, settings } = group
+  const candidates = promotionCandidates(group)
   const isPossible = ({ name, data }: Member): boolean =>
-    promotionCandidates(group).includes(name) &&
+    candidates.includes(name) &&
     data.state === 'running' &&
     (!site || data.site === site) &&
     (syncMode(settings) === 'off' || view.sync.leader === null || isVoter(view.sync, name))

@@ -82,7 +82,8 @@ function unsettled({ view }: Group, members: readonly LiveMember[]): string | nu
 function switchover(leader: LiveMember, members: readonly LiveMember[]): RollingStep {
   const { group } = leader
   const wanted = versionAfterRestart(leader)
-  const candidates = members.filter(({ name }) => promotionCandidates(group).includes(name))
+  const promotable = promotionCandidates(group)
+  const candidates = members.filter(({ name }) => promotable.includes(name))
   const updated = candidates.filter(({ status }) => Number(status?.['server_version'] ?? 0) >= wanted)
   if (updated.length === candidates.length) return { kind: 'switchover', member: leader, candidate: null }
   const candidate = updated.find(({ name }) => isVoter(group.view.sync, name)) ?? updated[0]

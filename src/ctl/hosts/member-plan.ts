@@ -49,8 +49,7 @@ export function planMembers(
   { leaving: named, joining, isWitness }: MemberRequest,
 ): MemberPlan | string {
   const { own, dynamic, running, group } = facts
-  const listed = at(dynamic, HBA)
-  const rules = Array.isArray(listed) ? textItems(listed) : []
+  const rules = rulesIn(dynamic)
   const hosts = hostsIn(rules)
   if (!hosts.includes(own.address) || at(facts.file, HBA) !== undefined)
     return `expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for ${hostNetwork(own.address)} and whose files have no pg_hba`
@@ -81,8 +80,7 @@ export function planMembers(
 
 /** The rules of a cluster made by `matriarch init`, for these hosts in place of those that they name. Other rules stay as they are. */
 export function withHosts(dynamic: JsonObject, addresses: readonly string[]): JsonObject {
-  const listed = at(dynamic, HBA)
-  const rules = Array.isArray(listed) ? textItems(listed) : []
+  const rules = rulesIn(dynamic)
   const hosts = hostsIn(rules)
   const [model] = hosts
   const added = addresses.filter((address) => isIP(address) !== 0 && !hosts.includes(address))
@@ -100,6 +98,11 @@ const FEW_HOSTS = 'With fewer than three hosts, the loss of any one stops all wr
 const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host
 const fields = (rule: string): readonly string[] => rule.trim().split(/\s+/)
 const isFor = (rule: string, address: string): boolean => fields(rule)[3] === hostNetwork(address)
+
+function rulesIn(dynamic: JsonObject): readonly string[] {
+  const listed = at(dynamic, HBA)
+  return Array.isArray(listed) ? textItems(listed) : []
+}
 
 function hostsIn(rules: readonly string[]): readonly string[] {
   const found = rules.map(fields).flatMap(([, database, , from = '']) => {

@@ -120,6 +120,7 @@ function serverPlaces(
   self: string,
 ): readonly ServerPlace[] {
   const own = splitHostPort(textAt(config.document, ['postgresql', 'connect_address']), 5432)
+  const ownRaftHost = splitHostPort(ownRaft({ config }).selfAddress, null).host
   const published = (member: Member): readonly ServerPlace[] => {
     const { host, port } = memberAddress(member)
     const place = { name: member.name, raftAddress: raftAddressOf(member.data) }
@@ -129,7 +130,7 @@ function serverPlaces(
   const guessed = raftAddresses
     .filter((raftAddress) => !known.some((place) => place.raftAddress === raftAddress))
     .map((raftAddress) => ({ raftAddress, host: splitHostPort(raftAddress, null).host }))
-    .filter(({ host }) => host !== splitHostPort(ownRaft({ config }).selfAddress, null).host && host !== own.host)
+    .filter(({ host }) => host !== ownRaftHost && host !== own.host)
   return [
     ...known,
     ...guessed.map(({ raftAddress, host }) => ({ raftAddress, name: null, address: joinHostPort(host, own.port) })),

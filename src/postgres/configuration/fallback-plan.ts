@@ -28,7 +28,7 @@ export const CHECKED_AT_START: readonly string[] = [
   'min_wal_size',
 ]
 
-/** An old value could let in whom the new one keeps out, acknowledge a commit too early, or name another server's files. */
+/** With an old value the server could admit clients that the new one rejects, acknowledge a commit too early, or use another server's files. */
 const NEVER =
   /^(listen_addresses|port|unix_socket_.*|bonjour.*|ssl.*|krb_.*|(hba|ident|hosts|config)_file|synchronous_.*|data_directory|cluster_name|hot_standby)$/
 

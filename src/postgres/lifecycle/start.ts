@@ -61,7 +61,7 @@ export interface ServerStart extends LaunchRequest {
   readonly callback: boolean
   /** A custom bootstrap: the state is `starting after custom bootstrap`. */
   readonly customBootstrap?: boolean
-  /** Somebody waits for the result, and needs PostgreSQL's reason for a failure. */
+  /** Of a restart: `matriarchctl restart` waits for the result, and prints PostgreSQL's reason for a failure. */
   readonly needsReason?: boolean
   /** Called for each process that is launched. */
   readonly launched?: () => void

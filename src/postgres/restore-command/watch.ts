@@ -24,7 +24,7 @@ const BUSY_MS = 100
 const ASK_MS = 1000
 /** Also a call that may take longer is named after this time. */
 const REPORT_AFTER_MS = 10_000
-/** A failover is over before anybody looks. */
+/** The report outlasts the failover, so that the DBA still finds it in `status`. */
 const REPORT_FOR_MS = 60_000
 
 /** What is known of one startup process. */

@@ -24,7 +24,7 @@ const BEFORE_START_MS = 5000
 /** For one file, while the server is down. */
 export const ARCHIVE_FILE_MS = 60_000
 const LOOK_MS = 1000
-/** Nothing here learns of the backup that makes a gap harmless. */
+/** The agent does not notice the backup that makes a gap harmless, so the report expires. */
 const GAP_REPORT_MS = 24 * 3_600_000
 /** They succeed for a file that the archive has with the same content. */
 const TAKES_REPEATS = /pgbackrest|wal-g/
