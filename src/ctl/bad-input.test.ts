@@ -118,9 +118,11 @@ for (const [command, args] of Object.entries(RIGHT)) {
       })
       assert.ok(code === 0 || code === 1 || (['doctor', 'status'].includes(command) && code === NOT_KNOWN), `${code}`)
       // A rolling restart shows its wait for the member before the next one.
-      const told = command === 'restart' ? err.replace(/^db2: no answer \(\d+ s of at most 600 s\)$/gm, '') : err
+      const waiting =
+        /^(db2: no answer \(\d+ s of at most 600 s\)|2030-05-01 10:19:\d\d,\d{3} - WARNING - Member db2 has not answered for 300 seconds, .*)$/gm
+      const told = command === 'restart' ? err.replace(waiting, '') : err
       for (const line of told.split('\n').filter((one) => one !== ''))
-        assert.match(line, /^(Error: |2030-05-01 10:1\d:\d\d,\d{3} - (WARNING|ERROR) - )\S/)
+        assert.match(line, /^(Error: |2030-05-01 10:14:\d\d,\d{3} - (WARNING|ERROR) - )\S/)
     }
   })
 }
