@@ -1,16 +1,13 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { after, test } from 'node:test'
 import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
-import { type DebianHost, debian, Hosts } from '../hosts.ts'
+import type { DebianHost, Hosts } from '../hosts.ts'
+import { copy, HEAL_MS, hostsWithPackage, QUICK_START, start } from './quick-hosts.ts'
 
-const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '' } = process.env
-const GUIDE = 'docs/quick-start.md'
 const ADDRESSES = Object.fromEntries([1, 2, 3, 4].map((n) => [`db${n}`, `192.0.2.1${n}`]))
-const HEAL_MS = 240_000
 
-let booted: Hosts | string = './check --only installation makes the packages'
+let booted: Hosts | string = 'they have not booted'
 after(() => (typeof booted === 'string' ? undefined : booted.close()))
 
 const step = (name: string): string => stepOf('docs/disaster-recovery.md', name)[0] ?? ''
@@ -24,32 +21,17 @@ function shows(host: DebianHost, script: string, wanted: RegExp): Promise<boolea
   })
 }
 
-async function copy(from: DebianHost, to: DebianHost, path: string): Promise<void> {
-  if (from !== to) await to.do('base64 -d | tar -x', await from.do(`tar -c ${path} | base64`))
-}
-
-async function start(from: DebianHost, host: DebianHost, directory: string): Promise<void> {
-  await copy(from, host, directory)
-  await host.do(
-    `install -o postgres -g postgres -m 600 ${directory}/* /etc/matriarch; systemctl enable --now matriarch`,
-  )
-}
-
 /** Packets to it get no answer. Its PostgreSQL may outlive the agent, and then the returning agent has to stop it. */
 const powerOff = (host: DebianHost) =>
   host.do('ip link set eth0 down; systemctl kill -s KILL matriarch; systemctl stop matriarch')
 const powerOn = (host: DebianHost) => host.do('ip link set eth0 up; systemctl start --no-block matriarch')
 
 test("the runbook recovers the quick start's cluster on its primary and on each replica", async (t) => {
-  if (archive !== '') booted = await Hosts.boot(debian(archive), ADDRESSES)
+  booted = await hostsWithPackage(ADDRESSES)
   const hosts = booted
   if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
   const host = (n: number) => hosts.get(`db${n}`)
-  for (const one of hosts.all) {
-    await one.do('cat > matriarch_0_amd64.deb', readFileSync(deb))
-    for (const script of stepOf(GUIDE, '2. Install')) await one.do(script)
-  }
-  await host(1).do(stepOf(GUIDE, '3. Write the files')[0] ?? '')
+  await host(1).do(stepOf(QUICK_START, '3. Write the files')[0] ?? '')
   for (const n of [1, 2, 3]) await start(host(1), host(n), `orders/db${n}`)
   await copy(host(1), host(3), 'orders/ca.crt orders/ca.key')
   const settled = async (at: DebianHost): Promise<void> => {
