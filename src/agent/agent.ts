@@ -45,7 +45,7 @@ import { isGoodForReaders } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
 import { StoreProbe } from './store-probe.ts'
-import { passTornRecord } from './torn-record.ts'
+import { TornRecords } from './torn-record.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
 import { ownServer, upgradeKeeper } from './upgrade/side.ts'
 import { walWatch } from './wal-watch.ts'
@@ -69,6 +69,7 @@ export class Agent {
   readonly #disks: Disks
   readonly #lost = new LostMembers()
   readonly #commitWaits = new CommitWaits()
+  readonly #tornRecords = new TornRecords()
   readonly #formerPrimaries = new FormerPrimaries()
   readonly #history = new WalHistory()
   readonly #backups: BackupKeeper
@@ -387,7 +388,7 @@ export class Agent {
     void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))
     void this.#commitWaits.look(this.#ha, sql.lastObserved, this.#end.signal)
     const members = isLeader(this.#ha) ? (this.#ha.memory.store.view?.members ?? []) : []
-    void passTornRecord(sql, { members, seen: sql.lastObserved, log: this.#ha.log }, this.#end.signal)
+    void this.#tornRecords.pass(sql, { members, seen: sql.lastObserved, log: this.#ha.log }, this.#end.signal)
     this.#backups.notice()
     this.#certificates.notice()
     this.#checkups.notice()

@@ -1,4 +1,4 @@
-import { type Lsn, printLsn } from '../cluster/lsn.ts'
+import { type Lsn, lsn, printLsn } from '../cluster/lsn.ts'
 import type { Member } from '../cluster/member.ts'
 import type { Log } from '../ports/log.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
@@ -15,12 +15,19 @@ import type { SqlSessions } from '../postgres/sql-sessions.ts'
 const LEAST_SEGMENT_BYTES = 2 ** 20
 /** No WAL record is longer. */
 const RECORD_MAX_BYTES = 2 ** 30
+const PAGE_MAX_BYTES = 2 ** 16
+
+/** A standby that goes on when the primary's WAL reaches a position. */
+interface Waiting {
+  readonly name: string
+  readonly position: Lsn
+}
 
 /** The observation may be old, so the server compares again. */
 const END_SEGMENT = `SELECT pg_catalog.pg_switch_wal() WHERE pg_catalog.pg_current_wal_flush_lsn() < $1::pg_catalog.pg_lsn`
 
 /** A standby that waits for the rest of a record, beyond the end of the primary's WAL. */
-export function waitsBeyond(members: readonly Member[], end: Lsn): { name: string; position: Lsn } | null {
+export function waitsBeyond(members: readonly Member[], end: Lsn): Waiting | null {
   for (const { name, data } of members) {
     const { receiveLsn: position, replayLsn: replayed } = data
     if (position === null || replayed === null || position % LEAST_SEGMENT_BYTES !== 0) continue
@@ -29,19 +36,32 @@ export function waitsBeyond(members: readonly Member[], end: Lsn): { name: strin
   return null
 }
 
-/** After each cycle of the leader, which does not wait for it. Each call passes one segment. */
-export async function passTornRecord(
-  sql: Pick<SqlSessions, 'query' | 'nudgeWal'>,
-  { members, seen, log }: { members: readonly Member[]; seen: Observation | null; log: Log },
-  signal: AbortSignal,
-): Promise<void> {
-  const waiting = seen && !seen.inRecovery ? waitsBeyond(members, seen.primaryLsn) : null
-  if (!waiting) return
-  const position = printLsn(waiting.position)
-  const outcome = await sql.query(END_SEGMENT, [position], signal)
-  if (outcome.kind !== 'rows') return log.warning(`Could not switch WAL for ${waiting.name}: ${failureText(outcome)}`)
-  if (outcome.rows.length === 0) return
-  log.info(`Switched to a new WAL segment: ${waiting.name} has a WAL record that breaks off at ${position}`)
-  // The standby gives the old record up only when it sees a new one there.
-  await sql.nudgeWal(signal)
+export class TornRecords {
+  /** WAL senders for which a segment was ended. A standby with paused replay looks the same for as long as it is paused. */
+  #served: readonly number[] = []
+
+  /** After each cycle of the leader, which does not wait for it. Each call passes one segment. */
+  async pass(
+    sql: Pick<SqlSessions, 'query' | 'nudgeWal'>,
+    { members, seen, log }: { members: readonly Member[]; seen: Observation | null; log: Log },
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (!seen || seen.inRecovery) return
+    const waiting = waitsBeyond(members, seen.primaryLsn) ?? this.#waitsForPage(seen)
+    if (!waiting) return
+    const outcome = await sql.query(END_SEGMENT, [printLsn(waiting.position)], signal)
+    if (outcome.kind !== 'rows') return log.warning(`Could not switch WAL for ${waiting.name}: ${failureText(outcome)}`)
+    if (outcome.rows.length === 0) return
+    log.info(`Switched to a new WAL segment: ${waiting.name} has a WAL record that breaks off`)
+    // The standby gives the old record up only when it sees a new one there.
+    await sql.nudgeWal(signal)
+  }
+
+  /** PostgreSQL 12 looks at the next segment only when it has a whole page of it. */
+  #waitsForPage({ walSenders, primaryLsn }: Observation): Waiting | null {
+    const withGap = walSenders.filter(({ mayLackFork }) => mayLackFork)
+    const sender = withGap.find(({ pid }) => !this.#served.includes(pid))
+    this.#served = withGap.map(({ pid }) => pid)
+    return sender ? { name: sender.applicationName, position: lsn(primaryLsn + PAGE_MAX_BYTES) } : null
+  }
 }

@@ -133,6 +133,8 @@ export interface WalSender {
   readonly repliedAt?: string | null
   readonly writeLsn: Lsn | null
   readonly flushLsn: Lsn | null
+  /** It may lack the beginning of this timeline, so its positions are given as the fork. */
+  readonly mayLackFork?: boolean
   readonly replayLsn: Lsn | null
 }
 

@@ -80,15 +80,8 @@ export class LocalDataDirectory implements DataDirectory {
     return (await this.hasRecoverySignal()) ? 'replica' : 'primary'
   }
 
-  /** The time of the file is the moment of the promotion (spec postgres.md 1.9). */
-  async timelineHistory(timeline: Timeline): Promise<TimelineHistory | null> {
-    const path = join(walDirectory(this.path), `${timelineHex(timeline)}.history`)
-    try {
-      const [text, found] = await Promise.all([readFile(path, 'utf8'), stat(path)])
-      return { switches: parseTimelineHistory(text), modifiedAt: printTimestamp(localTimestamp(found.mtimeMs)) }
-    } catch {
-      return null
-    }
+  timelineHistory(timeline: Timeline): Promise<TimelineHistory | null> {
+    return readTimelineHistory(this.path, timeline)
   }
 
   async shutdownPositions(signal: AbortSignal): Promise<ShutdownPositions | null> {
@@ -118,4 +111,15 @@ export class LocalDataDirectory implements DataDirectory {
 export function walDirectory(dataDir: string): string {
   const version = dataDirectoryVersion(dataDir)
   return join(dataDir, version !== 0 && version < 100000 ? 'pg_xlog' : 'pg_wal')
+}
+
+/** The time of the file is the moment of the promotion (spec postgres.md 1.9). */
+export async function readTimelineHistory(dataDir: string, timeline: Timeline): Promise<TimelineHistory | null> {
+  const path = join(walDirectory(dataDir), `${timelineHex(timeline)}.history`)
+  try {
+    const [text, found] = await Promise.all([readFile(path, 'utf8'), stat(path)])
+    return { switches: parseTimelineHistory(text), modifiedAt: printTimestamp(localTimestamp(found.mtimeMs)) }
+  } catch {
+    return null
+  }
 }

@@ -32,7 +32,8 @@ SELECT r.in_recovery,
   r.in_recovery AND EXISTS (SELECT FROM pg_catalog.pg_stat_activity
     WHERE wait_event = 'RecoveryApplyDelay') AS replay_delayed,
   pg_catalog.to_char(pg_catalog.pg_postmaster_start_time(), ${MOMENT}) AS started_at,
-  w.status AS receiver_status, w.slot_name::text AS receiver_slot, w.received_tli AS receiver_timeline,
+  w.status AS receiver_status, w.slot_name::text AS receiver_slot,
+  CASE WHEN w.receive_start_lsn <= pg_catalog.pg_last_wal_replay_lsn() THEN w.received_tli END AS receiver_timeline,
   w.latest_end_lsn::text AS receiver_latest_end, w.conninfo AS receiver_conninfo,
   ${since(130000, 'w.written_lsn::text', 'NULL::text')} AS written_lsn,
   pg_catalog.current_setting('synchronous_standby_names') AS synchronous_standby_names,
@@ -116,7 +117,8 @@ export function readObservation(row: SqlRow, at: Instant): Observation | null {
         : {
             status: receiverStatus,
             slotName: text(row['receiver_slot']),
-            // Until something was received the timeline is only the one that was asked for.
+            // Until something was received the timeline is only the one that was asked for. Nor is the standby on it while its stream
+            // begins beyond the replay position, which the query checks: see `fork-gap.ts`.
             timeline: row['receiver_latest_end'] === null ? null : parseTimeline(row['receiver_timeline']),
             latestEndLsn: position(row['receiver_latest_end']),
             conninfo: text(row['receiver_conninfo']),

@@ -17,6 +17,7 @@ import type { ConnectionKeywords } from './conninfo.ts'
 import type { Context } from './context.ts'
 import { readControlData } from './control-data.ts'
 import { userKeywords } from './credentials.ts'
+import { Forks } from './fork-gap.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
 import { Logins } from './logins.ts'
 import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from './observation.ts'
@@ -65,6 +66,7 @@ export class SqlSessions implements ServerSql {
   readonly #restapi: SqlConnection
   readonly timelines: TimelineSession
   readonly logins: Logins
+  readonly #forks: Forks
   #isTestingLogin = false
   /** As the server was started to listen; `null`: it was found running. */
   #listening: Listening | null = null
@@ -88,6 +90,7 @@ export class SqlSessions implements ServerSql {
     this.#context = { ...context, connector: this.connector }
     this.#server = server
     this.logins = new Logins(context, server)
+    this.#forks = new Forks(context)
     this.heartbeat = this.#monitor('heartbeat')
     this.#restapi = this.#monitor('restapi')
     this.timelines = new TimelineSession(this.#context, {
@@ -265,7 +268,8 @@ export class SqlSessions implements ServerSql {
     const outcome = failure ?? (await connection.query(observationQuery(connection.serverVersion), [], budget))
     if (outcome.kind === 'rows') {
       const observation = outcome.rows[0] ? readObservation(outcome.rows[0], startedAt) : null
-      return observation ? { kind: 'observed', observation } : hopeless('the answer of the server cannot be understood')
+      if (!observation) return hopeless('the answer of the server cannot be understood')
+      return { kind: 'observed', observation: await this.#forks.correct(observation) }
     }
     // Asking again would not help: the server is slow, or refuses the statement itself.
     const isCancelled = outcome.kind === 'error' && outcome.sqlState === QUERY_CANCELLED
