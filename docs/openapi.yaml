@@ -2829,6 +2829,124 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/ErrorPage500'}
     x-501-methods: [PUT, PATCH, DELETE]
+  /backup-storage:
+    get:
+      tags: [read]
+      operationId: get_backup_storage
+      summary: The repository settings that `matriarchctl backups --setup` has installed on this member
+      parameters:
+      - name: id
+        in: query
+        description: For other members. With the value of `backup.storage_id`, the answer is the whole settings, secrets included. Those are sent only with authentication, over TLS or loopback
+        schema: {type: string}
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200':
+          description: Without `id`, no secret is included
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  storage_id: {type: [string, 'null']}
+                  location: {type: [string, 'null']}
+                  problem: {type: [string, 'null']}
+                  archive_mode: {type: [string, 'null']}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: The member does not have the settings with that ID, or does not send them
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    head:
+      tags: [read]
+      operationId: head_backup_storage
+      summary: The code of GET alone
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    options:
+      tags: [read]
+      operationId: options_backup_storage
+      summary: The code of GET alone
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      responses:
+        '200': {description: 'The code of GET. No headers, no body.'}
+        default: {description: 'The code of GET. No headers, no body.'}
+    post:
+      tags: [action]
+      operationId: post_backup_storage
+      summary: One step of the check that `matriarchctl backups --setup` makes on each member. It changes no configuration
+      security:
+      - {}
+      - basicAuth: []
+      - mutualTLS: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [step, storage, config_dir]
+              properties:
+                step: {type: string, enum: [check, compare, clean, create, offer]}
+                storage: {type: object, description: The repository and its secrets}
+                config_dir: {type: string}
+                members: {type: array, items: {type: string}}
+      responses:
+        '200':
+          description: The step has passed
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            application/json:
+              schema: {type: object}
+        '400':
+          description: The body is not a JSON object
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: Refused, with the reason
+          headers:
+            Server: {$ref: '#/components/headers/Server'}
+            Date: {$ref: '#/components/headers/Date'}
+          content:
+            text/html:
+              schema: {type: string}
+            text/plain:
+              schema: {type: string}
+        '411': {$ref: '#/components/responses/ErrorPage411'}
+        default: {$ref: '#/components/responses/ErrorPage500'}
+    x-501-methods: [DELETE, PATCH, PUT]
   /certificates:
     get:
       tags: [read]

@@ -1,5 +1,6 @@
 import { bootstrap, cancelRestart, grantFailsafe, reinitialize, reload, restart, sigterm } from './actions.ts'
 import { activity } from './activity-endpoint.ts'
+import { backupStorage, tryBackupStorage } from './backup-storage-endpoint.ts'
 import { backups, beginBackup } from './backups-endpoint.ts'
 import type { Handler } from './call.ts'
 import { certificates, changeCertificates } from './certificates-endpoint.ts'
@@ -42,6 +43,7 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   cluster: { GET: read(cluster) },
   history: { GET: read(history) },
   backups: { GET: read(backups), POST: act(beginBackup) },
+  'backup-storage': { GET: act(backupStorage, NO_BODY), POST: act(tryBackupStorage) },
   journal: { GET: read(journal) },
   activity: { GET: act(activity, NO_BODY) },
   checkup: { GET: act(checkup, NO_BODY) },

@@ -27,6 +27,8 @@ export interface BackupPlan {
   readonly stanza: string | null
   /** Which of pgBackRest's repositories gets the backups. */
   readonly repository?: number
+  /** `backups --setup` has configured the tool, and the agents keep its file. */
+  readonly storageId?: string
   /** A job outside of the cluster makes the scheduled backups. */
   readonly isExternal?: true
   readonly full: Schedule
@@ -124,14 +126,22 @@ export const BACKUP_SETTINGS = /* @__PURE__ */ table(() => ({
     otherwise: 'the name of the tool',
   }),
   keep_full: optional(COUNT, {
-    meaning: 'WAL-G retention: full backups to keep. Without this and `keep_days` nothing is deleted.',
+    meaning:
+      'Retention with WAL-G or after `backups --setup`: full backups to keep. Without this and `keep_days` nothing is deleted.',
     instead: 'no backup is deleted',
   }),
-  keep_days: optional(COUNT, { meaning: 'WAL-G retention: PITR window in days.', instead: 'no backup is deleted' }),
+  keep_days: optional(COUNT, {
+    meaning: 'The same as a PITR window in days. pgBackRest takes only one of the two: with both it deletes nothing.',
+    instead: 'no backup is deleted',
+  }),
   stanza: optional(STANZA, {
     meaning: 'Name of the cluster in the repository of pgBackRest.',
     otherwise: '`scope`',
     instead: 'it is named as the cluster',
+  }),
+  storage_id: optional(STANZA, {
+    meaning:
+      '`matriarchctl backups --setup` writes it: a hash of the repository settings, which only the members have.',
   }),
   repository: optional(COUNT, {
     meaning: 'Number of the pgBackRest repository that gets the backups.',
@@ -168,8 +178,10 @@ export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   const rows = BACKUP_SETTINGS
   const tool = rows.tool.read(section['tool'])
   const repository = rows.repository.parse(section['repository'])
+  const storageId = rows.storage_id.parse(section['storage_id'])
   return {
     tool,
+    ...(storageId === undefined ? {} : { storageId }),
     ...(repository === undefined ? {} : { repository }),
     ...(rows.external.read(section['external']) ? { isExternal: true } : {}),
     command: rows.command.parse(section['command']) ?? [tool],

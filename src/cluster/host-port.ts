@@ -49,3 +49,8 @@ export function hostOf(url: string): string | null {
     return null
   }
 }
+
+/** What is sent there does not leave this host. */
+export function isLoopback(host: string | null): boolean {
+  return /^(?:localhost|::1|127(?:\.\d{1,3}){3})$/.test(host ?? '')
+}

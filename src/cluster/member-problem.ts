@@ -149,6 +149,12 @@ export const PROBLEMS = {
     meaning: 'A TLS certificate of this member, or its CA, expires within 30 days or has expired.',
     remedy: '[Renew it](hosts.md#renew-the-certificates), or replace the file and reload the agent.',
   },
+  backup_unconfigured: {
+    meaning:
+      'This member lacks the repository settings of `matriarchctl backups --setup`, or cannot use them. As a primary it would archive no WAL.',
+    remedy:
+      'The text has the reason: install pgBackRest, or mount the shared directory. The agent retries. If no member has the settings, [run the command again](backups.md#set-up).',
+  },
   backup_fails: {
     meaning: 'A backup, its restore test or the expiry of old backups failed.',
     remedy:

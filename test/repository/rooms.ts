@@ -46,7 +46,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/pg-client': { rooms: ['cluster'], packages: ['node:', 'pg'] },
   'src/postgres': { rooms: [...BORDER, 'pg-client', 'pg-tools'], packages: ['node:', 'pg'] },
   'src/backup/core': { rooms: PURE, packages: [] },
-  'src/backup': { rooms: [...PURE, 'pg-tools', 'backup/core'], packages: ['node:'] },
+  'src/backup': { rooms: [...PURE, 'files', 'pg-tools', 'backup/core'], packages: ['node:'] },
   'src/upgrade/core': { rooms: PURE, packages: [] },
   'src/upgrade': { rooms: [...PURE, 'pg-tools', 'upgrade/core'], packages: ['node:'] },
   'src/peers': { rooms: BORDER, packages: ['node:'] },

@@ -1,0 +1,99 @@
+import { StorageKeeper } from '../backup/storage/keeper.ts'
+import { parseBackupPlan } from '../cluster/backup-plan.ts'
+import { hostOf, isLoopback } from '../cluster/host-port.ts'
+import { isObject, type JsonObject } from '../cluster/json.ts'
+import { textForm } from '../cluster/values.ts'
+import { isSystemIdentifier, lockOwner } from '../cluster/view.ts'
+import { at } from '../config/document-path.ts'
+import type { Config } from '../config/types.ts'
+import type { Ha } from '../ha/world.ts'
+import type { Insight } from '../ports/insight.ts'
+import type { Log } from '../ports/log.ts'
+import type { LocalPostgres } from '../postgres/postgres.ts'
+
+interface Parts {
+  readonly ha: Pick<Ha, 'clock' | 'problems' | 'memory'>
+  readonly config: () => Config
+  readonly server: LocalPostgres
+  readonly ask: Insight['ask']
+  readonly log: Log
+  readonly signal: AbortSignal
+}
+
+/** `setting` says `(disabled)` for `archive_command` while `archive_mode` is off. */
+const ARCHIVE_SETTINGS = `SELECT name, reset_val AS value, (sourcefile LIKE '%/postgresql.auto.conf') IS TRUE AS altered
+FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')`
+/** What keeps `archive_mode` on without an archive. */
+const DOES_NOTHING = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
+
+/** What keeps pgBackRest's file, with the eyes of this agent. */
+export function storageKeeper({ ha, config, server, ask, log, signal }: Parts): StorageKeeper {
+  const { sql } = server.ports
+  return new StorageKeeper({
+    clock: ha.clock,
+    problems: ha.problems,
+    log,
+    signal,
+    ask,
+    facts: () => {
+      const { name, scope, dynamic, postgresql, restapi } = config()
+      const { view } = ha.memory.store
+      const leader = view && lockOwner(view)
+      const { password, username } = postgresql.superuser
+      const initialize = view?.initialize ?? null
+      return {
+        name,
+        scope,
+        plan: parseBackupPlan(dynamic['backup']),
+        source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? 'postgres', password },
+        systemIdentifier: isSystemIdentifier(initialize) ? initialize : null,
+        peers: (view?.members ?? [])
+          .flatMap((one) => (one.name !== name && one.data.apiUrl ? [{ name: one.name, apiUrl: one.data.apiUrl }] : []))
+          .sort((one, other) => Number(other.name === leader) - Number(one.name === leader)),
+        isPrivate: restapi.certfile !== null || isLoopback(hostOf(`http://${restapi.connectAddress}`)),
+      }
+    },
+    archiveMode: async (asked) => {
+      const mode = (await sql.rows(ARCHIVE_SETTINGS, [], asked))?.find(({ name }) => name === 'archive_mode')
+      return mode ? String(mode['value']) : null
+    },
+    conflict: async (file, asked) => {
+      const rows = await sql.rows(ARCHIVE_SETTINGS, [], asked)
+      if (!rows) return 'its PostgreSQL does not answer'
+      const found = rows.map((row) => ({
+        name: String(row['name']),
+        value: String(row['value']).trim(),
+        isAltered: row['altered'] === true,
+      }))
+      return archivingConflict(found, config(), file)
+    },
+  })
+}
+
+/** A command of the user's may hold a password, and is not quoted. */
+export function archivingConflict(
+  settings: readonly { readonly name: string; readonly value: string; readonly isAltered: boolean }[],
+  { local, document }: Pick<Config, 'local' | 'document'>,
+  file: string,
+): string | null {
+  const sectionIn = (tree: JsonObject, name: string): JsonObject => {
+    const found = at(tree, ['postgresql', name])
+    return isObject(found) ? found : {}
+  }
+  const configured = ['parameters', 'recovery_conf'].flatMap((name) => Object.entries(sectionIn(document, name)))
+  const commands = [...settings.map(({ name, value }) => [name, value] as const), ...configured]
+  const [foreign] =
+    commands.find(([name, value]) => {
+      const text = textForm(value ?? '')
+      const isOurs = text.includes(`/${file.split('/').at(-1)} `)
+      return /^(?:archive_command|archive_library|restore_command)$/.test(name) && !DOES_NOTHING.test(text) && !isOurs
+    }) ?? []
+  if (foreign) return `${foreign} is set already, and is not replaced. Remove it, or configure backups by hand`
+  for (const { name, value, isAltered } of settings) {
+    if (name === 'archive_library' || (name === 'archive_mode' && value !== 'off')) continue
+    if (isAltered) return `ALTER SYSTEM has set ${name}, which overrides the cluster's: ALTER SYSTEM RESET ${name}`
+    if (['parameters', 'parameters_primary'].some((section) => name in sectionIn(local, section)))
+      return `its configuration file sets ${name}, which overrides the cluster's. Remove it there, and reload`
+  }
+  return null
+}

@@ -1,0 +1,29 @@
+import type { JsonObject } from '../cluster/json.ts'
+import { parseBody } from './body.ts'
+import { type Handler, within } from './call.ts'
+import { type ApiResponse, errorPage, json, text } from './response.ts'
+
+const STATE_LIMIT_MS = 8000
+const STEP_LIMIT_MS = 240_000
+const NONE = 'this agent configures no backup tool'
+
+function answer(found: JsonObject | string = NONE): ApiResponse {
+  return typeof found === 'string' ? text(409, found) : json(200, found)
+}
+
+/** `GET /backup-storage`: what `backups --setup` has installed here. With `id`: all of it, for a new member. */
+export const backupStorage: Handler = async ({ query }, call) => {
+  const desk = call.control.backupStorage
+  const id = query.get('id')
+  if (id !== undefined) return answer(desk?.share(id, call.access === 'guarded'))
+  return answer(desk && (await within(call, STATE_LIMIT_MS, ({ signal }) => desk.state(signal))))
+}
+
+/** `POST /backup-storage`: one step of the check that `backups --setup` makes on each member. */
+export const tryBackupStorage: Handler = async (request, call) => {
+  const body = parseBody(request.body, 'required')
+  if (body.kind === 'bad') return errorPage(body.status)
+  const desk = call.control.backupStorage
+  const isGuarded = call.access === 'guarded'
+  return answer(desk && (await within(call, STEP_LIMIT_MS, ({ signal }) => desk.step(body.object, isGuarded, signal))))
+}

@@ -1,0 +1,155 @@
+import type { BackupPlan, Retention } from '../../cluster/backup-plan.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+
+/** Where `backups --setup` keeps the backups, and the secrets that open it. It is never written into the DCS. */
+export type Storage = {
+  /** A directory, or the prefix in the bucket. */
+  readonly path: string
+  readonly s3: S3Access | null
+  /** `null`: the repository is not encrypted. */
+  readonly passphrase: string | null
+  /** Random, so that the ID in the DCS allows no guess at the secrets. */
+  readonly salt: string
+}
+
+export type S3Access = {
+  readonly bucket: string
+  readonly region: string
+  /** `host:port`; `null`: Amazon's. */
+  readonly endpoint: string | null
+  /** PEM; `null`: the CAs of the system. */
+  readonly authorities: string | null
+  readonly key: string
+  readonly secret: string
+}
+
+/** Made by the systemd unit, for the agent's user alone. */
+export const CONFIG_DIR = '/var/lib/matriarch'
+
+/** These words stand in `archive_command` and `backup.command` without quotes. */
+const PLAIN_PATH = /^\/[\w./+@=-]{0,500}$/
+/** pgBackRest trims its values, and a second line would be another option. */
+const ONE_LINE = /^(?! )[^\p{Cc}]{1,1000}(?<! )$/u
+const HEADER =
+  '# Written by Matriarch, which undoes changes. Use matriarchctl backups --setup. The next line has the secrets too.\n# '
+
+export function isPlainPath(path: string): boolean {
+  return PLAIN_PATH.test(path) && !/\/\/|\/\.\.?(?:\/|$)|.\/$/.test(path)
+}
+
+/** @returns a text: what is wrong. It quotes no secret. */
+export function parseStorage(value: Json | undefined): Storage | string {
+  const { path, s3 = null, passphrase = null, salt } = isObject(value) ? value : {}
+  if (typeof path !== 'string' || !isPlainPath(path))
+    return `the path ${shown(path)}: expected an absolute one of letters, digits and . _ - + @ = /`
+  if (passphrase !== null && !isOneLine(passphrase)) return 'the passphrase: expected one line without outer spaces'
+  if (!isOneLine(salt)) return 'the salt is missing'
+  const access = s3 === null ? null : parseS3(s3)
+  return typeof access === 'string' ? access : { path, s3: access, passphrase, salt }
+}
+
+function parseS3(value: Json): S3Access | string {
+  const { bucket, region, endpoint = null, authorities = null, key, secret } = isObject(value) ? value : {}
+  if (!matches(bucket, /^\w[\w.-]{1,254}$/)) return `the bucket ${shown(bucket)}: expected letters, digits and . _ -`
+  if (!matches(region, /^[\w-]{1,64}$/)) return `the region ${shown(region)}: expected a name such as eu-central-1`
+  if (endpoint !== null && !matches(endpoint, /^[\w.-]{1,255}:\d{1,5}$/))
+    return `the endpoint ${shown(endpoint)}: expected https://HOST or https://HOST:PORT`
+  if (authorities !== null && !(matches(authorities, /-----BEGIN CERTIFICATE-----/) && authorities.length < 500_000))
+    return 'the CA file: expected certificates in PEM format, of at most 500 kB'
+  if (!isOneLine(key) || !isOneLine(secret)) return 'the S3 keys: expected one line each, without outer spaces'
+  return { bucket, region, endpoint, authorities, key, secret }
+}
+
+function matches(value: Json | undefined, form: RegExp): value is string {
+  return typeof value === 'string' && form.test(value)
+}
+
+function isOneLine(value: Json | undefined): value is string {
+  return matches(value, ONE_LINE)
+}
+
+function shown(value: Json | undefined): string {
+  return JSON.stringify(value ?? null).slice(0, 100)
+}
+
+export function secretsOf({ s3, passphrase }: Storage): readonly string[] {
+  return [s3?.secret, s3?.key, passphrase].filter((one) => typeof one === 'string')
+}
+
+export function locationOf({ path, s3 }: Storage): string {
+  return s3 ? `s3://${s3.bucket}${path}${s3.endpoint === null ? '' : ` at ${s3.endpoint}`}` : path
+}
+
+export function configFileIn(folder: string, stanza: string): string {
+  return `${folder}/pgbackrest-${stanza}.conf`
+}
+
+export function commandWith(configFile: string): readonly string[] {
+  return ['pgbackrest', `--config=${configFile}`]
+}
+
+/** @returns the file that the agents keep; `null`: the tool is configured by hand */
+export function managedFile(plan: BackupPlan | null): string | null {
+  const file = plan?.command.find((word) => word.startsWith('--config='))?.slice('--config='.length)
+  return plan?.storageId !== undefined && file !== undefined && isPlainPath(file) ? file : null
+}
+
+/** What differs between the hosts, or comes from the dynamic configuration. */
+export interface HostSettings {
+  readonly stanza: string
+  readonly dataDir: string
+  readonly caFile: string
+  /** `null`: pgBackRest's own. */
+  readonly lockDir: string | null
+  readonly retention: Retention | null
+}
+
+/** pgBackRest's configuration file. */
+export function configText(storage: Storage, host: HostSettings): string {
+  const { path, s3, passphrase } = storage
+  const options = {
+    'repo1-path': path,
+    ...(s3 && s3Options(s3, host.caFile)),
+    ...(passphrase !== null && { 'repo1-cipher-type': 'aes-256-cbc', 'repo1-cipher-pass': passphrase }),
+    ...retentionOptions(host.retention),
+    'repo1-bundle': 'y',
+    'compress-type': 'zst',
+    'process-max': 2,
+    // Errors go to the program that called it.
+    'log-level-file': 'off',
+    ...(host.lockDir !== null && { 'lock-path': host.lockDir }),
+  }
+  const lines = Object.entries(options).map(([name, value]) => `${name}=${value}\n`)
+  return `${HEADER}${JSON.stringify(storage)}\n[global]\n${lines.join('')}\n[${host.stanza}]\npg1-path=${host.dataDir}\n`
+}
+
+function s3Options({ bucket, region, endpoint, authorities, key, secret }: S3Access, caFile: string): JsonObject {
+  const [host, port] = endpoint?.split(':') ?? []
+  return {
+    'repo1-type': 's3',
+    'repo1-s3-bucket': bucket,
+    'repo1-s3-region': region,
+    'repo1-s3-endpoint': host ?? `s3.${region}.amazonaws.com`,
+    // Amazon's certificate does not cover a host name made of a bucket with a dot.
+    'repo1-s3-uri-style': host === undefined && !bucket.includes('.') ? 'host' : 'path',
+    'repo1-s3-key': key,
+    'repo1-s3-key-secret': secret,
+    ...(port !== undefined && { 'repo1-storage-port': port }),
+    ...(authorities !== null && { 'repo1-storage-ca-file': caFile }),
+  }
+}
+
+/** pgBackRest counts either backups or days. With both set, either choice could delete what the other was to keep. */
+function retentionOptions(retention: Retention | null): JsonObject {
+  if (retention?.days === 0) return { 'repo1-retention-full': retention.fullBackups }
+  if (retention?.fullBackups === 1)
+    return { 'repo1-retention-full-type': 'time', 'repo1-retention-full': retention.days }
+  return {}
+}
+
+/** @returns `null`: Matriarch has not written this file */
+export function readConfigText(text: string): { readonly storage: Storage; readonly dataDir: string } | null {
+  if (!text.startsWith(HEADER)) return null
+  const storage = parseStorage(parseJson(text.slice(HEADER.length).split('\n', 1)[0] ?? ''))
+  return typeof storage === 'string' ? null : { storage, dataDir: /^pg1-path=(.*)$/m.exec(text)?.[1] ?? '' }
+}

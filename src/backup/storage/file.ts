@@ -1,0 +1,62 @@
+import { createHash } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { readFile, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { putFile } from '../../files/put-file.ts'
+import { configText, type HostSettings, readConfigText, type Storage } from '../core/storage.ts'
+
+export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'>
+
+/** It stands in the DCS, and proves that what another member hands over is what the user has set up. */
+export function storageId(storage: Storage): string {
+  return createHash('sha256').update(JSON.stringify(storage)).digest('hex').slice(0, 32)
+}
+
+function textOrNull(path: string): Promise<string | null> {
+  return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return null
+    throw error
+  })
+}
+
+/** @returns `null`: there is no such file of ours, or this user cannot read it */
+export async function installedStorage(file: string): Promise<Storage | null> {
+  return readConfigText(await readFile(file, 'utf8').catch(() => ''))?.storage ?? null
+}
+
+/** @returns why this member must not write that file; `null`: it may */
+export async function fileObstacle(file: string, dataDir: string): Promise<string | null> {
+  const text = await textOrNull(file)
+  if (text === null) return null
+  const found = readConfigText(text)
+  if (!found) return `${file} exists, and Matriarch has not written it`
+  const isOfAnother = found.dataDir !== dataDir && existsSync(join(found.dataDir, 'postmaster.pid'))
+  return isOfAnother ? `${file} belongs to another member on this host, in ${found.dataDir}` : null
+}
+
+/** Only the agent's user can read it. @returns whether it has changed */
+export async function writeStorage(file: string, storage: Storage, member: MemberSettings): Promise<boolean> {
+  const caFile = `${file}.crt`
+  const text = configText(storage, { ...member, caFile, lockDir: join(dirname(file), 'pgbackrest-locks') })
+  const authorities = storage.s3?.authorities ?? null
+  if (authorities !== null && (await textOrNull(caFile)) !== authorities) await putFile(caFile, authorities, 0o600)
+  if ((await textOrNull(file)) === text) return false
+  await putFile(file, text, 0o600)
+  return true
+}
+
+/** Lets the tool try a storage while `file` stays as it is. */
+export async function withTrialFile<T>(
+  file: string,
+  storage: Storage,
+  member: MemberSettings,
+  use: (trialFile: string) => Promise<T>,
+): Promise<T> {
+  const trial = `${file}.trial`
+  try {
+    await writeStorage(trial, storage, member)
+    return await use(trial)
+  } finally {
+    for (const path of [trial, `${trial}.crt`]) await rm(path, { force: true })
+  }
+}

@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { parseBackupPlan } from '../../cluster/backup-plan.ts'
+import type { JsonObject } from '../../cluster/json.ts'
+import { MemberProblems } from '../../cluster/member-problem.ts'
+import type { Log } from '../../ports/log.ts'
+import { systemClock } from '../../system/clock.ts'
+import { parseStorage, type Storage } from '../core/storage.ts'
+import { storageId } from './file.ts'
+import { type StorageFacts, StorageKeeper } from './keeper.ts'
+
+const S3 = { bucket: 'backups', region: 'r', endpoint: '127.0.0.1:1', authorities: null, key: 'KEY', secret: 'SECRET' }
+const STORAGE: Storage = { path: '/orders', s3: S3, passphrase: null, salt: 'salt' }
+const WITH_STANZA = '[{"status":{"code":2},"db":[{"id":1,"system-id":7,"version":"15"}],"backup":[]}]'
+const standIn = (info: string): string => `case "$*" in version) echo pgBackRest 2.45;; *) ${info};; esac`
+
+/** A member whose PATH has only this script as pgbackrest, and whose one peer answers with `shared`. */
+function member(t: TestContext, script: string | null, shared: JsonObject = STORAGE) {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-storage-'))
+  const { PATH } = process.env
+  t.after(() => {
+    Object.assign(process.env, { PATH })
+    rmSync(folder, { recursive: true })
+  })
+  if (script !== null) writeFileSync(join(folder, 'pgbackrest'), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
+  Object.assign(process.env, { PATH: folder })
+  const file = join(folder, 'pgbackrest-orders.conf')
+  const section = { command: `pgbackrest --config=${file}`, storage_id: storageId(STORAGE) }
+  const source = { dataDir: '/data', port: '5432', socketDir: null, user: 'postgres', password: null }
+  const peers = [{ name: 'n2', apiUrl: 'unused' }]
+  const facts: StorageFacts = {
+    name: 'n1',
+    scope: 'orders',
+    plan: null,
+    source,
+    systemIdentifier: '7',
+    peers,
+    isPrivate: true,
+  }
+  const problems = new MemberProblems()
+  const keeper = new StorageKeeper({
+    clock: systemClock,
+    log: { info() {}, error() {} } as unknown as Log,
+    problems,
+    signal: t.signal,
+    facts: () => facts,
+    ask: async () => ({ kind: 'answered', status: 200, body: JSON.stringify(shared) }),
+    archiveMode: async () => 'off',
+    conflict: async () => null,
+  })
+  return {
+    keeper,
+    facts,
+    folder,
+    file,
+    step: (step: string, isGuarded = true) =>
+      keeper.step({ step, storage: STORAGE, config_dir: folder }, isGuarded, t.signal),
+    configured: async (more: JsonObject = {}): Promise<string | undefined> => {
+      Object.assign(facts, { plan: parseBackupPlan({ ...section, ...more }) })
+      await keeper.look()
+      return problems.list[0]?.text
+    },
+  }
+}
+
+test('a missing pgBackRest is refused', async (t) => {
+  assert.match(JSON.stringify(await member(t, null).step('check')), /pgBackRest does not run: .*Install the package/)
+})
+
+test('an old pgBackRest is refused', async (t) => {
+  assert.equal(await member(t, 'echo pgBackRest 2.37').step('check'), 'pgBackRest is 2.37: expected 2.41 or later')
+})
+
+test("the tool's error is passed on without the secrets, and no file stays", async (t) => {
+  const { step, folder } = member(t, standIn('echo ERROR: 403 for KEY and SECRET >&2; exit 1'))
+  assert.match(JSON.stringify(await step('check')), /S3 refuses the keys.*403 for \*\*\* and \*\*\*/)
+  assert.deepEqual(readdirSync(folder), ['pgbackrest'])
+})
+
+test('what was offered is written only once the DCS names it, with the retention of the DCS', async (t) => {
+  const { keeper, facts, step, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), {})
+  assert.deepEqual(await step('offer'), {})
+  await keeper.look()
+  assert.ok(!existsSync(file))
+  const retention = async (section: JsonObject): Promise<unknown> => {
+    assert.equal(await configured(section), undefined)
+    return readFileSync(file, 'utf8').match(/(?<=^repo1-retention-).*/gm)
+  }
+  assert.deepEqual(await retention({ keep_full: 4 }), ['full=4'])
+  assert.deepEqual(await retention({ keep_days: 30 }), ['full-type=time', 'full=30'])
+  assert.equal(await retention({ keep_full: 4, keep_days: 30 }), null)
+  assert.ok(keeper.serves(facts.plan))
+})
+
+test('a member takes from another only the storage that the DCS names', async (t) => {
+  const other = { ...STORAGE, s3: { ...S3, endpoint: '127.0.0.1:2' } }
+  const { keeper, facts, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), other)
+  assert.match((await configured()) ?? '', /no other member hands over the repository's settings \(n2: status 200\)$/)
+  assert.ok(!existsSync(file) && !keeper.serves(facts.plan))
+})
+
+test('a later member that does not see the stanza does not begin a second repository', async (t) => {
+  const { file, configured } = member(t, standIn(`echo '[{"status":{"code":1},"db":[],"backup":[]}]'`))
+  assert.match((await configured()) ?? '', /is not the same storage on every member/)
+  assert.ok(!existsSync(file))
+})
+
+test('secrets are neither taken nor given without authentication and TLS', async (t) => {
+  const { keeper, facts, step, configured } = member(t, standIn(`echo '${WITH_STANZA}'`))
+  await configured()
+  const id = storageId(STORAGE)
+  assert.deepEqual(keeper.share(id, true), STORAGE)
+  assert.doesNotMatch(JSON.stringify([await keeper.state(t.signal), keeper.share('other', true)]), /SECRET|KEY|salt/)
+  const refusals = [keeper.share(id, false), await step('check', false)]
+  Object.assign(facts, { isPrivate: false })
+  for (const one of [...refusals, keeper.share(id, true)])
+    assert.match(JSON.stringify(one), /^"secrets are handed over only/)
+})
+
+test('no value can add a line to the file or a word to a command', () => {
+  const paths = ['relative', '/a b', '/a/../b', '/a\nb', '/$(x)'].map((path) => ({ path }))
+  const keys = ['bucket', 'region', 'endpoint', 'key', 'secret'].map((name) => ({ s3: { ...S3, [name]: 'aa\nb=c' } }))
+  for (const change of [...paths, ...keys, { passphrase: 'a\nb' }, { passphrase: ' a' }])
+    assert.equal(typeof parseStorage({ ...STORAGE, ...change }), 'string', JSON.stringify(change))
+})

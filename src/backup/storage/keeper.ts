@@ -1,0 +1,207 @@
+import { type BackupPlan, isStanza } from '../../cluster/backup-plan.ts'
+import { type JsonObject, parseJson } from '../../cluster/json.ts'
+import type { MemberProblems } from '../../cluster/member-problem.ts'
+import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import { inOneLine, textForm, textItems } from '../../cluster/values.ts'
+import type { StorageDesk } from '../../ports/backup-storage.ts'
+import { type Clock, withBudget } from '../../ports/clock.ts'
+import type { Insight } from '../../ports/insight.ts'
+import type { Log } from '../../ports/log.ts'
+import {
+  configFileIn,
+  isPlainPath,
+  locationOf,
+  managedFile,
+  parseStorage,
+  type Storage,
+  secretsOf,
+} from '../core/storage.ts'
+import type { BackupSource } from '../tools/port.ts'
+import { fileObstacle, installedStorage, storageId, writeStorage } from './file.ts'
+import { findMarks, leaveMark, removeMark, type Trial, tryRepository } from './trial.ts'
+
+/*
+ * Invariant: pgBackRest's file gets only the storage whose hash is `backup.storage_id` in the DCS. So writing that setting is the one
+ * moment at which a set-up takes effect, and a refused or killed one has changed no file. The storage itself comes from the file, from
+ * the check that `backups --setup` has just made here, or from another member.
+ */
+
+export interface StorageFacts {
+  readonly name: string
+  readonly scope: string
+  readonly plan: BackupPlan | null
+  readonly source: BackupSource
+  readonly systemIdentifier: string | null
+  /** The other members, the leader first. */
+  readonly peers: readonly { readonly name: string; readonly apiUrl: string }[]
+  /** The REST API has TLS, or is reached only on this host. */
+  readonly isPrivate: boolean
+}
+
+export interface StorageParts {
+  readonly clock: Clock
+  readonly log: Log
+  readonly problems: MemberProblems
+  readonly signal: AbortSignal
+  readonly facts: () => StorageFacts
+  readonly ask: Insight['ask']
+  /** @returns `archive_mode` of the running server; `null`: it does not answer */
+  readonly archiveMode: (signal: AbortSignal) => Promise<string | null>
+  /** @returns the setting of this member that is in the way of archiving by `file` */
+  readonly conflict: (file: string, signal: AbortSignal) => Promise<string | null>
+}
+
+const LOOK_EVERY_MS = 60_000
+const RETRY_MS = 2000
+const ASK_LIMIT_MS = 10_000
+const EXPOSED = 'secrets are handed over only where restapi has authentication and TLS'
+
+/** Keeps pgBackRest's configuration file on this member, for a cluster that `matriarchctl backups --setup` has configured. */
+export class StorageKeeper implements StorageDesk {
+  readonly #parts: StorageParts
+  #installed: Storage | null = null
+  #offered: Storage | null = null
+  #duty = ''
+  #lookAt: Instant = LONG_AGO
+  #failures = 0
+  #failure: string | null = null
+  #looking: Promise<void> | null = null
+  /** Trials share one file. */
+  #trials: Promise<unknown> = Promise.resolve()
+
+  constructor(parts: StorageParts) {
+    this.#parts = parts
+  }
+
+  /** Whether the tool can be run as this plan says. */
+  serves(plan: BackupPlan | null): boolean {
+    return managedFile(plan) === null || plan?.storageId === this.#installedId
+  }
+
+  get #installedId(): string | null {
+    return this.#installed && storageId(this.#installed)
+  }
+
+  /** After each cycle. Never waits. */
+  notice(): void {
+    const { plan } = this.#parts.facts()
+    if (JSON.stringify(plan) !== this.#duty || this.#parts.clock.now() >= this.#lookAt) void this.look()
+  }
+
+  /** Resolves when the file is in place, or one attempt has failed. */
+  look(): Promise<void> {
+    this.#looking ??= this.#lookNow().finally(() => (this.#looking = null))
+    return this.#looking
+  }
+
+  async #lookNow(): Promise<void> {
+    const { clock, log, problems } = this.#parts
+    const facts = this.#parts.facts()
+    this.#duty = JSON.stringify(facts.plan)
+    this.#failure = await this.#install(facts).catch((error: Error) => error.message)
+    this.#failures = this.#failure === null ? 0 : Math.min(this.#failures + 1, 5)
+    this.#lookAt = later(clock.now(), this.#failure === null ? LOOK_EVERY_MS : RETRY_MS * 2 ** this.#failures)
+    const text = this.#failure && `pgBackRest is not configured, so this member cannot archive WAL: ${this.#failure}`
+    if (problems.report('backup_unconfigured', text)) log.error(String(text))
+  }
+
+  async #install(facts: StorageFacts): Promise<string | null> {
+    const { plan, scope, source, systemIdentifier } = facts
+    const file = managedFile(plan)
+    if (file === null || plan?.storageId === undefined) return null
+    const stanza = plan.stanza ?? scope
+    const known = [await installedStorage(file), this.#installed, this.#offered]
+    const own = known.find((one) => one && storageId(one) === plan.storageId)
+    const storage = own ?? (await this.#fetch(plan.storageId, facts))
+    if (typeof storage === 'string') return storage
+    // The command has not checked this host, and a directory that is not mounted would become a second repository.
+    const trial = { storage, file, stanza, source, systemIdentifier }
+    const obstacle = own
+      ? await fileObstacle(file, source.dataDir)
+      : await this.#inTurn(() => tryRepository(trial, 'required', this.#parts.signal))
+    if (obstacle !== null) return obstacle
+    if (await writeStorage(file, storage, { stanza, dataDir: source.dataDir, retention: plan.retention }))
+      this.#parts.log.info(`Wrote ${file}, for the backups in ${locationOf(storage)}`)
+    this.#installed = storage
+    return null
+  }
+
+  async #fetch(id: string, { peers }: StorageFacts): Promise<Storage | string> {
+    const { clock, ask, signal } = this.#parts
+    const request = { method: 'GET', endpoint: `backup-storage?id=${id}`, needsCredentials: true } as const
+    const refusals: string[] = []
+    for (const { name, apiUrl } of peers) {
+      const reply = await withBudget(clock, ASK_LIMIT_MS, signal, (budget) => ask(apiUrl, request, budget))
+      const storage = reply.kind === 'answered' ? parseStorage(parseJson(reply.body)) : ''
+      if (typeof storage !== 'string' && storageId(storage) === id) return storage
+      // Any other body may hold secrets.
+      const said = reply.kind === 'silent' ? reply.reason : reply.status === 409 ? reply.body : `status ${reply.status}`
+      refusals.push(`${name}: ${inOneLine(said.trim(), 100)}`)
+    }
+    return `no other member hands over the repository's settings${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#trials.then(work)
+    this.#trials = done.catch(() => undefined)
+    return done
+  }
+
+  async state(signal: AbortSignal): Promise<JsonObject> {
+    return {
+      storage_id: this.#installedId,
+      location: this.#installed && locationOf(this.#installed),
+      problem: this.#failure,
+      archive_mode: await this.#parts.archiveMode(signal),
+    }
+  }
+
+  share(id: string, isGuarded: boolean): JsonObject | string {
+    const storage = this.#installed
+    if (!storage || id !== this.#installedId) return 'this member does not have that storage'
+    return this.#isExposed(storage, isGuarded) ? EXPOSED : storage
+  }
+
+  #isExposed(storage: Storage, isGuarded: boolean): boolean {
+    return secretsOf(storage).length > 0 && !(isGuarded && this.#parts.facts().isPrivate)
+  }
+
+  async step(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string> {
+    const { scope, plan, source, systemIdentifier } = this.#parts.facts()
+    const storage = parseStorage(request['storage'])
+    if (typeof storage === 'string') return storage
+    if (this.#isExposed(storage, isGuarded)) return EXPOSED
+    const [folder, stanza] = [textForm(request['config_dir']), plan?.stanza ?? scope]
+    if (!isPlainPath(folder)) return `config_dir ${inOneLine(folder, 100)}: expected an absolute path without spaces`
+    if (!isStanza(stanza))
+      return `pgBackRest needs a name of letters, digits and . _ -, not ${stanza}: set backup.stanza`
+    const trial = { storage, file: configFileIn(folder, stanza), stanza, source, systemIdentifier }
+    const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch((error: Error) => error.message)
+    return refusal ?? {}
+  }
+
+  async #step({ step, members }: JsonObject, trial: Trial, signal: AbortSignal): Promise<string | null> {
+    const { name } = this.#parts.facts()
+    switch (textForm(step)) {
+      case 'check':
+        return (
+          (await this.#parts.conflict(trial.file, signal)) ??
+          (await tryRepository(trial, 'optional', signal)) ??
+          leaveMark(trial, name)
+        )
+      case 'compare':
+        return findMarks(trial, Array.isArray(members) ? textItems(members) : [])
+      case 'clean':
+        return removeMark(trial, name)
+      case 'create':
+        return tryRepository(trial, 'created', signal)
+      case 'offer': {
+        const refusal = await tryRepository(trial, 'required', signal)
+        if (refusal === null) this.#offered = trial.storage
+        return refusal
+      }
+      default:
+        return 'step: expected check, compare, clean, create or offer'
+    }
+  }
+}

@@ -1,0 +1,108 @@
+import { createHash } from 'node:crypto'
+import { readFile, realpath, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { putFile } from '../../files/put-file.ts'
+import { runTool } from '../../pg-tools/tool.ts'
+import type { Repository } from '../core/repository.ts'
+import { commandWith, locationOf, type Storage, secretsOf } from '../core/storage.ts'
+import { pgBackRest } from '../tools/pgbackrest.ts'
+import { type BackupSource, QUESTION_LIMIT_MS } from '../tools/port.ts'
+import { fileObstacle, storageId, withTrialFile } from './file.ts'
+
+/** A storage as one member would use it. Each function here returns why it cannot; `null`: it can. */
+export interface Trial {
+  readonly storage: Storage
+  readonly file: string
+  readonly stanza: string
+  readonly source: BackupSource
+  /** Of the cluster; `null`: unknown. */
+  readonly systemIdentifier: string | null
+}
+
+/** Results of restore tests are kept in annotations. */
+const OLDEST_MINOR = 41
+
+/** @param stanzaIs `created`: by this call, unless it exists */
+export async function tryRepository(
+  trial: Trial,
+  stanzaIs: 'optional' | 'created' | 'required',
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { storage, file, stanza, source } = trial
+  const obstacle = (await toolObstacle(signal)) ?? (await fileObstacle(file, source.dataDir))
+  if (obstacle !== null) return obstacle
+  const member = { stanza, dataDir: source.dataDir, retention: null }
+  const failure = await withTrialFile(file, storage, member, async (trialFile) => {
+    const tool = pgBackRest(commandWith(trialFile), stanza)
+    const read = await tool.list(signal)
+    if (read.kind === 'unknown') return unreadable(storage, read.reason)
+    const refusal = whyUnusable(read.repository, trial)
+    if (refusal !== null || stanzaIs === 'optional') return refusal
+    if (stanzaIs === 'required')
+      return read.repository.database ? null : `${locationOf(storage)} ${NOT_SHARED}: it has no stanza ${stanza} here`
+    const made = await tool.createStanza?.(source, signal)
+    return made?.kind === 'failed' ? `pgBackRest cannot create the stanza ${stanza}: ${made.reason}` : null
+  }).catch((error: Error) => `the agent cannot write into ${dirname(file)} (see --config-dir): ${error.message}`)
+  return failure && secretsOf(storage).reduce((text, secret) => text.replaceAll(secret, '***'), failure)
+}
+
+async function toolObstacle(signal: AbortSignal): Promise<string | null> {
+  const told = await runTool(['pgbackrest', 'version'], { limitMs: QUESTION_LIMIT_MS, signal })
+  if (told.kind === 'failed') return `pgBackRest does not run: ${told.reason}. Install the package pgbackrest`
+  const [version = '', major, minor] = /(\d+)\.(\d+)/.exec(told.output) ?? []
+  const isRecent = Number(major) > 2 || Number(minor) >= OLDEST_MINOR
+  return isRecent ? null : `pgBackRest is ${version}: expected 2.${OLDEST_MINOR} or later`
+}
+
+function whyUnusable({ problem, database }: Repository, { storage, stanza, systemIdentifier }: Trial): string | null {
+  if (problem !== null) return unreadable(storage, problem)
+  return database && systemIdentifier !== null && database.systemIdentifier !== systemIdentifier
+    ? `${locationOf(storage)} has the backups of another cluster named ${stanza}: their system identifier is ${database.systemIdentifier}, not ${systemIdentifier}. Choose another path`
+    : null
+}
+
+function unreadable(storage: Storage, reason: string): string {
+  const hint = /\b403\b/.test(reason)
+    ? 'S3 refuses the keys, or they have no access to the bucket'
+    : /CryptoError|FormatError/.test(reason) && !/certificate|TLS/.test(reason)
+      ? 'the passphrase is wrong or missing, or the repository is not encrypted'
+      : 'it cannot be read'
+  return `${locationOf(storage)}: ${hint}: ${reason}`
+}
+
+const NOT_SHARED = 'is not the same storage on every member'
+
+/** Named after the member, so that a later run replaces what a killed one has left. */
+function markOf({ storage, stanza }: Trial, member: string): string {
+  const name = createHash('sha256').update(`${stanza}/${member}`).digest('hex').slice(0, 16)
+  return join(storage.path, `.matriarch-setup-${name}`)
+}
+
+/** The directory is not created: an empty mount point would become a local repository. */
+export async function leaveMark(trial: Trial, member: string): Promise<string | null> {
+  const { storage, source } = trial
+  if (storage.s3) return null
+  try {
+    const [folder, dataDir] = [await realpath(storage.path), await realpath(source.dataDir)]
+    if (`${folder}/`.startsWith(`${dataDir}/`)) return `${storage.path} is inside the data directory`
+    await putFile(markOf(trial, member), storageId(storage), 0o640)
+    return null
+  } catch (error) {
+    return `${storage.path}: expected a directory that the agent's user can write to: ${(error as Error).message}`
+  }
+}
+
+export async function findMarks(trial: Trial, members: readonly string[]): Promise<string | null> {
+  const { storage } = trial
+  const missing: string[] = []
+  for (const member of storage.s3 ? [] : members)
+    if ((await readFile(markOf(trial, member), 'utf8').catch(() => '')) !== storageId(storage)) missing.push(member)
+  return missing.length === 0
+    ? null
+    : `${storage.path} ${NOT_SHARED}: a file written by ${missing.join(', ')} cannot be read here. Mount one shared file system there, or use S3`
+}
+
+export async function removeMark(trial: Trial, member: string): Promise<null> {
+  if (!trial.storage.s3) await rm(markOf(trial, member), { force: true })
+  return null
+}

@@ -1,0 +1,103 @@
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { textForm } from '../../cluster/values.ts'
+import { lockOwner } from '../../cluster/view.ts'
+import { parseWorkProgress } from '../../cluster/work-progress.ts'
+import { awaitBackup } from '../backup-wait.ts'
+import { callMember, isAnswer, QUICK_MS } from '../calls.ts'
+import { CtlError } from '../errors.ts'
+import { ProgressDisplay } from '../progress-display.ts'
+import { readSnapshot } from '../reading.ts'
+import type { Session } from '../session.ts'
+import { allTargets, type Target } from '../snapshot.ts'
+
+const POLL_MS = 2000
+/** For a member that neither works nor takes the order. Work that is under way has the member's own deadline. */
+const IDLE_LIMIT_MS = 180_000
+
+/** The agents do both unasked, so each is ordered only if it is neither done nor under way. @returns the label of a tested backup */
+export async function firstBackup(session: Session, cluster: string): Promise<string> {
+  const { terminal } = session
+  terminal.write('Waiting for a full backup\n')
+  await obtain(session, cluster, 'full', (backups) => backups.findLast(isUsable))
+  terminal.write('Waiting for its restore test\n')
+  const tested = await obtain(session, cluster, 'test', (backups) =>
+    backups.findLast((one) => isUsable(one) && isObject(one['test'])),
+  )
+  return textForm(tested['label'])
+}
+
+function isUsable({ has_errors: hasErrors, test }: JsonObject): boolean {
+  return hasErrors !== true && !(isObject(test) && test['problem'] !== null)
+}
+
+async function obtain(
+  session: Session,
+  cluster: string,
+  work: 'full' | 'test',
+  find: (backups: readonly JsonObject[]) => JsonObject | undefined,
+): Promise<JsonObject> {
+  const { clock, signal } = session
+  const display = new ProgressDisplay(session)
+  let activeAt = clock.now()
+  let [idleLooks, isDone] = [0, false]
+  try {
+    for (; ; await clock.sleep(POLL_MS, signal)) {
+      signal.throwIfAborted()
+      const target = await worker(session, cluster, work)
+      const report = target ? await reportOf(session, target) : 'the cluster has no leader'
+      const { backups, running }: JsonObject = typeof report === 'string' ? {} : report
+      const found = find(Array.isArray(backups) ? (backups as readonly Json[]).filter(isObject) : [])
+      if (found) return found
+      idleLooks = running === null ? idleLooks + 1 : 0
+      let reason = typeof report === 'string' ? report : 'the repository does not list the result'
+      // At the first look the member may be about to begin by itself.
+      if (target && idleLooks > 1 && !isDone) {
+        display.clear()
+        const refusal = await order(session, target, work)
+        isDone = refusal === null
+        if (refusal === null) activeAt = clock.now()
+        else reason = refusal
+      }
+      if (isObject(running)) activeAt = clock.now()
+      if (elapsedMs(activeAt, clock.now()) > IDLE_LIMIT_MS)
+        throw new CtlError(`After ${IDLE_LIMIT_MS / 1000} s ${reason}`)
+      const progress = isObject(running) ? parseWorkProgress(running['progress']) : null
+      if (progress) display.showProgress(progress)
+      else display.show([`Waiting: ${reason}`])
+    }
+  } finally {
+    display.clear()
+  }
+}
+
+/** As the agents choose: the leader takes backups, and the first replica by name tests them. */
+async function worker(session: Session, cluster: string, work: 'full' | 'test'): Promise<Target | undefined> {
+  const members = allTargets(await readSnapshot(session, cluster, null))
+  const leader = members.find(({ name, group }) => name === lockOwner(group.view))
+  const replica = members.find((one) => one !== leader && one.member.data.state === 'running')
+  return (work === 'test' && leader && replica) || leader
+}
+
+async function reportOf(session: Session, target: Target): Promise<JsonObject | string> {
+  const call = { method: 'GET', endpoint: 'backups', body: null, limitMs: QUICK_MS } as const
+  const answer = await callMember(session, target, call)
+  const report = answer.kind === 'answered' && answer.status === 200 ? parseJson(answer.body) : null
+  return isObject(report)
+    ? report
+    : `${target.name}: ${answer.kind === 'answered' ? answer.body.trim() : answer.reason}`
+}
+
+/** @returns why the member does not begin; `null`: it has finished. @throws {CtlError} when the work fails */
+async function order(session: Session, target: Target, work: 'full' | 'test'): Promise<string | null> {
+  const answer = await callMember(session, target, {
+    method: 'POST',
+    endpoint: 'backups',
+    body: { work },
+    limitMs: QUICK_MS,
+  })
+  if (!isAnswer(answer, 202))
+    return `${target.name}: ${answer.kind === 'answered' ? answer.body.trim() : answer.reason}`
+  await awaitBackup(session, target.name, () => reportOf(session, target))
+  return null
+}

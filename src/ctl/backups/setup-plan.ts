@@ -1,0 +1,63 @@
+/** What `backups --setup` makes of the dynamic configuration. Pure. */
+import { commandWith } from '../../backup/core/storage.ts'
+import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { textItems } from '../../cluster/values.ts'
+import { at } from '../../config/document-path.ts'
+import { mergePatch } from '../../config/merge.ts'
+import type { Group } from '../snapshot.ts'
+
+export interface Wanted {
+  readonly storageId: string
+  readonly file: string
+  readonly stanza: string
+  readonly replicasFromBackup: boolean
+}
+
+const METHOD = 'pgbackrest'
+const SCHEDULE = { full: 'sunday 02:00', incremental: 'daily 02:00', test_restore: 'sunday 06:00' }
+const KEEP_FULL = 4
+/** Without it the last commits of a quiet cluster wait for a full segment. */
+const ARCHIVE_TIMEOUT = '60s'
+
+/** @returns why this cluster cannot be set up; `null`: it can */
+export function setupObstacle({ number, view, settings }: Group): string | null {
+  if (number !== null) return 'a Citus formation needs a stanza for each group. Configure backups by hand'
+  if (!view.config?.valid) return 'the cluster has no dynamic configuration: see matriarchctl list'
+  if (settings.paused) return 'the cluster is paused: matriarchctl resume'
+  if (settings.standbyCluster) return 'this is a standby cluster. Set up the backups of its primary cluster'
+  const plan = settings.backup
+  const isByHand =
+    plan && (plan.tool !== 'pgbackrest' || plan.isExternal || plan.repository || plan.command.join() !== plan.tool)
+  return isByHand && plan.storageId === undefined
+    ? 'the section backup is configured by hand, and is not replaced. To start over, remove it with matriarchctl edit-config'
+    : null
+}
+
+/** Schedules and a retention that the user has chosen stay. */
+export function withBackups(dynamic: JsonObject, { storageId, file, stanza, replicasFromBackup }: Wanted): JsonObject {
+  const section = isObject(dynamic['backup']) ? dynamic['backup'] : {}
+  const command = commandWith(file).join(' ')
+  const tool = `${command} --stanza=${stanza}`
+  const defaults = { ...SCHEDULE, ...('keep_days' in section ? {} : { keep_full: KEEP_FULL }) }
+  const isFirst = !('storage_id' in section)
+  const listed = at(dynamic, ['postgresql', 'create_replica_methods'])
+  const methods = Array.isArray(listed) && listed.length > 0 ? textItems(listed) : ['basebackup']
+  const hasMethod = !isFirst && methods.includes(METHOD)
+  const hasTimeout = at(dynamic, ['postgresql', 'parameters', 'archive_timeout']) !== undefined
+  const isAlways = at(dynamic, ['postgresql', 'parameters', 'archive_mode']) === 'always'
+  return mergePatch(dynamic, {
+    backup: { ...(isFirst && defaults), ...section, command, storage_id: storageId },
+    postgresql: {
+      parameters: {
+        archive_mode: isAlways ? 'always' : 'on',
+        archive_command: `${tool} archive-push "%p"`,
+        ...(isFirst && !hasTimeout && { archive_timeout: ARCHIVE_TIMEOUT }),
+      },
+      recovery_conf: { restore_command: `${tool} archive-get %f "%p"` },
+      ...((replicasFromBackup || hasMethod) && {
+        create_replica_methods: [METHOD, ...methods.filter((name) => name !== METHOD)],
+        [METHOD]: { command: `${tool} restore`, no_params: true },
+      }),
+    },
+  })
+}

@@ -1,0 +1,231 @@
+import { dirname } from 'node:path'
+import {
+  CONFIG_DIR,
+  configFileIn,
+  isPlainPath,
+  locationOf,
+  managedFile,
+  type Storage,
+  secretsOf,
+} from '../../backup/core/storage.ts'
+import { storageId } from '../../backup/storage/file.ts'
+import { hostOf, isLoopback } from '../../cluster/host-port.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { textForm } from '../../cluster/values.ts'
+import { lockOwner } from '../../cluster/view.ts'
+import { answerText, callMember, isAnswer, QUICK_MS } from '../calls.ts'
+import { CtlError, UsageError } from '../errors.ts'
+import { ProgressDisplay } from '../progress-display.ts'
+import { readSnapshot } from '../reading.ts'
+import { COME_BACK_MS } from '../rolling-restart.ts'
+import { rollingUpdate } from '../rolling-update.ts'
+import { nameList } from '../selection.ts'
+import type { MemberAnswer, Session } from '../session.ts'
+import { allTargets, type Group, promotionCandidates, type Snapshot, type Target } from '../snapshot.ts'
+import { storeConfig } from '../store-config.ts'
+import { confirm } from '../term/prompts.ts'
+import { firstBackup } from './first-backup.ts'
+import { setupObstacle, withBackups } from './setup-plan.ts'
+
+/*
+ * Invariant: until the dynamic configuration is written, at most an empty stanza is new. Each later step follows from what the members
+ * and the repository say then, so a run that was killed is finished by the same command.
+ */
+
+export interface SetupRequest {
+  readonly cluster: string
+  readonly storage: Storage
+  readonly configDir: string | null
+  readonly replicasFromBackup: boolean
+  readonly force: boolean
+}
+
+/** A member with its `GET /backup-storage`. */
+interface Seen extends Target {
+  readonly state: JsonObject
+}
+
+interface Look {
+  readonly snapshot: Snapshot
+  readonly members: readonly Seen[]
+  readonly leader: Seen
+}
+
+const endpoint = 'backup-storage'
+/** Longer than the member's own limit. */
+const STEP_MS = 250_000
+const SETTLE_MS = 120_000
+const POLL_MS = 1000
+
+/** `matriarchctl backups --setup`. */
+export async function setUpBackups(session: Session, request: SetupRequest): Promise<void> {
+  const { cluster, storage, configDir, replicasFromBackup, force } = request
+  const { terminal } = session
+  if (configDir !== null && !isPlainPath(configDir))
+    throw new UsageError(`Invalid value for '--config-dir': '${configDir}' is not an absolute path without spaces.`)
+  const { settings } = await groupToSetUp(session, cluster)
+  const present = managedFile(settings.backup)
+  const folder = configDir ?? (present === null ? CONFIG_DIR : dirname(present))
+  const before = await settled(session, cluster, null).catch(unchanged)
+  const { members, leader } = before
+  const take = stepsOf(session, storage, folder, members)
+  await check(take, storage, members).catch(unchanged)
+  terminal.write(`${nameList(members)} can use ${locationOf(storage)}\n`)
+  for (const line of consequences(before, storage)) terminal.write(`${line}\n`)
+  if (!force && !(await confirm(terminal, `Set up the backups of ${cluster}?`)))
+    throw new CtlError('Nothing was changed')
+  await take('create', [leader]).catch(unchanged)
+  await take('offer', members).catch(unchanged)
+
+  const { config } = (await groupToSetUp(session, cluster)).view
+  const stanza = settings.backup?.stanza ?? cluster
+  const wanted = { storageId: storageId(storage), file: configFileIn(folder, stanza), stanza, replicasFromBackup }
+  const document = withBackups(config?.document ?? {}, wanted)
+  await storeConfig(session, { cluster, group: null }, document, config?.version ?? null)
+  terminal.write('The dynamic configuration has the WAL archiving and the schedule\n')
+  try {
+    await restartWhereNeeded(session, await settled(session, cluster, wanted.storageId))
+    const label = await firstBackup(session, cluster)
+    terminal.write(`Success: ${locationOf(storage)} has the backup ${label}, and it has passed a restore test\n`)
+  } catch (error) {
+    if (!(error instanceof CtlError)) throw error
+    throw new CtlError(`${error.message}. Backups are configured. Remove the cause, and run the same command again`)
+  }
+  if (secretsOf(storage).length > 0)
+    terminal.write('Keep the keys and any passphrase off these hosts too: no backup can be restored without them\n')
+}
+
+function unchanged(error: unknown): never {
+  throw error instanceof CtlError ? new CtlError(`Nothing was changed: ${error.message}`) : error
+}
+
+async function groupToSetUp(session: Session, cluster: string): Promise<Group> {
+  const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
+  const obstacle = setupObstacle(group)
+  if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
+  return group
+}
+
+/** Waits until there is a leader, each PostgreSQL answers, and each member has that storage. */
+async function settled(session: Session, cluster: string, id: string | null): Promise<Look> {
+  const { clock, signal } = session
+  const display = new ProgressDisplay(session)
+  const began = clock.now()
+  try {
+    for (; ; await clock.sleep(POLL_MS, signal)) {
+      signal.throwIfAborted()
+      const found = await look(session, cluster, id)
+      if (typeof found !== 'string') return found
+      if (elapsedMs(began, clock.now()) > SETTLE_MS) throw new CtlError(`after ${SETTLE_MS / 1000} s ${found}`)
+      display.show([`Waiting for at most ${SETTLE_MS / 1000} s: ${found}`])
+    }
+  } finally {
+    display.clear()
+  }
+}
+
+/** @returns a text: what to wait for */
+async function look(session: Session, cluster: string, id: string | null): Promise<Look | string> {
+  const snapshot = await readSnapshot(session, cluster, null)
+  const members: Seen[] = []
+  for (const target of allTargets(snapshot)) {
+    const { name } = target
+    const call = { method: 'GET', endpoint, body: null, limitMs: QUICK_MS, needsCredentials: true } as const
+    const answer = await callMember(session, target, call)
+    if (answer.kind !== 'answered') return `${name} does not answer: ${answer.reason}`
+    const state = parseJson(answer.body)
+    if (!isObject(state)) throw new CtlError(`${name}: ${reasonOf(answer)}`)
+    // Patroni and older agents take the path for a health check.
+    if (!('storage_id' in state)) throw new CtlError(`${name}: its agent is older than 5.1; upgrade it first`)
+    if (state['archive_mode'] === null) return `the PostgreSQL of ${name} does not answer`
+    if (id !== null && state['storage_id'] !== id)
+      return `${name} has not configured pgBackRest${state['problem'] ? `: ${textForm(state['problem'])}` : ' yet'}`
+    members.push({ ...target, state })
+  }
+  const leader = members.find(({ name }) => name === lockOwner(snapshot.groups[0].view))
+  return leader ? { snapshot, members, leader } : 'the cluster has no leader'
+}
+
+function reasonOf(answer: MemberAnswer): string {
+  if (answer.kind !== 'answered') return answer.reason
+  return `${answerText(answer.body)}${answer.status === 409 ? '' : ` (status ${answer.status})`}`
+}
+
+/** Has these members take a step. @throws {CtlError} with every refusal */
+type Steps = (step: string, on: readonly Target[]) => Promise<void>
+
+function stepsOf(session: Session, storage: Storage, folder: string, members: readonly Target[]): Steps {
+  const shared: Record<string, Json> = { storage, config_dir: folder, members: members.map(({ name }) => name) }
+  return async (step, on) => {
+    const call = { method: 'POST', endpoint, body: { ...shared, step }, limitMs: STEP_MS } as const
+    const refusals = new Map<string, Target[]>()
+    for (const target of on) {
+      const answer = await callMember(session, target, call)
+      if (!isAnswer(answer, 200)) refusals.set(reasonOf(answer), [...(refusals.get(reasonOf(answer)) ?? []), target])
+    }
+    const texts = [...refusals].map(([reason, refusing]) => `${nameList(refusing)}: ${reason}`)
+    if (texts.length > 0) throw new CtlError(texts.join('; '))
+  }
+}
+
+async function check(take: Steps, storage: Storage, members: readonly Target[]): Promise<void> {
+  const exposed = members.filter(({ member: { data } }) => {
+    const url = data.apiUrl ?? ''
+    return !url.startsWith('https:') && !isLoopback(hostOf(url))
+  })
+  if (secretsOf(storage).length > 0 && exposed.length > 0)
+    throw new CtlError(
+      `the REST API of ${nameList(exposed)} has no TLS, and secrets are not sent in clear text. Set restapi.certfile, or configure backups by hand`,
+    )
+  try {
+    await take('check', members)
+    await take('compare', members)
+  } finally {
+    // A mark that stays is harmless, and the next run removes it.
+    await take('clean', members).catch(() => undefined)
+  }
+}
+
+function toRestart(members: readonly Seen[]): readonly Seen[] {
+  return members.filter(({ state }) => state['archive_mode'] === 'off')
+}
+
+function needsRestartInPlace({ members, leader }: Look): boolean {
+  return toRestart(members).includes(leader) && promotionCandidates(leader.group).length === 0
+}
+
+function consequences(found: Look, storage: Storage): readonly string[] {
+  const due = toRestart(found.members)
+  const former = found.leader.state['location']
+  const how = needsRestartInPlace(found)
+    ? `. No member can take over from ${found.leader.name}, so writes stop while it restarts`
+    : due.includes(found.leader)
+      ? `, and for ${found.leader.name} a switchover`
+      : ''
+  return [
+    ...(typeof former === 'string' && former !== locationOf(storage)
+      ? [`The backups in ${former} stay there, but the cluster no longer uses or extends them.`]
+      : []),
+    ...(due.length > 0
+      ? [`archive_mode needs a restart of ${nameList(due)}${how}. Their clients are disconnected.`]
+      : []),
+  ]
+}
+
+async function restartWhereNeeded(session: Session, found: Look): Promise<void> {
+  const { snapshot, members, leader } = found
+  const restart = (target: Target, body: JsonObject): Promise<MemberAnswer> =>
+    callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs: COME_BACK_MS })
+  const isInPlace = needsRestartInPlace(found)
+  const names = toRestart(members).flatMap((one) => (isInPlace && one === leader ? [] : [one.name]))
+  // A member that has become the leader meanwhile must not be restarted in place.
+  if (names.length > 0)
+    await rollingUpdate(session, snapshot, { names, onlyPending: false, force: true }, (target) =>
+      restart(target, { role: 'replica' }),
+    )
+  if (!isInPlace) return
+  session.terminal.write(`Restarting ${leader.name}\n`)
+  const answer = await restart(leader, {})
+  if (!isAnswer(answer, 200)) throw new CtlError(`${leader.name} did not restart: ${reasonOf(answer)}`)
+}

@@ -1,0 +1,97 @@
+import { randomBytes } from 'node:crypto'
+import {
+  CONFIG_DIR,
+  commandWith,
+  configFileIn,
+  configText,
+  parseStorage,
+  type Storage,
+} from '../../backup/core/storage.ts'
+import { installedStorage } from '../../backup/storage/file.ts'
+import { flag, text } from '../cli/options.ts'
+import { CtlError, UsageError } from '../errors.ts'
+import type { Session } from '../session.ts'
+import { askSecret } from '../term/prompts.ts'
+
+/** No option takes a secret: every user of the host can read the arguments. */
+export const STORAGE_OPTIONS = {
+  s3Region: text('--s3-region', 'The region of the bucket', 'REGION'),
+  s3Endpoint: text('--s3-endpoint', "For S3 other than Amazon's: https://HOST or https://HOST:PORT", 'URL'),
+  s3CaFile: text('--s3-ca-file', "The CA of that endpoint's certificate", 'FILE'),
+  encrypted: flag('--encrypted', 'The repository is encrypted with a passphrase'),
+}
+
+export const REPOSITORY_OPTION = text(
+  '--repository',
+  'On a host that lacks the settings: the directory or s3://BUCKET/PATH that backups --setup was given',
+  'LOCATION',
+)
+
+export interface StorageChoice {
+  readonly s3Region: string | null
+  readonly s3Endpoint: string | null
+  readonly s3CaFile: string | null
+  readonly encrypted: boolean
+}
+
+const PASSPHRASE = 'PGBACKREST_REPO1_CIPHER_PASS'
+
+/** Takes the secrets from the environment, or asks for them. @param option the one that gives `location` */
+export async function readStorage(
+  { tools, terminal }: Pick<Session, 'tools' | 'terminal'>,
+  option: string,
+  location: string | null,
+  { s3Region, s3Endpoint, s3CaFile, encrypted }: StorageChoice,
+): Promise<Storage | null> {
+  const [, bucket, prefix = ''] = /^s3:\/\/([^/]*)(.*)$/.exec(location ?? '') ?? []
+  if (bucket === undefined && (s3Region ?? s3Endpoint ?? s3CaFile) !== null)
+    throw new UsageError(`--s3-region, --s3-endpoint and --s3-ca-file need ${option} s3://BUCKET/PATH.`)
+  if (location === null && encrypted) throw new UsageError(`--encrypted needs ${option}.`)
+  if (location === null) return null
+  if (bucket === undefined ? !location.startsWith('/') : bucket.includes('@'))
+    throw new UsageError(`Invalid value for '${option}': expected an absolute path, or s3://BUCKET/PATH.`)
+  if (bucket !== undefined && (s3Region ?? s3Endpoint) === null)
+    throw new UsageError("Missing option '--s3-region', or '--s3-endpoint' for S3 other than Amazon's.")
+  const [, host, port = '443'] = /^https:\/\/([\w.-]+)(?::(\d+))?\/?$/.exec(s3Endpoint ?? '') ?? []
+  if (s3Endpoint !== null && host === undefined)
+    throw new UsageError("Invalid value for '--s3-endpoint': expected https://HOST or https://HOST:PORT.")
+  const secret = async (name: string): Promise<string> => tools.env(name) ?? askSecret(terminal, name)
+  const storage = parseStorage({
+    path: (bucket === undefined ? location : prefix).replace(/\/+$/, '') || '/',
+    s3:
+      bucket === undefined
+        ? null
+        : {
+            bucket,
+            region: s3Region ?? 'us-east-1',
+            endpoint: host === undefined ? null : `${host}:${port}`,
+            authorities: s3CaFile === null ? null : await tools.readFile(s3CaFile),
+            key: await secret('AWS_ACCESS_KEY_ID'),
+            secret: await secret('AWS_SECRET_ACCESS_KEY'),
+          },
+    passphrase: encrypted ? await secret(PASSPHRASE) : tools.env(PASSPHRASE),
+    salt: randomBytes(16).toString('hex'),
+  })
+  if (typeof storage === 'string') throw new CtlError(`Nothing was changed: ${storage}`)
+  return storage
+}
+
+/** What this host has from `backups --setup`, for when the DCS cannot say. */
+export function storageOfHost(stanza: string): Promise<Storage | null> {
+  return installedStorage(configFileIn(CONFIG_DIR, stanza))
+}
+
+/** Gives `use` the words that start pgBackRest for this storage, and leaves no file behind. */
+export function withStorage<T>(
+  { tools }: Pick<Session, 'tools'>,
+  storage: Storage | null,
+  use: (command: readonly string[] | null) => Promise<T>,
+): Promise<T> {
+  if (storage === null) return use(null)
+  const name = (suffix: string): { prefix: string; suffix: string } => ({ prefix: 'matriarch-pgbackrest-', suffix })
+  return tools.withTemporaryFile(name('.crt'), storage.s3?.authorities ?? '', ({ path: caFile }) => {
+    // A restore names its stanza and its directory itself.
+    const config = configText(storage, { stanza: 'unused', dataDir: '/unused', caFile, lockDir: null, retention: null })
+    return tools.withTemporaryFile(name('.conf'), config, ({ path }) => use(commandWith(path)))
+  })
+}
