@@ -5,11 +5,14 @@ import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from './swap.ts'
 
+const ACCEPTED = 'postgresql.parameters.accepted'
+
 test('restored data take the place of the old ones with the settings of today, and their timeline is archived', async (t) => {
   const dataDir = place(t)
   await swapIn(dataDir, 0)
   assert.equal(readFileSync(join(dataDir, 'PG_VERSION'), 'utf8'), 'restored')
   assert.equal(readFileSync(join(dataDir, 'postgresql.conf'), 'utf8'), 'of today')
+  assert.ok(!existsSync(join(dataDir, ACCEPTED)), 'a failed start does not fall back to the parameters of the backup')
   const status = join(dataDir, 'pg_wal/archive_status')
   assert.ok(existsSync(join(status, '0000000A.history.ready')), 'the archive gets the history of the new timeline')
   assert.ok(!existsSync(join(status, '00000009.history.ready')), 'that one came from the archive')
@@ -43,6 +46,7 @@ function place(t: TestContext): string {
   const restored = restoredBeside(dataDir)
   write(join(restored, 'PG_VERSION'), 'restored')
   write(join(restored, 'postgresql.conf'), 'of the backup')
+  write(join(restored, ACCEPTED), 'of the backup')
   mkdirSync(join(restored, 'pg_wal/archive_status'), { recursive: true })
   for (const name of ['00000009.history', '0000000A.history', '0000000A0000000000000005'])
     write(join(restored, 'pg_wal', name), '')

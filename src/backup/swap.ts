@@ -35,6 +35,7 @@ const SETTINGS = [
   'postgresql.conf',
   'postgresql.auto.conf',
   'postgresql.base.conf',
+  'postgresql.parameters.accepted',
   'pg_hba.conf',
   'pg_ident.conf',
   'pg_hosts.conf',
