@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../cluster/json.ts'
 import type { Finding } from '../diagnostics/doctor/findings.ts'
 import type { MemberAnswer } from './session.ts'
-import { answered, memberKey, ORDERS, testWorld } from './testing/world.ts'
+import { answered, type Keys, memberKey, ORDERS, testWorld } from './testing/world.ts'
 
 const SERVER = { version: '17.4', settings: { fsync: 'on' }, archives_wal: true }
 const FINE = { server: SERVER, memory_bytes: 8e9, is_fenced: true, repository: { backups: 1, problem: null } }
@@ -17,7 +17,16 @@ async function doctor(
   problems: readonly JsonObject[] = [],
   ...flags: string[]
 ): Promise<unknown[]> {
-  const world = testWorld({ orders: ORDERS })
+  return doctorWith(ORDERS, ofDb2, problems, flags)
+}
+
+async function doctorWith(
+  keys: Keys,
+  ofDb2: MemberAnswer,
+  problems: readonly JsonObject[],
+  flags: readonly string[],
+): Promise<unknown[]> {
+  const world = testWorld({ orders: keys })
   const members = [1, 2].map((i) => ({
     name: `db${i}`,
     apiUrl: `https://10.20.0.1${i}:8008/patroni`,
@@ -81,6 +90,17 @@ test('the problems of status are findings too, each once', async () => {
     'warning certificate_expires',
     'warning status',
   ])
+})
+
+test('a member that has left the DCS is found by its slot or by --members, and told once', async () => {
+  const left = { ...ORDERS, status: { optime: 1, retain_slots: ['db1', 'db2', 'db_4'] } }
+  const absent = [1, 'warning member_absent']
+  assert.deepEqual(await doctorWith(left, checkup(), [], []), absent)
+  assert.deepEqual(await doctorWith(left, checkup(), [], ['--members', 'db1,db2,db-4']), absent)
+  assert.deepEqual(await doctor(checkup(), [], '--members', 'db1, db2,db-4'), absent)
+  assert.deepEqual(await doctor(checkup(), [], '--members', 'db1,db2,'), [0])
+  const voter = memberKey('10.20.0.12', { raft_addr: '10.20.0.12:2380' })
+  assert.deepEqual(await doctorWith({ ...left, 'members/db2': voter }, checkup(), [], []), [0])
 })
 
 /** @returns the candidate that the leader is asked for, or the refusal */

@@ -55,3 +55,20 @@ story(
     await statusSays(/ yes$/m)
   },
 )
+
+story(
+  'a replica that was stopped cleanly is named after it has left the DCS',
+  () => cluster,
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const replica = cluster.member(leader.name === 'n1' ? 'n2' : 'n1')
+    assert.equal((await replica.stop(LIMIT_MS))?.code, 0)
+    // As its lease would after ttl.
+    await cluster.store.delete(cluster.key(`members/${replica.name}`))
+    const named = cluster.store.kind === 'raft' ? 'status cluster: .* Raft voter' : `member_absent ${replica.name}`
+    await until('doctor names it', LIMIT_MS, async () => {
+      assert.match((await doctor(cluster)).said.join('\n'), new RegExp(`^${named}`, 'm'))
+      return true
+    })
+  },
+)

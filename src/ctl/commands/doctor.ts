@@ -1,4 +1,5 @@
 import { parseJson } from '../../cluster/json.ts'
+import { raftAddressOf } from '../../cluster/member.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { type Finding, findingsOf } from '../../diagnostics/doctor/findings.ts'
 import { readCheckup } from '../../diagnostics/doctor/read-checkup.ts'
@@ -8,7 +9,7 @@ import { answerText, callAt } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
 import { withProgress } from '../progress.ts'
-import { clusterName, groupOrConfigured } from '../reading.ts'
+import { clusterName, groupOrConfigured, type Place, tryStore } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { wrap } from '../status/screen.ts'
@@ -24,12 +25,14 @@ export default defineCommand({
   options: {
     group: integer('--group', 'Citus group'),
     ignore: text('--ignore', 'Leave out the findings with these codes, separated by commas', 'CODES'),
+    members: text('--members', 'The members that the cluster should have, separated by commas', 'NAMES'),
     json: flag('--json', 'Print a JSON document'),
   },
   async run(session, args, options) {
     const scope = clusterName(session, args.cluster)
     const ignored = options.ignore?.split(',') ?? []
-    const { members, all } = await examine(session, scope, groupOrConfigured(session, options.group))
+    const expected = [...new Set(options.members?.split(',').map((name) => name.trim()))].filter(Boolean)
+    const { members, all } = await examine(session, scope, groupOrConfigured(session, options.group), expected)
     const findings = all.filter(({ code }) => members.length === 0 || !ignored.includes(code))
     session.exitWith(EXIT[findings[0]?.severity ?? 'note'])
     session.terminal.write(
@@ -44,16 +47,31 @@ async function examine(
   session: Session,
   scope: string,
   group: number | null,
+  expected: readonly string[],
 ): Promise<{ readonly members: readonly string[]; readonly all: readonly Finding[] }> {
   const first = await askAgents(session, scope, group)
   const asked = (first.state?.members ?? []).map(async (one) => [one.name, await checkupOf(session, one)] as const)
   const checkups = new Map(await withProgress(session, 'Checking the members', ASK_MS, () => Promise.all(asked)))
   // Asked again, because a checkup may have ended a problem that the first answer lists.
   const { state, failed } = first.state ? await askAgents(session, scope, group) : first
-  if (state) return { members: state.members.map(({ name }) => name), all: findingsOf({ state, checkups }) }
+  if (state) {
+    const memberSlots = await slotsOfMembers(session, { cluster: scope, group })
+    return {
+      members: state.members.map(({ name }) => name),
+      all: findingsOf({ state, checkups, expected, memberSlots }),
+    }
+  }
   const why = `no agent of this cluster could be asked: ${failed.join('; ')}`
   const remedy = 'See matriarchctl status.'
   return { members: [], all: [{ code: 'not_checked', severity: 'unknown', member: null, text: why, remedy }] }
+}
+
+async function slotsOfMembers(session: Session, place: Place): Promise<readonly string[]> {
+  // The agents report a DCS that does not answer.
+  const read = await tryStore(session, place, (store, budget) => store.load(budget)).catch(() => null)
+  if (read?.kind !== 'done') return []
+  // Where the members vote in the built-in Raft, status reports an absent voter until it is removed. A slot outlasts the removal.
+  return read.value.members.some(({ data }) => raftAddressOf(data) !== undefined) ? [] : read.value.status.retainSlots
 }
 
 async function checkupOf(session: Session, { apiUrl, answers }: MemberState): Promise<Checkup | string> {

@@ -24,6 +24,9 @@ export interface DoctorFacts {
   }
   /** By member. A text says why it gave none. */
   readonly checkups: ReadonlyMap<string, Checkup | string>
+  /** A member that stops cleanly leaves the DCS. These still tell of it: the user's list of names, and the slots kept for members. */
+  readonly expected: readonly string[]
+  readonly memberSlots: readonly string[]
 }
 
 /** A member that has answered, and whose PostgreSQL has too. */
@@ -43,8 +46,9 @@ const ENOUGH = 0.75
 const NAMES_SHOWN = 5
 
 /** What would spoil a failover or a restore, worst first. An empty list needs an answer from every member. */
-export function findingsOf({ state, checkups }: DoctorFacts): readonly Finding[] {
-  const found: Finding[] = []
+export function findingsOf(facts: DoctorFacts): readonly Finding[] {
+  const { state, checkups } = facts
+  const found = absentMembers(facts)
   const members: Examined[] = []
   for (const member of state.members) {
     const checkup = checkups.get(member.name) ?? 'it was not asked'
@@ -67,6 +71,26 @@ export function findingsOf({ state, checkups }: DoctorFacts): readonly Finding[]
   return [...found, ...state.problems.filter((one) => !isTold(one)).map(fromStatus)].sort(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
   )
+}
+
+function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[] {
+  const present = state.members.map(({ name }) => name)
+  const named = [...present, ...expected].map(slotName)
+  const absent = (member: string, evidence: string, otherwise: string): Finding => ({
+    code: 'member_absent',
+    severity: 'warning',
+    member,
+    text: `it is not in the DCS, so it cannot take over and was not checked; ${evidence}`,
+    remedy: `Start its agent. If it was removed on purpose, ${otherwise}.`,
+  })
+  return [
+    ...expected
+      .filter((name) => !present.includes(name))
+      .map((name) => absent(name, '--members names it', 'take it out of --members')),
+    ...memberSlots
+      .filter((slot) => !named.includes(slot))
+      .map((slot) => absent(slot, 'the cluster keeps a slot of this name for it', 'this ends after member_slots_ttl')),
+  ]
 }
 
 function reported(member: string, { code: told, text }: Checkup['problems'][number]): Finding {
