@@ -18,6 +18,8 @@ export interface FailoverRequest {
   readonly gentle?: true
   /** Also to a member that lacks logical slots. Patroni ignores the key. */
   readonly allowSlotLoss?: true
+  /** `matriarchctl recover` wrote it. Only `why` uses that. */
+  readonly recovery?: true
   /** Of a blank key: why the leader refused the last request. Patroni ignores it. */
   readonly refusal?: string
 }
@@ -44,6 +46,7 @@ export function parseFailoverRequest(stored: StoredValue | undefined): FailoverR
     scheduledAt: text('scheduled_at'),
     ...(document['gentle'] === true ? { gentle: true } : {}),
     ...(document['allow_slot_loss'] === true ? { allowSlotLoss: true } : {}),
+    ...(document['recovery'] === true ? { recovery: true } : {}),
     ...(refusal === null ? {} : { refusal: inOneLine(refusal, REFUSAL_MAX) }),
   }
 }
@@ -56,6 +59,7 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
     ...(request.scheduledAt ? { scheduled_at: request.scheduledAt } : {}),
     ...(request.gentle ? { gentle: true } : {}),
     ...(request.allowSlotLoss ? { allow_slot_loss: true } : {}),
+    ...(request.recovery ? { recovery: true } : {}),
     ...(request.refusal ? { refusal: request.refusal } : {}),
   }
 }

@@ -47,6 +47,7 @@ export type Seen = {
     readonly leader?: string
     readonly member?: string
     readonly scheduled_at?: string
+    readonly recovery?: boolean
   }
   /** Somebody wants something changed. `by`: the user whose password was given; `from`: the address. */
   readonly 'REST request': {

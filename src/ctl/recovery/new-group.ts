@@ -29,7 +29,9 @@ export function leadingKeys(name: string, systemIdentifier: string, config: Json
   return {
     [KEYS.initialize]: systemIdentifier,
     [KEYS.config]: printJson(config),
-    [KEYS.failover]: printJson(printFailoverRequest({ leader: null, candidate: name, scheduledAt: null })),
+    [KEYS.failover]: printJson(
+      printFailoverRequest({ leader: null, candidate: name, scheduledAt: null, recovery: true }),
+    ),
     ...(isSynchronous ? { [KEYS.sync]: printJson(printSyncState(name, [], 0)) } : {}),
   }
 }

@@ -192,7 +192,7 @@ test('the new group keeps configuration, history, timeline and slots, and names 
     '/s/history': JSON.parse(STORED.history),
     '/s/status': { optime: 1000, timeline: 4, slots: { cdc: 900 } },
     '/s/sync': { leader: 'db3', quorum: 0, sync_standby: null },
-    '/s/failover': { member: 'db3' },
+    '/s/failover': { member: 'db3', recovery: true },
   })
 })
 

@@ -133,7 +133,12 @@ function requestIn(
   former: string | null,
 ): { readonly request: Request; readonly askedBy: string | null; readonly from: number } | null {
   const accepted = before.findLast((event) => isStep(event, 'did', 'accept request') && event.member === former)
-  if (accepted && isStep(accepted, 'did', 'accept request')) {
+  // A switchover that was under way when the hosts were lost did not lead here.
+  if (
+    accepted &&
+    isStep(accepted, 'did', 'accept request') &&
+    !before.some((one) => isRecovery(one) && one.at > accepted.at)
+  ) {
     const { action, candidate } = accepted.detail
     const look = before.find(
       ({ kind, member, at }) => kind === 'considered' && member === accepted.member && at >= accepted.at - LOOK_MS,
@@ -151,10 +156,15 @@ function requestIn(
     if ((leader !== null && leader !== former) || (candidate !== null && candidate !== successor)) continue
     const first = before.find((one) => isLoss(one) && one.at >= event.at - REQUEST_MS)
     const askedBy = switchoverAsker(before, event.at)
-    const request = { at: event.at, action: leader === null ? 'failover' : 'switchover', candidate } as const
-    return { request, askedBy, from: Math.min(event.at, first?.at ?? event.at) }
+    const action = leader === null ? 'failover' : 'switchover'
+    const request = { at: event.at, action, candidate, isRecovery: isRecovery(event) } as const
+    return { request, askedBy: request.isRecovery ? null : askedBy, from: Math.min(event.at, first?.at ?? event.at) }
   }
   return null
+}
+
+function isRecovery(event: JournalEvent): boolean {
+  return isStep(event, 'saw', 'failover request') && event.detail.recovery === true
 }
 
 /** Of one that was planned long before nobody is found. */

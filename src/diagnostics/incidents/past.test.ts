@@ -368,6 +368,23 @@ test('a switchover is told as one after the agent of the old leader was stopped:
   assert.doesNotMatch(text, /did not renew|Up to/)
 })
 
+test('the promotion after matriarchctl recover is a disaster recovery, and a manual failover is none', () => {
+  const after = (request: TimedEntry['detail']): string => {
+    const steps = [
+      step(10_000, 'saw', 'leader', LOST('n1')),
+      step(60_020, 'asked', 'acquire lock', GOT),
+      step(60_025, 'saw', 'failover request', request),
+    ]
+    const records = [cycle(60_100, 'promote-by-acquiring', 'promoted self to leader', ...steps)]
+    return storyText(told({ member: 'n2', records }).at(-1) as Story)
+  }
+  assert.match(
+    after({ member: 'n2', recovery: true }),
+    /^Disaster recovery at .*: n1 -> n2\n {2}Why: matriarchctl recover founded a new Raft group with n2 as/,
+  )
+  assert.match(after({ member: 'n2' }), /^Failover at .*\n {2}Why: A failover from n1 to n2 was asked for/)
+})
+
 test('an agent that was started and sees who leads has seen no failover', () => {
   const n3: MemberJournal = {
     member: 'n3',

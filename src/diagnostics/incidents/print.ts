@@ -27,7 +27,7 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
 
 export function storyTitle(story: Story): string {
   const { from, leaders, subject, outage } = story
-  if (outage && (!leaders || leaders.after === subject))
+  if (outage && !story.request?.isRecovery && (!leaders || leaders.after === subject))
     return `Outage at ${printSeconds(from)}: ${namesText(outage.members)}`
   const who = leaders
     ? leaders.before === null
@@ -38,6 +38,7 @@ export function storyTitle(story: Story): string {
 }
 
 function titleOf(story: Story): string {
+  if (story.request?.isRecovery) return 'Disaster recovery'
   if (story.outage) return 'Outage and failover'
   if (isCleanHandover(story)) return 'Handover after a clean shutdown'
   return isTakenOverRunning(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]

@@ -40,6 +40,8 @@ function firstSign(story: Story): string {
   const { leaders, subject, request, anchor } = story
   const plan = planOf(anchor)
   if (plan) return plan.reason
+  if (request?.isRecovery)
+    return `matriarchctl recover founded a new Raft group with ${request.candidate} as the primary. Commits that only the lost hosts had are lost.`
   if (story.outage) return outageWords(story, story.outage)
   if (request && leaders) {
     return `A ${request.action}${aimed(leaders.before ?? undefined, request.candidate ?? undefined)} was asked for.`

@@ -59,4 +59,6 @@ export interface Request {
   readonly at: number
   readonly action: 'switchover' | 'failover'
   readonly candidate: string | null
+  /** The failover is that of `matriarchctl recover`. */
+  readonly isRecovery?: boolean
 }

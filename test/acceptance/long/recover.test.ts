@@ -73,6 +73,7 @@ async function recover(survivor: Member): Promise<string> {
   await write(survivor)
   process.stdout.write(`# a write ${Math.round((performance.now() - began) / 1000)} s after the start of recover\n`)
   assert.equal((await survivor.sql('TABLE kept')).length, rows)
+  await shows(survivor, 'why', /Disaster recovery at \S+ \S+ .*Why: matriarchctl recover founded/)
   return text
 }
 
