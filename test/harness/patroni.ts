@@ -39,8 +39,13 @@ export class Patroni {
   /** Who runs a member, from the next start of its agent on. */
   assign(member: Member, kind: Kind): void {
     const { agent } = this.#cluster.programs
-    member.useAgent(kind === 'patroni' ? [this.#python, join(this.#folder, 'bin/patroni'), '{cfg}'] : [agent, '{cfg}'])
+    member.useAgent(kind === 'patroni' ? [...this.command('patroni'), '{cfg}'] : [agent, '{cfg}'])
     this.#kinds.set(member, kind)
+  }
+
+  /** How to start one of its programs. */
+  command(name: string): readonly string[] {
+    return [this.#python, join(this.#folder, 'bin', name)]
   }
 
   kindOf(member: Member): Kind {

@@ -10,6 +10,7 @@ import { armedPrimary } from '../../harness/fast-failover.ts'
 import type { Member } from '../../harness/member.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
 import { until } from '../../harness/wait.ts'
+import { Runbook } from '../../support/runbook.ts'
 import {
   DISK_LIMIT_MS,
   DISK_MB,
@@ -159,6 +160,52 @@ test('in a cluster of three the standbys follow the successor of a full primary,
     assert.equal(await recovers(cluster, archive), successor)
   }),
 )
+
+/** Steps 1 and 4 of the runbook, around its remedy. */
+async function byRunbook(
+  cluster: Cluster,
+  cause: RegExp,
+  remedy: (runbook: Runbook, on: Member) => Promise<unknown>,
+): Promise<void> {
+  const [runbook, member] = [new Runbook(cluster, 'docs/disk-space.md'), cluster.member('n1')]
+  const shows = (step: string, wanted: RegExp): Promise<unknown> =>
+    until(`${step} shows ${wanted}`, 2 * DISK_LIMIT_MS, async () => {
+      assert.match(await runbook.ask(step, member), wanted)
+      return true
+    })
+  await until('the disk is full for good', DISK_LIMIT_MS, async () => {
+    while (await writes(member));
+    return /NOT WRITABLE/.test(await runbook.ask('1. Find', member)) && !(await writes(member))
+  })
+  await shows('1. Find', cause)
+  await remedy(runbook, member)
+  await shows('4. Wait', /: WRITABLE/)
+}
+
+test('the runbook brings back a server that a wrong archive_command has filled', OPTIONS, (t) =>
+  onSmallDisks({ ...ALONE, parameters: ARCHIVING }, async (cluster) => {
+    const { archive } = await fillThroughArchive(cluster, t)
+    const own = { 'pgbackrest --stanza=orders archive-push %p': `test -f %p && touch ${archive}/%f` }
+    await byRunbook(cluster, /the archiver retains/, (runbook, on) => runbook.do('2. Repair', on, own))
+    await recovers(cluster, archive)
+  }),
+)
+
+test('the runbook brings back a server that a permanent slot has filled', OPTIONS, () => {
+  const slots = { analytics: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } }
+  return onSmallDisks(
+    { ...ALONE, dcs: { ...ALONE.dcs, slots }, parameters: { wal_level: 'logical' } },
+    async (cluster) => {
+      const primary = await cluster.healthy(DISK_LIMIT_MS)
+      await until('the slot exists', DISK_LIMIT_MS, async () => (await slotNames(primary)).includes('analytics'))
+      await primary.sql('CREATE TABLE kept AS SELECT 1 AS id')
+      await byRunbook(cluster, /slot analytics retains/, (runbook, on) => runbook.do('3. Give up', on))
+      await statusMatches(cluster, /slot analytics has a gap/)
+      for (let step = 0; step < DISK_MB / STEP_MB; step += 1) await writeStep(primary)
+      assert.deepEqual(await primary.sql('TABLE kept'), [{ id: 1 }])
+    },
+  )
+})
 
 /** Appends to a file until its disk takes no more. */
 function fill(path: string): void {

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { dirname, join } from 'node:path'
+import type { Cluster } from '../harness/cluster.ts'
+import { type CtlResult, run } from '../harness/ctl.ts'
+import type { Member } from '../harness/member.ts'
+import type { Kind, Patroni } from '../harness/patroni.ts'
+import { type Program, startProgram } from '../harness/processes.ts'
+import { serverUser } from '../harness/server-user.ts'
+import { stepOf } from '../installation/documents.ts'
+
+const LIMIT_MS = 120_000
+
+/**
+ * Runs the commands of a page on a cluster of the harness. The page's cluster name and configuration file become the member's,
+ * all runs as the servers' user, and the harness stands in for systemd.
+ */
+export class Runbook {
+  readonly #cluster: Cluster
+  readonly #page: string
+  readonly #patroni: Patroni | null
+
+  constructor(cluster: Cluster, page: string, patroni: Patroni | null = null) {
+    this.#cluster = cluster
+    this.#page = page
+    this.#patroni = patroni
+  }
+
+  /** Every command has to succeed. @param own pairs of an example in the page and what this cluster has instead */
+  async do(step: string, on: Member, own: Readonly<Record<string, string>> = {}): Promise<string> {
+    const script = this.#script(step, on, own)
+    const service = /^systemctl (start|stop) (matriarch|patroni)\n$/.exec(script)
+    if (service) return this.#systemctl(on, service[1] === 'start', service[2] as Kind).then(() => '')
+    const { code, stdout, stderr } = await this.#bash(script, on)
+    assert.equal(code, 0, `${on.name}: ${script}${stdout}${stderr}`)
+    return stdout
+  }
+
+  /** For a command whose exit code is an answer. @returns what it printed, in one line */
+  async ask(step: string, on: Member): Promise<string> {
+    const { stdout, stderr } = await this.#bash(this.#script(step, on), on)
+    return (stdout + stderr).replace(/\s+/g, ' ')
+  }
+
+  /** For a command that is left running. */
+  begin(step: string, on: Member): Promise<Program> {
+    const script = `exec ${this.#script(step, on)}`
+    const options = { logFile: join(on.folder, 'runbook.log'), cwd: on.folder, user: serverUser() }
+    return startProgram(['bash', '-c', script], { ...options, env: this.#environment(on) })
+  }
+
+  #script(step: string, on: Member, own: Readonly<Record<string, string>> = {}): string {
+    let script = stepOf(this.#page, step).join('')
+    for (const [example, instead] of Object.entries(own)) {
+      assert.ok(script.includes(example), `${this.#page}: step ${step} has no ${example}`)
+      script = script.replaceAll(example, () => instead)
+    }
+    return script
+      .replaceAll('sudo -u postgres ', '')
+      .replace(/ orders\b/g, ` ${this.#cluster.scope}`)
+      .replace(/\/etc\/(matriarch\/)?patroni\.yml/g, on.configFile)
+      .replace(/^patroni\w+/gm, (name) => this.#patroni?.command(name).join(' ') ?? assert.fail(`no ${name} here`))
+  }
+
+  #bash(script: string, on: Member): Promise<CtlResult> {
+    assert.doesNotMatch(script, /systemctl|sudo|\/etc\/|\/var\//, 'that would reach this machine, not the member')
+    const options = { env: this.#environment(on), limitMs: LIMIT_MS }
+    return run(this.#cluster, 'bash', ['-eo', 'pipefail', '-c', script], options)
+  }
+
+  #environment({ configFile }: Member): Record<string, string> {
+    const { ctl, node } = this.#cluster.programs
+    return { PATH: `${dirname(ctl)}:${process.env['PATH']}`, PATRONICTL_CONFIG_FILE: configFile, MATRIARCH_NODE: node }
+  }
+
+  async #systemctl(on: Member, starts: boolean, kind: Kind): Promise<void> {
+    if (starts) this.#patroni?.assign(on, kind)
+    assert.equal(this.#patroni?.kindOf(on) ?? 'matriarch', kind, `the service of ${on.name}`)
+    if (starts) await on.start()
+    else assert.equal((await on.stop(LIMIT_MS))?.code, 0, `the agent of ${on.name} ends in order`)
+  }
+}
