@@ -3894,6 +3894,7 @@ components:
               todo: {type: string}
               command: {type: [string, 'null']}
         ifLeaderIsLost: {type: [string, 'null']}
+        recoveryWindow: {type: array, items: {type: string}, description: A line for each interval and gap}
         members:
           type: array
           items:
@@ -3923,6 +3924,7 @@ components:
             holds_lock: {type: boolean}
             lease_left_ms: {type: number}
             store_heard_ms_ago: {type: number}
+            recovery_window: {$ref: '#/components/schemas/RecoveryWindow'}
             store_silent: {type: boolean, description: The DCS has stopped answering while this member was watched}
             action: {type: [string, 'null']}
             upstream: {type: [string, 'null']}
@@ -4126,11 +4128,38 @@ components:
           properties:
             state: {type: string, enum: [working, failing, standing still]}
             last_archived_at: {type: [string, 'null']}
-        restorable_from: {type: [string, 'null'], description: 'Each later moment can be restored, as far as WAL is archived'}
+        restorable_from: {type: [string, 'null'], description: 'The end of the oldest backup. `recovery_window` says which later moments can be restored'}
+        recovery_window:
+          description: 'null: this member does not lead, or has not checked the WAL archive yet'
+          oneOf: [{$ref: '#/components/schemas/RecoveryWindow'}, {type: 'null'}]
         backups:
           type: array
           description: Oldest first
           items: {$ref: '#/components/schemas/Backup'}
+    RecoveryWindow:
+      type: object
+      required: [intervals, gaps, unknown]
+      properties:
+        intervals:
+          type: array
+          description: The moments that PITR can reach, oldest first
+          items:
+            type: object
+            required: [from, until, is_open]
+            properties:
+              from: {type: string}
+              until: {type: [string, 'null'], description: 'null: it is open, or its last commit could not be read'}
+              is_open: {type: boolean, description: It grows with each archived segment}
+        gaps:
+          type: array
+          items:
+            type: object
+            required: [from, until, missing]
+            properties:
+              from: {type: [string, 'null'], description: 'null: unknown'}
+              until: {type: [string, 'null'], description: 'null: no backup has been taken since'}
+              missing: {type: string, description: 'The WAL file that is missing or damaged, or the first and last of a range'}
+        unknown: {type: [string, 'null'], description: Why nothing is known}
     Backup:
       type: object
       required: [label, type, started_at, finished_at, size, stored_size, timeline, has_errors, test]
@@ -4143,6 +4172,7 @@ components:
         stored_size: {type: integer, description: Bytes that this backup takes in the repository}
         timeline: {type: [integer, 'null']}
         has_errors: {type: boolean}
+        is_restorable: {type: [boolean, 'null'], description: 'It counts toward the recovery window; null: not checked'}
         test:
           type: [object, 'null']
           required: [at, problem]

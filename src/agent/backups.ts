@@ -1,7 +1,8 @@
+import { ArchiveReader } from '../backup/archive-reader.ts'
 import { BackupKeeper } from '../backup/keeper.ts'
 import { testRestore } from '../backup/test-restore.ts'
 import { backupTool } from '../backup/tools/choose.ts'
-import { lockOwner } from '../cluster/view.ts'
+import { leaderMember, lockOwner } from '../cluster/view.ts'
 import type { Config } from '../config/types.ts'
 import { isLeader } from '../ha/lease.ts'
 import type { Ha } from '../ha/world.ts'
@@ -26,6 +27,8 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
     facts: () => {
       const { scope, postgresql } = config()
       const { serverVersion } = sql
+      const seen = server.ports.sql.lastObserved
+      const { view } = memory.store
       const { password, username } = postgresql.superuser
       return {
         scope,
@@ -41,11 +44,15 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
         ),
         major: serverVersion >= 100000 ? String(Math.floor(serverVersion / 10000)) : '9',
         archiving: memory.report.archive?.now ?? null,
+        timeline: seen?.timeline || (view && leaderMember(view)?.data.timeline) || null,
+        replayedLsn: seen?.inRecovery ? seen.replayedLsn : null,
+        binDir: postgresql.binDir,
       }
     },
     tool: (plan, scope) => backupTool(plan, plan.stanza ?? scope),
-    test: (tool, backup, source, signal, onProgress) =>
-      testRestore({ tool, backup, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
+    reader: new ArchiveReader(),
+    test: (tool, backup, goal, source, signal, onProgress) =>
+      testRestore({ tool, backup, goal, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),
   })
 }

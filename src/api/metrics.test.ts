@@ -99,7 +99,20 @@ function tellingAll(): string {
     cycles: { cycles: 4, tookMs: 500 },
     divergedWal: parseDivergedWalList([{ found_at: 9500, commits: 3, directory: '/d', save_error: 'ENOSPC' }]),
     progress: { stalls: [{ cause: 'disk_stalled', forMs: 4500, confirmed: true, detail: '' }], failover: null },
-    backups: { ageSeconds: 1, fullAgeSeconds: 2, testAgeSeconds: 3, failures: 4 },
+    backups: {
+      ageSeconds: 1,
+      fullAgeSeconds: 2,
+      testAgeSeconds: 3,
+      failures: 4,
+      window: {
+        intervals: [
+          { fromMs: 1000, untilMs: 2000, isOpen: false },
+          { fromMs: 5000, untilMs: null, isOpen: true },
+        ],
+        gaps: [{ fromMs: 2000, untilMs: 5000, missing: '000000010000000000000007' }],
+        unknown: null,
+      },
+    },
   })
   const positions = { confirmedFlushLsn: null, xmin: null, catalogXmin: null }
   const slot = {
@@ -151,6 +164,14 @@ test('diverged commits have their number, their time, and whether their WAL is s
   assert.deepEqual(
     Array.from(lines, ([, name, value]) => `${name} ${value}`),
     ['commits 3', 'wal_bytes 0', 'wal_incomplete 1', 'wal_timestamp_seconds 9'],
+  )
+})
+
+test('the recovery window has its intervals, the newest first, and the number of its gaps', () => {
+  const lines = tellingAll().matchAll(/^matriarch_recovery_window_([a-z]+)\w*\{.*?(?:interval="(\d)")?\} (.*)$/gm)
+  assert.deepEqual(
+    Array.from(lines, ([, name, interval = '', value]) => `${name}${interval} ${value}`),
+    ['start0 5', 'start1 1', 'end1 2', 'open 1', 'gaps 1'],
   )
 })
 

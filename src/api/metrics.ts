@@ -2,6 +2,7 @@ import type { DivergedWal } from '../cluster/diverged-wal.ts'
 import { INSTANCE_STATES } from '../cluster/instance.ts'
 import { isObject } from '../cluster/json.ts'
 import { writeStall } from '../cluster/progress.ts'
+import type { WindowInterval } from '../cluster/recovery-window.ts'
 import { syncMode } from '../cluster/settings.ts'
 import { failoverPriority } from '../cluster/tags.ts'
 import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
@@ -50,6 +51,15 @@ function gauge(name: string, help: string, value: Metric['value']): Metric {
 function divergedGauge(name: string, help: string, value: (report: DivergedWal) => Value): Metric {
   return gauge(name, help, ({ status }) =>
     (status.divergedWal ?? []).map((one) => ({ label: ['directory', one.directory], value: value(one) })),
+  )
+}
+
+function windowGauge(name: string, help: string, ms: (interval: WindowInterval) => number | null): Metric {
+  return gauge(name, help, ({ status }) =>
+    (status.backups?.window?.intervals ?? []).toReversed().flatMap((interval, i): Sample[] => {
+      const at = ms(interval)
+      return at === null ? [] : [{ label: ['interval', String(i)], value: at / 1000 }]
+    }),
   )
 }
 
@@ -181,6 +191,24 @@ export const METRICS: readonly Metric[] = [
     'matriarch_test_restore_age_seconds',
     'Seconds since a backup was last restored and found good.',
     ({ status }) => status.backups?.testAgeSeconds ?? null,
+  ),
+  windowGauge(
+    'matriarch_recovery_window_start_timestamp_seconds',
+    'Start of each interval that PITR can reach; interval 0 is the newest.',
+    ({ fromMs }) => fromMs,
+  ),
+  windowGauge(
+    'matriarch_recovery_window_end_timestamp_seconds',
+    'End of each such interval. One that still grows has none.',
+    ({ untilMs }) => untilMs,
+  ),
+  gauge(
+    'matriarch_recovery_window_open',
+    'Value is 1 if a backup and unbroken WAL lead to the present, 0 if not or if that is unknown.',
+    ({ status }) => (status.backups?.window ? status.backups.window.intervals.at(-1)?.isOpen === true : null),
+  ),
+  gauge('matriarch_recovery_window_gaps', 'Gaps in the WAL archive since the oldest backup.', ({ status }) =>
+    status.backups?.window?.unknown === null ? status.backups.window.gaps.length : null,
   ),
   counter(
     'matriarch_backup_failures_total',

@@ -1,14 +1,28 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Archiving } from '../cluster/archiving.ts'
 import { parseBackupPlan } from '../cluster/backup-plan.ts'
+import { lsn } from '../cluster/lsn.ts'
 import { MemberProblems } from '../cluster/member-problem.ts'
 import type { Instant } from '../cluster/time.ts'
+import { timeline } from '../cluster/timeline.ts'
+import { segmentName } from '../cluster/wal-segment.ts'
 import type { Clock } from '../ports/clock.ts'
+import { ArchiveReader } from './archive-reader.ts'
 import type { Backup, Repository } from './core/repository.ts'
 import { type BackupFacts, BackupKeeper } from './keeper.ts'
 import type { BackupTool } from './tools/port.ts'
 
 const quiet = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
+const MB16 = 16 * 2 ** 20
+const ARCHIVING: Archiving = {
+  state: 'working',
+  sinceMs: 0,
+  file: null,
+  lastArchivedMs: null,
+  waitingFiles: 0,
+  waitingBytes: 0,
+}
 const DATABASE = { systemIdentifier: '7', version: '15' }
 
 /** One repository, and members that see it; a backup takes as long as nobody ends it. */
@@ -21,6 +35,11 @@ class Site {
   backupFailure: string | null = null
   hasHost = false
   tests = 0
+  /** What the archive has. */
+  readonly segments = new Set<number>()
+  #written = 0
+  /** Of the backups that fail their test. */
+  readonly bad = new Set(['bad'])
   readonly begun: string[] = []
   #finish: (() => void) | null = null
 
@@ -32,6 +51,14 @@ class Site {
   }
   readonly #tool: BackupTool = {
     name: 'pgbackrest',
+    archive: {
+      list: async (_places, onFile) => {
+        for (const number of this.segments)
+          onFile({ name: `${segmentName('00000001', number, MB16)}.gz`, bytes: 1, archivedMs: this.nowMs })
+        return { kind: 'done', output: '' }
+      },
+      segment: async () => ({ kind: 'failed', reason: 'not in this test' }),
+    },
     stanza: 'orders',
     list: async () =>
       this.reason === null ? { kind: 'read', repository: this.repository } : { kind: 'unknown', reason: this.reason },
@@ -55,8 +82,7 @@ class Site {
             stopMs: this.nowMs,
             bytes: 1,
             storedBytes: 1,
-            timeline: null,
-            stopLsn: null,
+            ...this.ownWal(),
             hasErrors: false,
             test: null,
           }
@@ -75,6 +101,20 @@ class Site {
     },
   }
 
+  /** @returns the number of a new segment */
+  write(isArchived = true): number {
+    this.#written += 1
+    if (isArchived) this.segments.add(this.#written)
+    return this.#written
+  }
+
+  ownWal(): Pick<Backup, 'timeline' | 'start' | 'stopLsn'> {
+    this.write()
+    const number = this.write()
+    const start = { segment: segmentName('00000001', number, MB16), lsn: lsn(number * MB16 + 40) }
+    return { timeline: timeline(1), start, stopLsn: lsn(start.lsn + 200) }
+  }
+
   member(more: Partial<BackupFacts> = {}) {
     const facts = {
       scope: 'orders',
@@ -84,7 +124,10 @@ class Site {
       source: { dataDir: '/data', port: '5432', socketDir: null, user: 'postgres', password: null },
       systemIdentifier: '7',
       major: '15',
-      archiving: null,
+      archiving: ARCHIVING as Archiving | null,
+      timeline: timeline(1),
+      replayedLsn: null,
+      binDir: '',
       ...more,
     }
     const problems = new MemberProblems()
@@ -94,11 +137,12 @@ class Site {
       problems,
       facts: () => facts,
       tool: () => this.#tool,
+      reader: { read: (...args) => new ArchiveReader().read(...args), lastCommit: async () => null },
       archiveWal: async () => null,
       test: async (_tool, { label }) => {
         this.tests += 1
         if (!this.hasRoom) return { kind: 'not made', reason: '/ has 1 MB free' }
-        return label === 'bad' ? { kind: 'bad', reason: 'invalid page' } : { kind: 'good' }
+        return this.bad.has(label) ? { kind: 'bad', reason: 'invalid page' } : { kind: 'good' }
       },
     })
     return { facts, problems, keeper }
@@ -112,6 +156,7 @@ class Site {
 
   async finish(): Promise<void> {
     this.#finish?.()
+    this.#finish = null
     await settled()
   }
 }
@@ -173,6 +218,9 @@ test('a missing stanza is made, and a backup that cannot be restored stays a pro
   assert.equal(site.repository.backups[0]?.test?.problem, 'invalid page')
   await site.cycle(leader, 300_000)
   assert.match(leader.problems.list[0]?.text ?? '', /the backup bad cannot be used: invalid page/)
+  assert.deepEqual(site.begun, ['stanza', 'full', 'full'], 'it is replaced')
+  await site.finish()
+  assert.match(leader.problems.list[0]?.text ?? '', /the backup bad cannot be used/, 'until a test has passed')
   assert.equal(leader.keeper.begin('incremental').ok, true)
   assert.equal(leader.keeper.begin('test').ok, false, 'one at a time')
   leader.keeper.end()
@@ -204,7 +252,7 @@ test('backups that the host of the repository makes are left to it, tested, and 
   assert.match(leader.problems.list[0]?.text ?? '', /host of the repository has not made the one that was due at 2026-/)
   const made = (label: string): Backup => {
     const atMs = site.nowMs
-    const size = { bytes: 1, storedBytes: 1, timeline: null, stopLsn: null }
+    const size = { bytes: 1, storedBytes: 1, ...site.ownWal() }
     return { label, type: 'full', startMs: atMs, stopMs: atMs, ...size, hasErrors: false, test: null }
   }
   site.repository = { ...site.repository, backups: [made('a')] }
@@ -291,4 +339,88 @@ test('the report tells what came of a requested backup: running, done, or cancel
   member.facts.leads = false
   await site.cycle(member)
   assert.match(JSON.stringify(await requested()), /"incremental".*"failed".*cancelled/)
+})
+
+const codes = ({ problems }: ReturnType<Site['member']>): readonly string[] => problems.list.map(({ code }) => code)
+const WEEKLY = parseBackupPlan({ test_restore: 'every week' })
+
+test('no backup begins before archive_mode is in effect, and the first one right after the restart', async () => {
+  const site = new Site()
+  site.repository = { backups: [], database: null, problem: null }
+  const leader = site.member({ archiving: null })
+  await site.cycle(leader)
+  leader.keeper.begin('full')
+  await settled()
+  assert.deepEqual(site.begun, ['stanza'])
+  assert.match(leader.problems.list[0]?.text ?? '', /no backup can be made: archive_mode is not in effect/)
+  leader.facts.archiving = ARCHIVING
+  await site.cycle(leader, 1000)
+  await site.finish()
+  assert.deepEqual([site.begun, codes(leader)], [['stanza', 'full'], []])
+})
+
+test('a backup that failed its test is replaced and the new one is tested; two failures in a row end that', async () => {
+  for (const [bad, problems] of [
+    [['b0'], []],
+    [['b0', 'b1'], ['backup_fails']],
+  ] as const) {
+    const site = new Site()
+    for (const label of bad) site.bad.add(label)
+    const leader = site.member({ tests: true, plan: WEEKLY })
+    for (let i = 0; i < 8; i++) {
+      await site.cycle(leader, 300_000)
+      await site.finish()
+    }
+    assert.deepEqual([site.begun, site.tests, codes(leader)], [['full', 'full'], 2, problems])
+    assert.equal(leader.keeper.figures()?.window?.intervals.length, 2 - bad.length)
+    assert.equal(leader.keeper.figures()?.ageSeconds === null, bad.length === 2)
+  }
+})
+
+test('a gap that closes by itself costs no backup; one that stays gets one at once, and is reported for a day', async () => {
+  const site = new Site()
+  const leader = site.member({ plan: WEEKLY })
+  await site.cycle(leader)
+  await site.finish()
+  site.write()
+  const late = [site.write(false), site.write(false)]
+  site.write()
+  await site.cycle(leader, 300_000)
+  assert.equal(leader.keeper.figures()?.window?.gaps.length, 1)
+  for (const number of late) {
+    site.segments.add(number)
+    await site.cycle(leader, 30_000)
+  }
+  assert.deepEqual([site.begun, codes(leader), leader.keeper.figures()?.window?.gaps], [['full'], [], []])
+
+  site.write(false)
+  site.write()
+  await site.cycle(leader, 300_000)
+  await site.cycle(leader, 30_000)
+  assert.deepEqual([site.begun, codes(leader)], [['full', 'incremental'], ['archive_gap']])
+  assert.match(leader.problems.list[0]?.text ?? '', /WAL 000000010000000000000007 is missing.*until a new backup/)
+  await site.finish()
+  const next = site.member({ plan: WEEKLY })
+  await site.cycle(next, 23 * 3_600_000)
+  assert.match(next.problems.list[0]?.text ?? '', /000000010000000000000007.*A backup protects all that is newer/)
+  await site.cycle(next, 2 * 3_600_000)
+  assert.deepEqual([site.begun.length, codes(next), next.keeper.figures()?.window?.gaps.length], [2, [], 1])
+})
+
+test('a restore test does not pass across a gap, and a repository that cannot be read has no window', async () => {
+  const site = new Site()
+  const leader = site.member({ plan: WEEKLY })
+  await site.cycle(leader)
+  await site.finish()
+  site.write(false)
+  site.write()
+  leader.keeper.begin('test')
+  await settled()
+  const report = await leader.keeper.report({ deadline: 0 as Instant, signal: new AbortController().signal })
+  assert.match(JSON.stringify(report?.['requested']), /"failed".*the archive lacks WAL 000000010000000000000003/)
+  site.repository = { ...site.repository, database: { ...DATABASE, systemIdentifier: '8' } }
+  await site.cycle(leader, 300_000)
+  const window = leader.keeper.figures()?.window
+  assert.deepEqual(window?.intervals, [])
+  assert.match(window.unknown ?? '', /belongs to another cluster/)
 })

@@ -1,19 +1,25 @@
 import type { Archiving } from '../cluster/archiving.ts'
 import type { BackupPlan } from '../cluster/backup-plan.ts'
 import type { JsonObject } from '../cluster/json.ts'
+import type { Lsn } from '../cluster/lsn.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
+import type { Timeline } from '../cluster/timeline.ts'
 import { printUtcSeconds } from '../cluster/timestamp.ts'
 import { ProgressMeter, type ReportProgress, type RunningWork } from '../cluster/work-progress.ts'
 import type { BackupDesk, BackupFigures, BackupWork } from '../ports/backups.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { RequestAnswer } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
+import type { ArchiveReader } from './archive-reader.ts'
 import { dueBackup, dueTest, mismatch } from './core/due.ts'
 import { backupReport, type RequestedWork } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
+import { soundBackups } from './core/sound.ts'
+import { type ReplayGoal, replayGoal } from './core/window.ts'
 import type { TestOutcome } from './test-restore.ts'
 import type { BackupSource, BackupTool } from './tools/port.ts'
+import { GAP_PATIENCE_MS, WindowWatch } from './window-watch.ts'
 
 /** What the agent knows at this moment. */
 export interface BackupFacts {
@@ -29,7 +35,13 @@ export interface BackupFacts {
   readonly formerSystemIdentifier?: string | null
   /** `15`, `9.6`. */
   readonly major: string
+  /** `null`: this server archives nothing. */
   readonly archiving: Archiving | null
+  /** Of the cluster; `null`: not known. */
+  readonly timeline: Timeline | null
+  /** How far this server has replayed; `null`: it is the primary. */
+  readonly replayedLsn: Lsn | null
+  readonly binDir: string
 }
 
 export interface KeeperParts {
@@ -38,11 +50,13 @@ export interface KeeperParts {
   readonly problems: MemberProblems
   readonly facts: () => BackupFacts
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
+  readonly reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
   /** @returns why the WAL that was written until now is not in the archive; `null`: it is */
   readonly archiveWal: (signal: AbortSignal) => Promise<string | null>
   readonly test: (
     tool: BackupTool,
     backup: Backup,
+    goal: ReplayGoal,
     source: BackupSource,
     signal: AbortSignal,
     onProgress: ReportProgress,
@@ -63,6 +77,8 @@ const UNNOTED_PAUSE_MS = 7 * 86_400_000
 const ELSEWHERE_MS = 12 * 3_600_000
 
 const CANCELLED = 'cancelled: the member has changed its role, or is stopping'
+const NOT_ARCHIVING =
+  'archive_mode is not in effect, and a backup cannot be restored without its WAL. Set it, then run matriarchctl restart --pending'
 
 interface TestTrouble {
   readonly reason: string
@@ -82,6 +98,7 @@ interface Task {
 export class BackupKeeper implements BackupDesk {
   readonly #parts: KeeperParts
   readonly #meter: ProgressMeter
+  readonly #watch: WindowWatch
   #task: Task | null = null
   #requested: RequestedWork | null = null
   #wasAtWork = false
@@ -101,6 +118,7 @@ export class BackupKeeper implements BackupDesk {
   constructor(parts: KeeperParts) {
     this.#parts = parts
     this.#meter = new ProgressMeter(parts.clock)
+    this.#watch = new WindowWatch(parts.clock, parts.reader)
   }
 
   get running(): RunningWork | null {
@@ -120,12 +138,13 @@ export class BackupKeeper implements BackupDesk {
       this.#wasAtWork = false
       return
     }
+    if (!facts.leads && this.#watch.window) this.#forgetWindow(null)
     if (this.#task) {
       if (this.#task.work !== 'test' && this.#task.work !== 'look' && !facts.leads) this.#task.abort.abort()
       return
     }
-    // A corrected section, or a promotion, does not wait for the pause after a failure.
-    const duty = JSON.stringify([facts.plan, facts.leads])
+    // A corrected section, a promotion or the restart that turns archiving on does not wait for the pause after a failure.
+    const duty = JSON.stringify([facts.plan, facts.leads, facts.leads && [facts.timeline, facts.archiving === null]])
     if (!this.#wasAtWork || duty !== this.#duty) this.#lookAt = clock.now()
     this.#duty = duty
     this.#wasAtWork = true
@@ -175,6 +194,8 @@ export class BackupKeeper implements BackupDesk {
       requested: this.#requested,
       failure: this.#failure,
       archiving,
+      window: this.#watch.window,
+      wal: this.#watch.verdict,
     })
   }
 
@@ -184,13 +205,14 @@ export class BackupKeeper implements BackupDesk {
     const nowMs = this.#parts.clock.wallMs()
     const age = (ms: number | undefined): number | null =>
       ms === undefined ? null : Math.max(0, Math.round((nowMs - ms) / 1000))
-    const { backups } = this.#repository
+    const backups = soundBackups(this.#repository.backups)
     const good = backups.flatMap(({ test }) => (test && test.problem === null ? [test.atMs] : []))
     return {
       ageSeconds: age(backups.at(-1)?.stopMs),
       fullAgeSeconds: age(backups.findLast(({ type }) => type === 'full')?.stopMs),
       testAgeSeconds: age(good.length === 0 ? undefined : Math.max(...good)),
       failures: this.#failures,
+      window: this.#watch.window,
     }
   }
 
@@ -205,6 +227,13 @@ export class BackupKeeper implements BackupDesk {
     if (this.#ordered !== null) this.#requested = { work: this.#ordered, state: 'failed', reason: CANCELLED }
     this.#ordered = null
     this.#parts.problems.report('backup_fails', null)
+    this.#forgetWindow(null)
+  }
+
+  /** @param reason why it is unknown. A gap that was found stays reported then */
+  #forgetWindow(reason: string | null): void {
+    this.#watch.forget(reason)
+    if (reason === null) this.#parts.problems.report('archive_gap', null)
   }
 
   async #run(facts: BackupFacts, plan: BackupPlan): Promise<void> {
@@ -245,12 +274,13 @@ export class BackupKeeper implements BackupDesk {
   ): Promise<void> {
     const { clock, log } = this.#parts
     const tool = this.#parts.tool(plan, facts.scope)
-    const repository = await this.#look(tool, facts, signal)
+    const repository = await this.#look(tool, facts, signal, ordered === null)
     if (!repository || signal.aborted) return
-    const due = dueBackup(plan, repository, clock.wallMs())
+    const due = dueBackup(plan, repository, clock.wallMs(), this.#watch.verdict)
     const type: BackupType | null =
       ordered === 'full' || ordered === 'incremental' ? ordered : due.kind === 'backup' ? due.type : null
     if (facts.leads && type !== null && ordered !== 'test' && !(this.#isExternal(plan) && ordered === null)) {
+      if (this.#parts.facts().archiving === null) return this.#failed('look', NOT_ARCHIVING)
       begin(type)
       log.info(`${WORDS[type]} begins`)
       const { report } = this.#meter
@@ -263,8 +293,8 @@ export class BackupKeeper implements BackupDesk {
       if (outcome.kind === 'done') {
         log.info(`${WORDS[type]} is done`)
         await this.#expire(tool, plan, signal)
+        if (!(await this.#look(tool, facts, signal))) return
         this.#succeeded()
-        await this.#look(tool, facts, signal)
         return this.#lookWhenDue(plan)
       }
       log.info('Only the host of the repository makes backups')
@@ -282,7 +312,7 @@ export class BackupKeeper implements BackupDesk {
     const candidate = ordered === 'test' ? newest : planned
     if (candidate) {
       begin('test')
-      this.#testTrouble = await this.#test(tool, candidate, facts, signal)
+      this.#testTrouble = await this.#test(tool, repository, candidate, ordered !== null, signal)
       if (signal.aborted || !(await this.#look(tool, facts, signal))) return
     }
     this.#succeeded()
@@ -300,15 +330,29 @@ export class BackupKeeper implements BackupDesk {
   }
 
   /** @returns what kept it from being made or noted; what is wrong with the backup itself is noted with it */
-  async #test(tool: BackupTool, backup: Backup, facts: BackupFacts, signal: AbortSignal): Promise<TestTrouble | null> {
-    const { clock, log } = this.#parts
-    const outcome = await this.#parts.test(tool, backup, facts.source, signal, this.#meter.report)
+  async #test(
+    tool: BackupTool,
+    repository: Repository,
+    backup: Backup,
+    isOrdered: boolean,
+    signal: AbortSignal,
+  ): Promise<TestTrouble | null> {
+    const { clock, log, reader } = this.#parts
     const trouble = (reason: string, pauseMs: number): TestTrouble | null => {
       if (signal.aborted) return null
       this.#failures += 1
       this.#failure = { work: 'test', atMs: clock.wallMs(), reason }
       return { reason, retryAt: later(clock.now(), pauseMs) }
     }
+    const { source, timeline, replayedLsn } = this.#parts.facts()
+    const archive = await reader.read(tool, repository, timeline, signal)
+    if (typeof archive === 'string') return trouble(`no test restore was made: ${archive}`, RETRY_MS)
+    const goal = replayGoal(archive, backup, { timeline, replayedLsn })
+    if ('obstacle' in goal) {
+      // The leader reports a gap that lasts, and takes the backup that is tested instead.
+      return isOrdered ? trouble(`no test restore was made: ${goal.obstacle}`, RETRY_MS) : null
+    }
+    const outcome = await this.#parts.test(tool, backup, goal, source, signal, this.#meter.report)
     if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, RETRY_MAX_MS)
     const problem = outcome.kind === 'bad' ? outcome.reason : null
     log.info(`${backup.label} was restored: ${problem ?? 'it is good'}`)
@@ -321,8 +365,30 @@ export class BackupKeeper implements BackupDesk {
     )
   }
 
-  /** @returns `null`: nothing can be decided; it has been told why */
-  async #look(tool: BackupTool, facts: BackupFacts, signal: AbortSignal): Promise<Repository | null> {
+  /**
+   * @param withWal ordered work does not wait for the listing of a large archive
+   * @returns `null`: nothing can be decided; it has been told why
+   */
+  async #look(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
+    const { clock, log, problems } = this.#parts
+    const found = await this.#readRepository(tool, facts, signal)
+    if (!found && !signal.aborted && facts.leads) this.#forgetWindow(this.#failure?.reason ?? null)
+    if (!found) return null
+    const { leads, timeline, archiving, binDir, source } = this.#parts.facts()
+    if (leads && withWal) {
+      const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
+      await this.#watch.look(tool, found, present, signal)
+      const text = this.#watch.problem
+      if (this.#watch.window?.unknown === null && problems.report('archive_gap', text)) log.error(String(text))
+    }
+    if (signal.aborted) return null
+    // Not before, or the report would show a backup beside a window that lacks it.
+    this.#repository = found
+    this.#askedMs = clock.wallMs()
+    return found
+  }
+
+  async #readRepository(tool: BackupTool, facts: BackupFacts, signal: AbortSignal): Promise<Repository | null> {
     const { clock, log } = this.#parts
     const read = async (): Promise<Repository | null> => {
       const outcome = await tool.list(signal)
@@ -331,9 +397,13 @@ export class BackupKeeper implements BackupDesk {
         this.#failed('look', `the repository cannot be read: ${outcome.reason}`)
         return null
       }
-      this.#repository = outcome.repository
-      this.#askedMs = clock.wallMs()
       return outcome.repository
+    }
+    const refuse = (repository: Repository, reason: string): null => {
+      this.#repository = repository
+      this.#askedMs = clock.wallMs()
+      this.#failed('look', reason)
+      return null
     }
     let found = await read()
     const isUpgraded = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
@@ -350,15 +420,11 @@ export class BackupKeeper implements BackupDesk {
           : `The repository has no stanza ${tool.stanza} yet: it is made`,
       )
       const made = await tool.createStanza(facts.source, signal, isUpgraded ? 'upgrade' : 'create')
-      if (made.kind === 'failed') {
-        this.#failed('look', `the stanza ${tool.stanza} cannot be made: ${made.reason}`)
-        return null
-      }
+      if (made.kind === 'failed') return refuse(found, `the stanza ${tool.stanza} cannot be made: ${made.reason}`)
       found = await read()
     }
     const because = found && (found.problem ?? mismatch(found, facts, tool))
-    if (because) this.#failed('look', because)
-    return because ? null : found
+    return found && because ? refuse(found, because) : found
   }
 
   #succeeded(): void {
@@ -368,7 +434,8 @@ export class BackupKeeper implements BackupDesk {
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
     const problem = tested?.test?.problem ?? null
     const text = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
-    const told = text ?? this.#testTrouble?.reason ?? this.#expiryTrouble ?? this.#repository?.otherProblem ?? null
+    const trouble = this.#testTrouble?.reason ?? this.#expiryTrouble ?? this.#repository?.otherProblem
+    const told = text ?? trouble ?? this.#watch.window?.unknown ?? null
     if (problems.report('backup_fails', told)) log.error(String(told))
   }
 
@@ -385,9 +452,9 @@ export class BackupKeeper implements BackupDesk {
   #lookWhenDue(plan: BackupPlan): void {
     const { clock } = this.#parts
     const nowMs = clock.wallMs()
-    const due = this.#repository ? dueBackup(plan, this.#repository, nowMs) : null
+    const due = this.#repository ? dueBackup(plan, this.#repository, nowMs, this.#watch.verdict) : null
     const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : this.#isExternal(plan) ? LOOK_EVERY_MS : 0
-    this.#lookAt = later(clock.now(), Math.min(waitMs, LOOK_EVERY_MS))
+    this.#lookAt = later(clock.now(), Math.min(waitMs, this.#watch.isUnsettled ? GAP_PATIENCE_MS : LOOK_EVERY_MS))
   }
 }
 

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/work-progress.ts'
 import {
@@ -11,17 +11,21 @@ import {
   stopCopy,
   withSocketFolder,
 } from '../pg-tools/copy.ts'
+import { directorySize } from '../pg-tools/directory-size.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import { withoutTimeoutsOf } from '../pg-tools/timeouts.ts'
 import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
+import type { ReplayGoal } from './core/window.ts'
 import { recoverWatched, restoreWatched, type Watched } from './restore-progress.ts'
-import type { BackupSource, BackupTool } from './tools/port.ts'
+import type { BackupSource, BackupTool, RestoreRequest } from './tools/port.ts'
 
 export interface TestRestore {
   readonly tool: BackupTool
   readonly backup: Backup
+  /** Missing: only the backup's own WAL is replayed. */
+  readonly goal?: ReplayGoal
   /** The member's own server: the copy lies beside it, and is looked at by the same user. */
   readonly source: Pick<BackupSource, 'dataDir' | 'user'>
   readonly binDir: string
@@ -36,9 +40,10 @@ export type TestOutcome =
   | { readonly kind: 'not made'; readonly reason: string }
 
 const DAY_MS = 86_400_000
+const RESTORED_SEGMENT = /restored log file "([0-9A-F]{24})"/g
 
 /**
- * Restores a backup beside the data of this member, recovers it, reads every table and index of it (`pg_amcheck`), and throws the copy
+ * Restores a backup beside the data of this member, replays the archive, reads every table and index (`pg_amcheck`), and throws the copy
  * away. The folder has a name that nothing else has, so that what a killed agent left there can be removed.
  */
 export async function testRestore(request: TestRestore, signal: AbortSignal): Promise<TestOutcome> {
@@ -47,11 +52,14 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   const folder = `${source.dataDir}.restore-test`
   const dataDir = join(folder, 'data')
   await removeTree(folder)
-  const obstacle = await roomObstacle(backup, folder)
+  const goal = request.goal && request.goal.lsn > (backup.stopLsn ?? 0) ? request.goal : null
+  // Replay lets the copy grow to the size that the database has now.
+  const grownBytes = goal ? await directorySize([join(source.dataDir, 'base')], signal).catch(() => 0) : 0
+  const obstacle = await roomObstacle({ bytes: Math.max(backup.bytes, grownBytes) }, folder)
   if (obstacle !== null) return { kind: 'not made', reason: obstacle }
   try {
     await makeFolder(dataDir)
-    const restored = await restoreWatched(tool, { into: dataDir, backup, until: { kind: 'consistent' } }, watched)
+    const restored = await restoreWatched(tool, { into: dataDir, backup, ...recoveryTo(goal, backup) }, watched)
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
@@ -70,8 +78,12 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         logFile: join(folder, 'log'),
       }
       try {
-        const failure = (await recoverWatched(place, watched)) ?? (await examine(place, source.user, watched))
+        const unrecovered = await recoverWatched(place, watched)
+        const early = goal && (await earlyEnd(place, goal, unrecovered))
+        if (early) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : early
+        const failure = unrecovered ?? (await examine(place, source.user, watched))
         if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
+        if (failure?.includes('No space left on device')) return { kind: 'not made', reason: failure }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
       } finally {
         await stopCopy(place, 'immediate')
@@ -80,6 +92,27 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   } finally {
     await removeTree(folder)
   }
+}
+
+function recoveryTo(goal: ReplayGoal | null, backup: Backup): Pick<RestoreRequest, 'until' | 'timeline'> {
+  if (!goal) return { until: { kind: 'consistent' } }
+  return {
+    until: { kind: 'position', lsn: goal.lsn },
+    timeline: goal.timeline === backup.timeline ? 'current' : goal.timeline,
+  }
+}
+
+/** PostgreSQL takes a damaged record for the end of the WAL, and before version 13 it does not even fail then. */
+async function earlyEnd({ logFile }: CopyPlace, goal: ReplayGoal, failure: string | null): Promise<TestOutcome | null> {
+  if (failure !== null && !failure.includes('before configured recovery target')) return null
+  let last = ''
+  for (const [, name = ''] of (await readFile(logFile, 'latin1')).matchAll(RESTORED_SEGMENT))
+    if (name > last) last = name
+  // The log tells nothing with a high log_min_messages.
+  if (last === '') return null
+  if (last < goal.segment) return { kind: 'bad', reason: `WAL replay ended in ${last}, before the end of the archive` }
+  // One long record can fill the newest segment.
+  return failure === null ? null : { kind: 'not made', reason: `${last} has no complete WAL record` }
 }
 
 /** @returns what is wrong with the data; `null`: nothing that was found */

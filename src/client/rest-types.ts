@@ -275,6 +275,8 @@ export interface ClusterState {
     readonly command?: string | null
   }>
   readonly ifLeaderIsLost?: string | null
+  /** A line for each interval and gap */
+  readonly recoveryWindow?: readonly string[]
   readonly members: ReadonlyArray<{
     readonly name: string
     readonly role: string
@@ -297,6 +299,7 @@ export interface MemberReport {
     readonly holds_lock: boolean
     readonly lease_left_ms: number
     readonly store_heard_ms_ago: number
+    readonly recovery_window?: RecoveryWindow
     /** The DCS has stopped answering while this member was watched */
     readonly store_silent?: boolean
     readonly action?: string | null
@@ -492,10 +495,33 @@ export interface Backups {
     readonly state: 'working' | 'failing' | 'standing still'
     readonly last_archived_at: string | null
   } | null
-  /** Each later moment can be restored, as far as WAL is archived */
+  /** The end of the oldest backup. `recovery_window` says which later moments can be restored */
   readonly restorable_from: string | null
+  /** null: this member does not lead, or has not checked the WAL archive yet */
+  readonly recovery_window?: RecoveryWindow | null
   /** Oldest first */
   readonly backups: readonly Backup[]
+}
+
+export interface RecoveryWindow {
+  /** The moments that PITR can reach, oldest first */
+  readonly intervals: ReadonlyArray<{
+    readonly from: string
+    /** null: it is open, or its last commit could not be read */
+    readonly until: string | null
+    /** It grows with each archived segment */
+    readonly is_open: boolean
+  }>
+  readonly gaps: ReadonlyArray<{
+    /** null: unknown */
+    readonly from: string | null
+    /** null: no backup has been taken since */
+    readonly until: string | null
+    /** The WAL file that is missing or damaged, or the first and last of a range */
+    readonly missing: string
+  }>
+  /** Why nothing is known */
+  readonly unknown: string | null
 }
 
 export interface Backup {
@@ -509,6 +535,8 @@ export interface Backup {
   readonly stored_size: number
   readonly timeline: number | null
   readonly has_errors: boolean
+  /** It counts toward the recovery window; null: not checked */
+  readonly is_restorable?: boolean | null
   readonly test: {
     readonly at: string
     /** null: it was restored and read, and is good */

@@ -155,6 +155,12 @@ export const PROBLEMS = {
     remedy:
       'The text has the reason: install pgBackRest, or mount the shared directory. The agent retries. If no member has the settings, [run the command again](backups.md#set-up).',
   },
+  archive_gap: {
+    meaning:
+      'WAL is missing or damaged in the backup repository, and PITR cannot reach the moments in that [gap](backups.md#the-recovery-window). It is reported until 24 hours after a backup has ended the gap.',
+    remedy:
+      'The leader takes a backup by itself: check `matriarchctl backups`. If a former primary still has the WAL, start it. Otherwise find out why the archive lost it.',
+  },
   backup_fails: {
     meaning: 'A backup, its restore test or the expiry of old backups failed.',
     remedy:

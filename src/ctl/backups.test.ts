@@ -78,3 +78,17 @@ test('backups --wait prints progress lines into a pipe, and ends as the backup d
   world.answer = () => answered(200, JSON.stringify({ ...REPORT, running }))
   assert.ok((await world.run('backups')).out.includes(line))
 })
+
+test('backups promises only the recovery window that the leader has found', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const shown = async (window: JsonObject | null): Promise<string> => {
+    world.answer = () => answered(200, JSON.stringify({ ...REPORT, recovery_window: window }))
+    return (await world.run('backups')).out
+  }
+  const gaps = [{ from: null, until: null, missing: '000000040000000000000007' }]
+  assert.match(await shown({ intervals: [], gaps }), / No moment can be restored\n GAP: WAL 000000040000000000000007 /)
+  for (const window of [null, { unknown: 'wrong key' }]) {
+    assert.match(await shown(window), /The recovery window is unknown/)
+    assert.doesNotMatch(await shown(window), /Can be restored/)
+  }
+})

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Backup, Repository } from '../backup/core/repository.ts'
+import { type Backup, backupBefore, type Repository } from '../backup/core/repository.ts'
 import { backupFor, parseMoment } from '../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../backup/core/timelines.ts'
 import { backupTool } from '../backup/tools/choose.ts'
@@ -14,6 +14,7 @@ import { callMember, isAnswer } from './calls.ts'
 import { integer } from './cli/options.ts'
 import { CtlError } from './errors.ts'
 import { withProgress } from './progress.ts'
+import { reachOf } from './restore-window.ts'
 import { leaderFirst } from './roles.ts'
 import type { Session } from './session.ts'
 import type { Group } from './snapshot.ts'
@@ -27,6 +28,8 @@ export interface Origin {
   readonly timeline: RestoreRequest['timeline']
   /** The highest timeline that the archive or the cluster has used. */
   readonly lastTimeline: number
+  /** Why the copy will lack commits that the cluster has made; `null`: nothing is known to be missing. */
+  readonly shortfall: string | null
   readonly binDir: string
 }
 
@@ -34,6 +37,7 @@ export interface Origin {
 export interface Given {
   readonly at: string | null
   readonly timeline: number | null
+  readonly outsideWindow: boolean
   readonly tool: BackupToolName | null
   readonly stanza: string | null
   readonly binDir: string | null
@@ -82,7 +86,7 @@ export async function findOrigin(
   const anyBackup = backupFor(repository, atMs, tool.stanza, null)
   if (typeof anyBackup === 'string') throw new CtlError(anyBackup)
   const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)
-  if (group) await archiveNow(session, group)
+  const unarchived = group && (await archiveNow(session, group))
   const isOwn = group !== null && !isForeign && tool.stanza === (plan?.stanza ?? cluster)
   const live = (isOwn && leaderMember(group.view)?.data.timeline) || null
   const histories = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () =>
@@ -95,12 +99,20 @@ export async function findOrigin(
     session.log.warning(`The cluster is on timeline ${live}, and the archive has nothing of that timeline`)
   const followed = chooseTimeline(facts, atMs, given.timeline)
   const backups = followed === null ? repository.backups : backupsLeadingTo(facts, followed)
-  const backup = backupFor({ ...repository, backups }, atMs, tool.stanza, null)
-  if (typeof backup === 'string')
+  const leading = backupFor({ ...repository, backups }, atMs, tool.stanza, null)
+  if (typeof leading === 'string')
     throw new CtlError(
       `No backup ${atMs === null ? '' : 'from before that moment '}leads to timeline ${followed}. For later moments: matriarchctl backups --make full`,
     )
+  const present = atMs === null && given.timeline === null ? live : null
+  const host = { binDir, dataDir: session.config.member?.dataDir ?? null }
+  const reach =
+    followed === null || given.outsideWindow
+      ? null
+      : await reachOf(session, { tool, repository, histories, atMs, followed, present, host })
+  const backup = (reach && backupBefore(reach.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? leading
   return {
+    shortfall: reach?.shortfall ?? (present === null ? null : unarchived),
     tool,
     repository,
     backup,
@@ -137,6 +149,11 @@ export async function passUsedTimelines(origin: Origin, dataDir: string): Promis
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
 }
 
+/** For the question before a cluster gets the restored data. */
+export function shortfallText({ shortfall }: Origin): string {
+  return shortfall === null ? '' : `WARNING: the restored data lack later commits: ${shortfall}\n`
+}
+
 /** For the line that announces a restore. */
 export function sourceText(origin: Origin): string {
   const followed = followedBy(origin)
@@ -157,10 +174,16 @@ async function programsFor(major: string, given: string | null, { config, signal
   )
 }
 
-/** What was written last is still in a WAL file that is not full. */
-async function archiveNow(session: Session, group: Group): Promise<void> {
+/**
+ * What was written last is still in a WAL file that is not full.
+ * @returns the leader's word that it cannot archive that
+ */
+async function archiveNow(session: Session, group: Group): Promise<string | null> {
   const leader = leaderFirst(group).find(({ name }) => name === lockOwner(group.view))
-  if (!leader) return session.log.warning('The cluster has no leader: what was written last may not be in the archive')
+  if (!leader) {
+    session.log.warning('The cluster has no leader: what was written last may not be in the archive')
+    return null
+  }
   const body = { work: 'archive' }
   const answer = await callMember(session, leader, {
     method: 'POST',
@@ -168,9 +191,10 @@ async function archiveNow(session: Session, group: Group): Promise<void> {
     body,
     limitMs: ARCHIVE_LIMIT_MS,
   })
-  if (isAnswer(answer, 200)) return
+  if (isAnswer(answer, 200)) return null
   const reason = answer.kind === 'answered' ? answer.body.trim() : answer.reason
   session.log.warning(`What was written last may not be in the archive: ${reason}`)
+  return isAnswer(answer, 503) && !group.settings.standbyCluster ? `the newest WAL is not archived: ${reason}` : null
 }
 
 export function untilText(until: RecoveryEnd): string {

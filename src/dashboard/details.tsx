@@ -10,6 +10,16 @@ export function Details({ state }: { readonly state: ClusterState }) {
         <dl>{facts(state).map(([name, value]) => [<dt key={name}>{name}</dt>, <dd key={`${name}=`}>{value}</dd>])}</dl>
       </section>
       <Storage state={state} />
+      {state.recoveryWindow.length > 0 && (
+        <section aria-labelledby="window">
+          <h2 id="window">Recovery window (PITR)</h2>
+          <ul>
+            {state.recoveryWindow.map((line) => (
+              <li key={line}>{line}</li>
+            ))}
+          </ul>
+        </section>
+      )}
     </div>
   )
 }

@@ -1,4 +1,5 @@
 import type { JsonObject } from '../cluster/json.ts'
+import type { RecoveryWindow } from '../cluster/recovery-window.ts'
 import type { Budget } from './clock.ts'
 import type { RequestAnswer } from './control.ts'
 
@@ -17,11 +18,13 @@ export interface BackupDesk {
 }
 
 export interface BackupFigures {
-  /** Seconds since the last backup of any kind, and the last full one, was finished; `null`: there is none. */
+  /** Seconds since the last backup of any kind, and the last full one, that failed no test was finished; `null`: there is none. */
   readonly ageSeconds: number | null
   readonly fullAgeSeconds: number | null
   /** Seconds since the last good test restore. */
   readonly testAgeSeconds: number | null
   /** Attempts that failed since this agent began. */
   readonly failures: number
+  /** `null`: not checked yet. */
+  readonly window?: RecoveryWindow | null
 }

@@ -135,6 +135,8 @@ const CASES: readonly (readonly [
   ['a slot is not read', { n1: { 'matriarch_slot_held_bytes{slot="n2"}': then(0, 61 * GB) } }, 11, ['SlotFillsDisk']],
   ['nobody is synchronous', { n1: { matriarch_synchronous_standbys: then(1, 0) } }, 11, ['NoSynchronousStandby']],
   ['WAL is not archived', { n1: { matriarch_archive_failing: then(0, 1) } }, 11, ['WalNotArchived']],
+  ['the archive has a gap', { n1: { 'matriarch_problem{code="archive_gap"}': '_x19 1x460' } }, 11, ['ArchiveGap']],
+  ['no backup counts', { n1: { matriarch_recovery_window_open: then(1, 0) } }, 70, ['NoRecoveryWindow']],
   ['no backup for long', { n1: { matriarch_backup_age_seconds: then(3600, 99_999) } }, 16, ['BackupTooOld']],
 ]
 

@@ -1,4 +1,5 @@
 import type { JsonObject } from '../../cluster/json.ts'
+import { windowDocument } from '../../cluster/recovery-window.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { progressDocument } from '../../cluster/work-progress.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -28,6 +29,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
   const observation = look.kind === 'observed' ? look.observation : null
   const wallMs = clock.wallMs()
   const { insight } = control
+  const window = now.backups?.window
   const commits = observation && syncMode(now.settings) !== 'off' ? await commitSettingsOf(call) : null
   return {
     ...statusDocument(takePicture(now, look)),
@@ -45,6 +47,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
       ...(observation?.replayDelayed ? { replay_delayed: true } : {}),
       ...(commits ? { commit_settings: commits } : {}),
+      ...(window ? { recovery_window: windowDocument(window) } : {}),
       work: insight.work().map((work) => ({ operation: work.operation, ...progressDocument(work) })),
       slots: slotsOf(observation),
       disks: insight.disks().map(({ of, freeBytes, totalBytes, fullInMs, retained }) => ({

@@ -1,5 +1,17 @@
 import { type BackupPlan, type BackupToolName, lastDueMs, nextDueMs, type Schedule } from '../../cluster/backup-plan.ts'
 import type { Backup, BackupType, Repository } from './repository.ts'
+import { soundBackups } from './sound.ts'
+
+/** What the WAL archive says about the backups. */
+export interface WalVerdict {
+  /** The labels of those that count toward the recovery window. */
+  readonly restorable: ReadonlySet<string>
+  /** Since when no backup leads to the end of the archive; `null`: one does, or the gap may still close. */
+  readonly brokenSinceMs: number | null
+}
+
+/** Damage in the database fails every backup, and retention by count would delete the last good ones for them. */
+const USELESS_IN_A_ROW_MAX = 2
 
 /** What is to be done now, or next. `sinceMs`: the moment for which it was planned. */
 export type Due =
@@ -10,11 +22,18 @@ export type Due =
  * The repository is asked, not a memory of what was done: a leader that died in the middle of a backup has left none, so it is still
  * due; one that died right after it has left it, so it is not made again.
  */
-export function dueBackup({ full, incremental }: BackupPlan, { backups }: Repository, nowMs: number): Due {
+export function dueBackup(
+  { full, incremental }: BackupPlan,
+  { backups }: Repository,
+  nowMs: number,
+  wal: WalVerdict | null = null,
+): Due {
   const isMade = (schedule: Schedule, accepted: readonly Backup[]): boolean =>
     accepted.some(({ startMs, isInOtherRepository }) => !isInOtherRepository && startMs >= lastDueMs(schedule, nowMs))
   const fulls = backups.filter(({ type }) => type === 'full')
   if (!isMade(full, fulls)) return { kind: 'backup', type: 'full', sinceMs: lastDueMs(full, nowMs) }
+  const repair = dueRepair(backups, wal)
+  if (repair && repair.sinceMs <= nowMs) return repair
   if (incremental && !isMade(incremental, backups))
     return { kind: 'backup', type: 'incremental', sinceMs: lastDueMs(incremental, nowMs) }
   const nextFull = nextDueMs(full, nowMs)
@@ -26,11 +45,31 @@ export function dueBackup({ full, incremental }: BackupPlan, { backups }: Reposi
   }
 }
 
-/** The backup to restore and look at now: the newest, where no test was made since the last planned moment. */
+/** The backup that replaces one that cannot be restored, or that begins a new recovery window behind a gap. */
+function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due, { kind: 'backup' }> | null {
+  const backups = all.filter(({ isInOtherRepository }) => !isInOtherRepository)
+  const newest = backups.at(-1)
+  if (!newest || newest.hasErrors) return null
+  const sound = new Set(soundBackups(backups))
+  const brokenSinceMs = wal?.brokenSinceMs ?? null
+  const counts = (backup: Backup): boolean =>
+    sound.has(backup) && (brokenSinceMs === null || wal?.restorable.has(backup.label) === true)
+  if (counts(newest))
+    return brokenSinceMs === null ? null : { kind: 'backup', type: 'incremental', sinceMs: brokenSinceMs }
+  const useless = backups.slice(backups.findLastIndex(counts) + 1).filter(({ type }) => type === 'full')
+  if (useless.length >= USELESS_IN_A_ROW_MAX) return null
+  return { kind: 'backup', type: 'full', sinceMs: newest.test?.atMs ?? newest.stopMs }
+}
+
+/** The backup to restore and look at now: the newest, where no test was made since the last planned moment, or the last one failed. */
 export function dueTest({ testRestore }: BackupPlan, { backups }: Repository, nowMs: number): Backup | null {
-  if (!testRestore) return null
+  const newest = backups.at(-1)
+  if (!testRestore || !newest) return null
   const since = lastDueMs(testRestore, nowMs)
-  return backups.some(({ test }) => test !== null && test.atMs >= since) ? null : (backups.at(-1) ?? null)
+  if (!backups.some(({ test }) => test !== null && test.atMs >= since)) return newest
+  // Each failed test would otherwise cost one more for every incremental backup that shares its fault.
+  const hasFailed = backups.findLast(({ test }) => test !== null)?.test?.problem != null
+  return hasFailed && newest.test === null && soundBackups(backups).includes(newest) ? newest : null
 }
 
 /** Why the repository takes no backups of this server; `null`: nothing speaks against it. */

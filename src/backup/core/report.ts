@@ -1,10 +1,10 @@
 import type { Archiving } from '../../cluster/archiving.ts'
 import type { BackupPlan } from '../../cluster/backup-plan.ts'
 import type { JsonObject } from '../../cluster/json.ts'
-import { printTimestamp, utcTimestamp } from '../../cluster/timestamp.ts'
+import { isoMoment as moment, type RecoveryWindow, windowDocument } from '../../cluster/recovery-window.ts'
 import { progressDocument, type WorkProgress } from '../../cluster/work-progress.ts'
 import type { BackupWork } from '../../ports/backups.ts'
-import { dueBackup } from './due.ts'
+import { dueBackup, type WalVerdict } from './due.ts'
 import type { Repository } from './repository.ts'
 
 /** The last work that a user asked this agent for, and what came of it. */
@@ -28,6 +28,9 @@ export interface ReportFacts {
   readonly requested: RequestedWork | null
   readonly failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null
   readonly archiving: Archiving | null
+  /** `null`: this member does not check the archive, or has not yet. */
+  readonly window: RecoveryWindow | null
+  readonly wal: WalVerdict | null
 }
 
 /** The newest ones are what people look for. */
@@ -35,9 +38,9 @@ const SHOWN_MAX = 200
 
 /** The document of `GET /backups`. Moments are ISO 8601 in UTC. */
 export function backupReport(facts: ReportFacts): JsonObject {
-  const { plan, repository, running, failure, archiving, askedMs, nowMs } = facts
+  const { plan, repository, running, failure, archiving, askedMs, nowMs, window, wal } = facts
   const backups = repository?.backups ?? []
-  const due = repository ? dueBackup(plan, repository, nowMs) : null
+  const due = repository ? dueBackup(plan, repository, nowMs, wal) : null
   const first = backups[0]
   const progress = facts.progress && { progress: progressDocument(facts.progress) }
   return {
@@ -51,7 +54,9 @@ export function backupReport(facts: ReportFacts): JsonObject {
     due: due ? nextOf(due) : null,
     archiving: archiving ? { state: archiving.state, last_archived_at: moment(archiving.lastArchivedMs) } : null,
     series: repository && seriesOf(repository),
+    // The operator takes each backup before it for expired, so it stays the oldest one whatever can be restored.
     restorable_from: moment(first?.stopMs ?? null),
+    recovery_window: window && windowDocument(window),
     backups: backups.slice(-SHOWN_MAX).map((one) => ({
       label: one.label,
       type: one.type,
@@ -61,6 +66,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
       stored_size: one.storedBytes,
       timeline: one.timeline,
       has_errors: one.hasErrors,
+      is_restorable: wal ? wal.restorable.has(one.label) : null,
       test: one.test ? { at: moment(one.test.atMs), problem: one.test.problem } : null,
     })),
   }
@@ -74,8 +80,4 @@ function nextOf(due: ReturnType<typeof dueBackup>): JsonObject {
   return due.kind === 'backup'
     ? { type: due.type, at: moment(due.sinceMs), is_due: true }
     : { type: due.next.type, at: moment(due.next.atMs), is_due: false }
-}
-
-function moment(ms: number | null): string | null {
-  return ms === null ? null : `${printTimestamp(utcTimestamp(ms)).slice(0, 19)}Z`
 }

@@ -3,6 +3,7 @@ import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/j
 import { type Lsn, parseLsn } from '../../cluster/lsn.ts'
 import { parseTimeline, type Timeline } from '../../cluster/timeline.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
+import { SEGMENT_NAME } from '../../cluster/wal-segment.ts'
 
 export type BackupType = 'full' | 'incremental'
 
@@ -22,6 +23,8 @@ export interface Backup {
   /** What this backup alone takes in the repository. */
   readonly storedBytes: number
   readonly timeline: Timeline | null
+  /** Where its WAL begins; missing where the repository does not say. */
+  readonly start?: { readonly segment: string; readonly lsn: Lsn }
   /** It can be used from there on; `null`: the repository does not say. */
   readonly stopLsn: Lsn | null
   /** Its checksums did not fit when it was made. */
@@ -38,6 +41,8 @@ export interface Repository {
   readonly database: { readonly systemIdentifier: string; readonly version: string } | null
   /** pgBackRest's number for that database: one that comes back from an upgrade gets a new number. */
   readonly databaseId?: string
+  /** Where each usable repository of pgBackRest has the WAL of that database. */
+  readonly walFolders?: readonly { readonly repository: number; readonly id: string }[]
   /** The repository's own words where it cannot be used. */
   readonly problem: string | null
   /** The same for the other repositories of pgBackRest. */
@@ -73,6 +78,9 @@ export function parseRepository(text: string, major?: string, wanted?: number): 
   const otherProblem = parts.flatMap((part) => (part === target ? [] : (named(part) ?? []))).join('; ')
   const isOneBroken = parts.some(({ problem }) => problem !== null)
   const configured = parts.map(({ key }) => `repo${key}`).join(', ')
+  const walFolders = usable.flatMap(({ key, current: own }) =>
+    own ? [{ repository: key, id: `${textForm(own['version'])}-${textForm(own['id'])}` }] : [],
+  )
   return {
     backups: usable
       .flatMap((part) =>
@@ -88,7 +96,7 @@ export function parseRepository(text: string, major?: string, wanted?: number): 
     database: current
       ? { systemIdentifier: textForm(current['system-id']), version: textForm(current['version']) }
       : null,
-    ...(current ? { databaseId: textForm(current['id']) } : {}),
+    ...(current ? { databaseId: textForm(current['id']), walFolders } : {}),
     problem: target ? named(target) : `backup.repository is ${wanted}, but pgBackRest has only ${configured}`,
     ...(otherProblem === '' ? {} : { otherProblem }),
     ...(current && otherProblem === '' && parts.some((part) => !part.current) ? { lacksStanza: true } : {}),
@@ -149,10 +157,16 @@ function parseBackup(document: JsonObject): Backup | null {
     bytes: Number(info['size'] ?? 0),
     storedBytes: Number(stored['delta'] ?? 0),
     timeline: parseTimeline(Number.parseInt(textForm(part('archive')['stop']).slice(0, 8), 16)),
+    ...backupStart(part('archive')['start'], part('lsn')['start']),
     stopLsn: parseLsn(part('lsn')['stop']),
     hasErrors: document['error'] === true,
     test: parseTest(part('annotation')[TEST_ANNOTATION]),
   }
+}
+
+export function backupStart(segment: Json | undefined, position: Json | undefined): Pick<Backup, 'start'> {
+  const lsn = parseLsn(position)
+  return typeof segment === 'string' && SEGMENT_NAME.test(segment) && lsn !== null ? { start: { segment, lsn } } : {}
 }
 
 /** `1797545667 ok`: seconds since 1970, then `ok` or what was wrong. */

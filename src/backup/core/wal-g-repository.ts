@@ -4,7 +4,7 @@ import { parseLsn } from '../../cluster/lsn.ts'
 import { parseTimeline } from '../../cluster/timeline.ts'
 import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
 import { textForm } from '../../cluster/values.ts'
-import { BACKUPS_MAX, type Backup, parseTest, type Repository } from './repository.ts'
+import { BACKUPS_MAX, type Backup, backupStart, parseTest, type Repository } from './repository.ts'
 
 /** `base_` and the first WAL file; a delta backup adds `_D_` and the first WAL file of its base. */
 const NAME = /^base_([0-9A-F]{8})[0-9A-F]{16}\w{0,60}$/
@@ -59,6 +59,7 @@ function parseEntry(entry: JsonObject, tests: JsonObject): Entry | null {
       bytes: Number(entry['uncompressed_size'] ?? 0),
       storedBytes: Number(entry['compressed_size'] ?? 0),
       timeline: parseTimeline(Number.parseInt(timeline, 16)),
+      ...backupStart(label.slice('base_'.length, 'base_'.length + 24), entry['start_lsn']),
       stopLsn: parseLsn(entry['finish_lsn']),
       hasErrors: false,
       test: parseTest(tests[label]),

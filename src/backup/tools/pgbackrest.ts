@@ -1,9 +1,11 @@
+import { printLsn } from '../../cluster/lsn.ts'
 import { type Timeline, timeline as timelineOf } from '../../cluster/timeline.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
 import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
+import { pgBackRestFiles } from './archive-files.ts'
 import { backupLogReader } from './pgbackrest-progress.ts'
 import {
   type BackupSource,
@@ -29,6 +31,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
   return {
     name: 'pgbackrest',
     stanza,
+    archive: pgBackRestFiles(command, stanza),
     async list(signal, major) {
       const outcome = await run([...quiet, INFO_TIMEOUT, '--output=json', 'info'], {
         limitMs: QUESTION_LIMIT_MS,
@@ -132,6 +135,7 @@ function password({ password }: BackupSource): Readonly<Record<string, string>> 
 
 function recoveryOptions(until: RecoveryEnd): readonly string[] {
   if (until.kind === 'newest') return ['--type=default']
+  if (until.kind === 'position') return ['--type=lsn', `--target=${printLsn(until.lsn)}`, '--target-action=promote']
   const type = until.kind === 'moment' ? ['--type=time', `--target=${recoveryTime(until.atMs)}`] : ['--type=immediate']
   return [...type, '--target-action=promote']
 }

@@ -1,9 +1,11 @@
 import type { BackupToolName, Retention } from '../../cluster/backup-plan.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { Amount } from '../../cluster/work-progress.ts'
 import type { ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Backup, BackupType, Repository } from '../core/repository.ts'
 import type { Histories } from '../core/timelines.ts'
+import type { ArchiveFiles } from './archive-files.ts'
 
 /** The server that a backup is made of, as the tool reaches it: by its socket, as the user of the agent. */
 export interface BackupSource {
@@ -19,9 +21,10 @@ export type RepositoryOutcome<Read extends Repository = Repository> =
   | { readonly kind: 'read'; readonly repository: Read }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** How far the WAL of the archive is replayed: a moment, as far as it goes, or only until the backup is whole. */
+/** How far the WAL of the archive is replayed: a moment, a position, as far as it goes, or only until the backup is whole. */
 export type RecoveryEnd =
   | { readonly kind: 'moment'; readonly atMs: number }
+  | { readonly kind: 'position'; readonly lsn: Lsn }
   | { readonly kind: 'newest' | 'consistent' }
 
 export type WhichBackup = Pick<Backup, 'label' | 'onlyRepository'>
@@ -45,6 +48,7 @@ export interface BackupTool {
   readonly name: BackupToolName
   /** The name of the cluster in the repository. WAL-G has one cluster in each place, and only messages use the name. */
   readonly stanza: string
+  readonly archive: ArchiveFiles
   /** @param major for the backups from before an upgrade, where one repository has several versions */
   list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>
   /**

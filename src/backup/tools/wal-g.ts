@@ -2,6 +2,7 @@ import { appendFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Retention } from '../../cluster/backup-plan.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { printLsn } from '../../cluster/lsn.ts'
 import { type Timeline, timelineHex, timeline as timelineOf } from '../../cluster/timeline.ts'
 import type { Amount } from '../../cluster/work-progress.ts'
 import { whileCountingReads } from '../../pg-tools/bytes-read.ts'
@@ -19,6 +20,7 @@ import {
   type WalGRepository,
 } from '../core/wal-g-repository.ts'
 import { newestHistoryFile } from '../timeline-files.ts'
+import { type ArchiveFiles, walGFiles } from './archive-files.ts'
 import {
   type BackupSource,
   type BackupTool,
@@ -47,11 +49,13 @@ const TABLESPACES =
 export class WalG implements BackupTool {
   readonly name = 'wal-g'
   readonly stanza: string
+  readonly archive: ArchiveFiles
   readonly #command: readonly string[]
 
   constructor(command: readonly string[], stanza: string) {
     this.#command = command
     this.stanza = stanza
+    this.archive = walGFiles(command)
   }
 
   async list(signal: AbortSignal): Promise<RepositoryOutcome<WalGRepository>> {
@@ -198,6 +202,7 @@ function login({ port, socketDir, user, password }: BackupSource): Readonly<Reco
 
 function target(until: RecoveryEnd): Readonly<Record<string, string>> {
   if (until.kind === 'newest') return {}
+  if (until.kind === 'position') return { recovery_target_lsn: printLsn(until.lsn), recovery_target_action: 'promote' }
   const end =
     until.kind === 'moment'
       ? { recovery_target_time: recoveryTime(until.atMs) }

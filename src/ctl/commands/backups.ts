@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { parseWindow, windowLines } from '../../cluster/recovery-window.ts'
 import { inOneLine, textForm } from '../../cluster/values.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { parseWorkProgress, progressText } from '../../cluster/work-progress.ts'
@@ -120,12 +121,13 @@ function reportText(report: JsonObject, nowMs: number, cluster: string): string 
 function testText(backup: JsonObject): string {
   const { test } = backup
   if (backup['has_errors'] === true) return 'has errors'
-  if (!isObject(test)) return ''
+  if (!isObject(test)) return backup['is_restorable'] === false ? 'cannot be restored' : ''
+  if (test['problem'] === null && backup['is_restorable'] === false) return 'was good; cannot be restored now'
   return test['problem'] === null ? `good, ${shownMoment(test['at'])}` : inOneLine(text(test['problem']), 60)
 }
 
 function footer(report: JsonObject, backups: readonly JsonObject[], nowMs: number): readonly string[] {
-  const { running, failure, due, archiving } = report
+  const { running, failure, due } = report
   const lines: string[] = []
   const last = backups.at(-1)
   if (report['asked_at'] === null) lines.push('The repository has not been read yet: ask again in a moment')
@@ -139,11 +141,20 @@ function footer(report: JsonObject, backups: readonly JsonObject[], nowMs: numbe
         ? `Due since ${shownMoment(due['at'])}: ${text(due['type'])}`
         : `Next: ${text(due['type'])}, ${shownMoment(due['at'])}`,
     )
-  if (last)
-    lines.push(`Can be restored: any moment from ${shownMoment(report['restorable_from'])} on${archived(archiving)}`)
+  if (last) lines.push(...restorable(report))
   if (isObject(failure))
     lines.push(`Failed ${ago(failure['at'], nowMs)}: ${text(failure['work'])}: ${text(failure['reason'])}`)
   return lines
+}
+
+function restorable({ recovery_window: document, restorable_from: from, archiving }: JsonObject): readonly string[] {
+  // An agent of an older release.
+  if (document === undefined) return [`Can be restored: any moment from ${shownMoment(from)} on${archived(archiving)}`]
+  const window = parseWindow(document)
+  if (!window) return ['The recovery window is unknown: the leader has not checked the WAL archive yet']
+  const isStopped = isObject(archiving) && archiving['state'] !== 'working'
+  const since = isObject(archiving) ? archiving['last_archived_at'] : null
+  return [...windowLines(window), ...(isStopped ? [`WAL is not archived any more, since ${shownMoment(since)}`] : [])]
 }
 
 function archived(archiving: Json | undefined): string {

@@ -8,6 +8,7 @@ import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
 import { findOrigin, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
 import type { Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
@@ -25,12 +26,13 @@ export default defineCommand({
       'TIME',
     ),
     timeline: TIMELINE_OPTION,
+    outsideWindow: OUTSIDE_WINDOW_OPTION,
     port: withDefault(integer('--port', 'Port of the copy, on 127.0.0.1 (default 5499)'), 5499),
     stanza: text('--stanza', 'Name in the repository of pgBackRest: no DCS is needed then'),
     tool: choice('--tool', BACKUP_TOOLS, 'The tool that made the backups: no DCS is needed then'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, args, { into, at, timeline, port, stanza, tool, binDir }) {
+  async run(session, args, { into, at, timeline, outsideWindow, port, stanza, tool, binDir }) {
     const { terminal, clock, signal, config } = session
     if (into === null) throw new UsageError("Missing option '--into'.")
     if (!isAbsolute(into) || resolve(into) === '/')
@@ -48,6 +50,7 @@ export default defineCommand({
         tool,
         at,
         timeline,
+        outsideWindow,
         stanza,
         binDir,
       },
@@ -72,7 +75,8 @@ export default defineCommand({
     )
     if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
     if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-    terminal.write(`Success: it runs. psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
+    const verdict = origin.shortfall === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
+    terminal.write(`${verdict}. psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
     const rules = join(dataDir, 'pg_hba.conf')
     if (/^\s*hostssl\s/m.test(await readFile(rules, 'utf8').catch(() => '')))
       terminal.write(
@@ -81,6 +85,7 @@ export default defineCommand({
     terminal.write(
       `When it is not needed any more: ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
     )
+    if (origin.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${origin.shortfall}`)
   },
 })
 

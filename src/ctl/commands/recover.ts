@@ -5,6 +5,7 @@ import { CtlError, UsageError } from '../errors.ts'
 import { clusterName } from '../reading.ts'
 import { recoverFromBackup } from '../recovery/from-backup.ts'
 import { recoverOnSurvivor } from '../recovery/on-survivor.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
 import { TIMELINE_OPTION } from '../restoring.ts'
 
 export default defineCommand({
@@ -17,14 +18,15 @@ export default defineCommand({
     fromBackup: flag('--from-backup', 'Restore the data and the dynamic configuration from the backup repository'),
     at: text('--at', "With --from-backup: the recovery target time, such as '2026-12-17 17:21:30+00'", 'TIME'),
     timeline: TIMELINE_OPTION,
+    outsideWindow: OUTSIDE_WINDOW_OPTION,
     tool: choice('--tool', BACKUP_TOOLS, 'With --from-backup: the tool that made the backups (default pgbackrest)'),
     stanza: text('--stanza', "With --from-backup: pgBackRest's stanza, if it is not the cluster's name"),
     force: flag('--force', "Do not ask for the cluster's name"),
   },
   async run(session, _args, { fromBackup, force, ...origin }) {
     const { member, citus } = session.config
-    if (!fromBackup && Object.values(origin).some((value) => value !== null))
-      throw new UsageError('--at, --timeline, --tool and --stanza need --from-backup.')
+    if (!fromBackup && Object.values(origin).some((value) => value !== null && value !== false))
+      throw new UsageError('--at, --timeline, --outside-window, --tool and --stanza need --from-backup.')
     if (origin.tool === 'wal-g' && origin.stanza !== null)
       throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
     if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")

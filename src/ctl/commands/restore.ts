@@ -13,7 +13,16 @@ import { follow, isInService } from '../follow.ts'
 import { setPause } from '../pause.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { readSnapshot } from '../reading.ts'
-import { findOrigin, type Origin, passUsedTimelines, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
+import {
+  findOrigin,
+  type Origin,
+  passUsedTimelines,
+  shortfallText,
+  sourceText,
+  TIMELINE_OPTION,
+  untilText,
+} from '../restoring.ts'
 import type { LocalMember, Session } from '../session.ts'
 import type { Group, Target } from '../snapshot.ts'
 import { confirmName } from '../term/prompts.ts'
@@ -31,20 +40,28 @@ export default defineCommand({
   options: {
     at: text('--at', "The recovery target time, with its time zone: '2026-12-17 17:21:30+00'", 'TIME'),
     timeline: TIMELINE_OPTION,
+    outsideWindow: OUTSIDE_WINDOW_OPTION,
     force: flag('--force', 'Do not ask for confirmation at any point'),
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, { cluster }, { at, timeline, force, binDir }) {
+  async run(session, { cluster }, { at, timeline, outsideWindow, force, binDir }) {
     if (at === null && timeline === null) throw new UsageError("Missing option '--at'.")
     const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
     const { own, target } = localLeader(session, group)
-    const origin = await findOrigin(session, cluster, group, { at, timeline, tool: null, stanza: null, binDir })
+    const origin = await findOrigin(session, cluster, group, {
+      at,
+      timeline,
+      outsideWindow,
+      tool: null,
+      stanza: null,
+      binDir,
+    })
     const place = placeBeside(own, origin.binDir)
     const obstacle = (await swapObstacle(own.dataDir)) ?? (await copyPlaceObstacle(place, origin.backup))
     if (obstacle !== null) throw new CtlError(obstacle)
     await prepare(session, own, place, origin)
     session.terminal.write(
-      `From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(own.dataDir)}, on this host.\n`,
+      `${shortfallText(origin)}From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(own.dataDir)}, on this host.\n`,
     )
     const giveUp = async (error: unknown): Promise<never> => {
       await removeCopy(place)

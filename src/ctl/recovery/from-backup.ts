@@ -23,7 +23,15 @@ import { CtlError } from '../errors.ts'
 import { withHosts } from '../hosts/member-plan.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { askStore, readSnapshot } from '../reading.ts'
-import { findOrigin, type Given, type Origin, passUsedTimelines, sourceText, untilText } from '../restoring.ts'
+import {
+  findOrigin,
+  type Given,
+  type Origin,
+  passUsedTimelines,
+  shortfallText,
+  sourceText,
+  untilText,
+} from '../restoring.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { groupOf } from '../snapshot.ts'
 import { confirmName } from '../term/prompts.ts'
@@ -53,7 +61,7 @@ export async function recoverFromBackup(
   const copyDir = recoveredBeside(member.dataDir)
   const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
   const found = await dynamicConfig(session, view, copyDir)
-  terminal.write(`The dynamic configuration is that of ${found.source}.
+  terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${found.source}.
 All later commits are lost. Make sure that the old hosts are off: if they run, this causes split-brain.
 `)
   try {

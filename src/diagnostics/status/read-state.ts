@@ -38,6 +38,7 @@ export function readState(document: Json | undefined): ClusterState | null {
         ? null
         : { leader: syncLeader, voters: sync.texts('voters'), quorum: sync.number('quorum') ?? 0 },
     planned: plannedAt === null ? null : { at: plannedAt, from: planned.text('from'), to: planned.text('to') },
+    recoveryWindow: all.texts('recoveryWindow'),
   }
 }
 

@@ -2,6 +2,7 @@ import { type DivergedWal, parseDivergedWalList } from '../../cluster/diverged-w
 import type { Json } from '../../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/member-problem.ts'
 import { type ProgressVerdict, parseProgress } from '../../cluster/progress.ts'
+import { parseWindow, type RecoveryWindow } from '../../cluster/recovery-window.ts'
 import { textForm } from '../../cluster/values.ts'
 import { parseWorkProgress, type RunningWork } from '../../cluster/work-progress.ts'
 import type { CommitSettings } from '../../ports/postgres-sql.ts'
@@ -60,6 +61,8 @@ export interface MemberReport {
   readonly slots: readonly SlotReport[]
   readonly disks: readonly DiskReport[]
   readonly divergedWal: readonly DivergedWal[]
+  /** Of a leader that has checked the backup repository. */
+  readonly recoveryWindow: RecoveryWindow | null
   /** Its clock, in milliseconds since 1970. */
   readonly wallMs: number | null
 }
@@ -149,6 +152,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       return { of, freeBytes, totalBytes, fullInMs: disk.number('full_in_ms'), ...retained }
     }),
     divergedWal: parseDivergedWalList(own.json('diverged_wal')),
+    recoveryWindow: parseWindow(own.json('recovery_window')),
     wallMs: own.number('now'),
   }
 }

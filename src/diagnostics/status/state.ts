@@ -1,6 +1,7 @@
 import { pending } from '../../cluster/failover-request.ts'
 import { unfitness } from '../../cluster/fitness.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
+import { windowLines } from '../../cluster/recovery-window.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { RunningWork } from '../../cluster/work-progress.ts'
@@ -77,6 +78,8 @@ export interface ClusterState {
   /** Who has every commit. */
   readonly sync: { readonly leader: string; readonly voters: readonly string[]; readonly quorum: number } | null
   readonly planned: { readonly at: string; readonly from: string | null; readonly to: string | null } | null
+  /** A line for each interval and gap; empty without backups, or without a leader that has checked them. */
+  readonly recoveryWindow: readonly string[]
 }
 
 /** All that is concluded from what is known. */
@@ -85,6 +88,7 @@ export function stateOf(facts: ClusterFacts): ClusterState {
   const request = pending(view.failover)
   const { leader, voters, quorum } = view.sync
   const verdict = verdictOf(facts)
+  const window = leaderOf(facts)?.report.recoveryWindow
   return {
     at,
     teller,
@@ -106,6 +110,7 @@ export function stateOf(facts: ClusterFacts): ClusterState {
     sync: syncMode(settings) === 'off' || leader === null ? null : { leader, voters, quorum },
     planned:
       request?.scheduledAt == null ? null : { at: request.scheduledAt, from: request.leader, to: request.candidate },
+    recoveryWindow: window ? windowLines(window) : [],
   }
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach } from 'node:test'
+import { run } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
 import { signalAll } from '../../harness/processes.ts'
 import { until } from '../../harness/wait.ts'
@@ -115,6 +116,45 @@ told('a timeline that a copy has archived during the outage is reported until it
   assert.match(text, /another server has archived its own timeline 2/)
   writeFileSync(foreign, readFileSync(join(next.dataDir, 'pg_wal', '00000002.history')))
   await until('the report ends', LIMIT_MS, async () => (await problemOf(next, 'timeline_collision')) === null)
+})
+
+told('a recovery to the latest timeline gets past one that a promotion has passed over', async () => {
+  const { cluster, archive } = site
+  const [old, ...standbys] = await site.whole()
+  const copy = join(cluster.folder, 'copy')
+  const program = (name: string): string => join(cluster.programs.postgresBin, name)
+  const { authentication } = old.config['postgresql'] as { authentication: Record<string, Record<string, string>> }
+  const { username = '', password = '' } = authentication['replication'] ?? {}
+  const source = ['-h', '127.0.0.1', '-p', String(old.pgPort), '-U', username, '-c', 'fast', '--no-sync', '-D', copy]
+  const copied = await run(cluster, program('pg_basebackup'), source, { env: { PGPASSWORD: password } })
+  assert.equal(copied.code, 0, copied.stderr)
+  const passed = join(archive, '00000002.history')
+  writeFileSync(passed, FOREIGN_HISTORY)
+  site.before('restore', '[ ! -d pgsql_tmp_matriarch_00000003.history ] || : > asked')
+  await until('the standbys have seen it', LIMIT_MS, () =>
+    standbys.every((one) => existsSync(join(one.dataDir, 'asked'))),
+  )
+  rmSync(passed)
+  const next = await loseHost(old)
+  assert.equal(await timelineOf(next), 3)
+  const [last] = await writeSegments(next, 1)
+  await until('it is archived', LIMIT_MS, () => existsSync(join(archive, String(last))))
+  writeFileSync(join(copy, 'postgresql.conf'), `restore_command = 'cp ${archive}/%f %p'\n`)
+  await until('the archive has a file for timeline 2', LIMIT_MS, () => existsSync(passed)).catch(() => null)
+  writeFileSync(join(copy, 'recovery.signal'), '')
+  const options = `-c listen_addresses= -k ${copy} -c hot_standby=off -c dynamic_shared_memory_type=mmap`
+  const log = join(copy, 'log')
+  await run(cluster, program('pg_ctl'), ['-D', copy, '-l', log, '-o', options, '-W', 'start'])
+  try {
+    await until(
+      'its recovery ends',
+      LIMIT_MS,
+      () => existsSync(log) && /ready to accept|FATAL/.test(readFileSync(log, 'utf8')),
+    )
+  } finally {
+    await run(cluster, program('pg_ctl'), ['-D', copy, '-m', 'immediate', 'stop'])
+  }
+  assert.match(readFileSync(log, 'utf8'), new RegExp(`restored log file "${last}"`))
 })
 
 /** @returns the segments that the primary has finished meanwhile */

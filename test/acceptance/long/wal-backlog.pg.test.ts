@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { execFileSync } from 'node:child_process'
+import { constants } from 'node:fs'
+import { mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { exists } from '../../../src/postgres/files.ts'
@@ -62,6 +64,27 @@ test('a hanging archive_command does not hold up a rewind, and gets the WAL when
   await until(async () => problem(old) === '', 'the report ends', LIMIT_MS)
   assert.deepEqual((await readdir(archive)).sort(), backlog)
   assert.ok(content.equals(await readFile(join(archive, last))))
+})
+
+test('a backlog whose copying does not end holds up no start, and none of it is given up', async () => {
+  const { old, wal, backlog } = await crashedWithBacklog()
+  const system = await old.dataDirectory.systemIdentifier(never)
+  const folder = join(old.config().divergedWal.dir, `unarchived-${system}`)
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  // Writing into it waits for a reader, as on a disk that hangs.
+  const pipe = join(folder, `${backlog[0]}.new.tmp`)
+  execFileSync('mkfifo', [pipe])
+  let mayStart = false
+  const waited = old.backlog.beforeFollowing(never).then(() => (mayStart = true))
+  try {
+    await until(async () => mayStart, 'the server may start', LIMIT_MS)
+    assert.deepEqual(await readySegments(wal), backlog)
+  } finally {
+    await (await open(pipe, constants.O_RDONLY | constants.O_NONBLOCK)).close()
+    await waited
+  }
+  assert.equal(await old.backlog.secure(never), null)
+  assert.deepEqual(await readySegments(folder), backlog)
 })
 
 test('a rewind is postponed while it would destroy unarchived WAL, or restore_command hangs', async () => {

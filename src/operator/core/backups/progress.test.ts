@@ -74,3 +74,9 @@ test('the status of a cluster names the last good backup, and an archive that fa
   )
   assert.deepEqual([last, problem], ['good', 'the archiving of WAL is failing'])
 })
+
+test('a gap in the WAL archive stands in the status, beside the oldest backup', () => {
+  const gaps = [{ from: printMoment(minute(3)), until: null, missing: '000000010000000000000007' }]
+  const summary = backupSummary(report([stored('a', 0)], { recovery_window: { intervals: [], gaps, unknown: null } }))
+  assert.match(JSON.stringify(summary['problem']), /WAL 000000010000000000000007 is missing/)
+})

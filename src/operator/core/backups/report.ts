@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { gapText, parseWindow } from '../../../cluster/recovery-window.ts'
 import { inOneLine } from '../../../cluster/values.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 
@@ -12,6 +13,8 @@ export interface Report {
   /** Which backups of the place it lists, and their major version. */
   readonly series: { readonly id: string; readonly version: string }
   readonly restorableFrom: string
+  /** The newest gap in the WAL archive. */
+  readonly gap: string | null
   /** Oldest first. */
   readonly backups: readonly StoredBackup[]
 }
@@ -41,6 +44,7 @@ export function parseReport(document: Json | undefined): ReportOutcome {
   const failure = inOneLine(textAt(document, 'failure', 'reason'), REASON_MAX) || null
   const readAt = word(document, 'asked_at')
   if (readAt === '') return { kind: 'unknown', reason: failure ?? 'the leader has not read the repository yet' }
+  const gap = parseWindow(valueAt(document, 'recovery_window'))?.gaps.at(-1)
   return {
     kind: 'report',
     readAt,
@@ -49,6 +53,7 @@ export function parseReport(document: Json | undefined): ReportOutcome {
     archiving: word(document, 'archiving', 'state'),
     series: { id: word(document, 'series', 'id'), version: word(document, 'series', 'version') },
     restorableFrom: word(document, 'restorable_from'),
+    gap: gap ? gapText(gap) : null,
     backups: listAt(document, 'backups').map((one) => {
       const size = valueAt(one, 'size')
       return {
@@ -72,6 +77,6 @@ export function backupSummary(report: ReportOutcome): JsonObject {
     last: last?.label ?? null,
     lastFinishedAt: last?.finishedAt ?? null,
     restorableFrom: report.restorableFrom || null,
-    problem: report.failure ?? (isArchiving ? null : `the archiving of WAL is ${report.archiving}`),
+    problem: report.failure ?? (isArchiving ? report.gap : `the archiving of WAL is ${report.archiving}`),
   }
 }

@@ -1,0 +1,83 @@
+/**
+ * Whether checking a large WAL archive delays the HA cycle. A real agent leads a real server; its pgBackRest repository, a directory,
+ * gets 100,000 small files with the names of segments. One of them is removed and put back again and again, which proves each check.
+ * Usage, in the project's folder: `npm run build && npx tsc -p . && node .build/all/bench/large-archive.js [segments] [checks]`
+ */
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { segmentName } from '../src/cluster/wal-segment.ts'
+import type { Member } from '../test/harness/member.ts'
+import { sleep } from '../test/harness/wait.ts'
+import { BackupSite, SCOPE } from '../test/support/backup-site.ts'
+
+const SEGMENTS = Number(process.argv[2] ?? 100_000)
+const CHECKS = Number(process.argv[3] ?? 6)
+const SEGMENT_BYTES = 16 * 2 ** 20
+const BASELINE_MS = 60_000
+const POLL_MS = 20
+
+const say = (line: string): void => void process.stdout.write(`${line}\n`)
+
+/** The worst of each, in milliseconds. An answer waits for the agent's event loop, as the renewal of the lock does. */
+async function watchCycles(member: Member, work: Promise<unknown>): Promise<string> {
+  const over = new AbortController()
+  const ended = work.finally(() => over.abort())
+  const worst = { cycle: 0, interval: 0, answer: 0 }
+  let [count, last] = [0, { cycles: Number.NaN, seconds: 0, at: 0 }]
+  for (; !over.signal.aborted; await sleep(POLL_MS)) {
+    const asked = performance.now()
+    const text = (await member.rest('GET', '/metrics', undefined, 60_000))?.text ?? ''
+    const value = (name: string): number => Number(new RegExp(`^matriarch_${name}\\{.*\\} (.*)$`, 'm').exec(text)?.[1])
+    const now = { cycles: value('cycles_total'), seconds: value('cycle_seconds_total'), at: performance.now() }
+    worst.answer = Math.max(worst.answer, now.at - asked)
+    if (now.cycles === last.cycles) continue
+    if (now.cycles > last.cycles) {
+      count += now.cycles - last.cycles
+      worst.cycle = Math.max(worst.cycle, (now.seconds - last.seconds) * 1000)
+      worst.interval = Math.max(worst.interval, now.at - last.at)
+    }
+    last = now
+  }
+  await ended
+  return [count, worst.cycle, worst.interval, worst.answer].map((one) => one.toFixed(0)).join(' | ')
+}
+
+/** @returns the file in the middle */
+function fill(repository: string): string {
+  const stanza = join(repository, 'archive', SCOPE)
+  const archive = join(stanza, readdirSync(stanza).find((name) => /^\d+-\d+$/.test(name)) ?? '')
+  const real = readdirSync(join(archive, '0000000100000000')).map((name) => Number.parseInt(name.slice(16, 24), 16))
+  const first = Math.max(...real) + 1
+  const paths = Array.from({ length: SEGMENTS }, (_, i) => {
+    const name = segmentName('00000001', first + i, SEGMENT_BYTES)
+    mkdirSync(join(archive, name.slice(0, 16)), { recursive: true })
+    const path = join(archive, name.slice(0, 16), `${name}-${'0'.repeat(40)}.lz4`)
+    writeFileSync(path, 'x')
+    return path
+  })
+  return paths[SEGMENTS >> 1] ?? ''
+}
+
+async function check(site: BackupSite, file: string): Promise<void> {
+  for (let i = 1; i <= CHECKS; i++) {
+    const expected = i % 2
+    if (expected === 1) renameSync(file, `${file}.away`)
+    else renameSync(`${file}.away`, file)
+    await site.windowWhen(`check ${i}`, ({ gaps, unknown }) => unknown === null && gaps.length === expected)
+  }
+}
+
+const site = await BackupSite.start({ members: ['n1'], storage: 'directory', segmentMegabytes: 16 })
+try {
+  const leader = site.cluster.member('n1')
+  // No backup is taken for the gap.
+  await leader.rest('PATCH', '/config', { backup: { external: true } })
+  const file = fill(site.repository)
+  await sleep(5000)
+  say('| loop_wait 1 s | Cycles | Longest cycle, ms | Longest time between two, ms | Slowest answer, ms |')
+  say('|---|---|---|---|---|')
+  say(`| no check | ${await watchCycles(leader, sleep(BASELINE_MS))} |`)
+  say(`| ${CHECKS} checks of ${SEGMENTS} segments | ${await watchCycles(leader, check(site, file))} |`)
+} finally {
+  await site.destroy()
+}

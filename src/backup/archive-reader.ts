@@ -1,0 +1,97 @@
+import { join } from 'node:path'
+import type { Timeline } from '../cluster/timeline.ts'
+import { withSocketFolder } from '../pg-tools/copy.ts'
+import { runTool } from '../pg-tools/tool.ts'
+import type { Repository } from './core/repository.ts'
+import type { Histories } from './core/timelines.ts'
+import { ArchiveListing, segmentBytesOf, type WalArchive } from './core/wal-archive.ts'
+import type { Span } from './core/window.ts'
+import { type BackupTool, QUESTION_LIMIT_MS } from './tools/port.ts'
+
+export type ReadingTool = Pick<BackupTool, 'archive' | 'histories'>
+
+/** What this host has for reading a segment. */
+export interface ReadingHost {
+  readonly binDir: string
+  readonly dataDir: string | null
+}
+
+/** The last segment before a gap is the likeliest to be truncated. More failures are the repository's. */
+const FAILED_FETCHES_MAX = 2
+const REMEMBERED_MAX = 1000
+const TRANSACTION_END = /desc: (?:COMMIT|ABORT)(?:_PREPARED \d+:)? (\S+) ([\d:]{8}\.\d{3})/
+
+/** Gathers the evidence for the recovery window. It remembers what it has read of files, which do not change. */
+export class ArchiveReader {
+  #histories: { readonly listed: string; readonly texts: Histories } | null = null
+  readonly #commits = new Map<string, number | null>()
+
+  /**
+   * @param live the timeline of the cluster, where it is known
+   * @returns the archive, or why it cannot be read
+   */
+  async read(
+    tool: ReadingTool,
+    repository: Repository,
+    live: Timeline | null,
+    signal: AbortSignal,
+  ): Promise<WalArchive | string> {
+    const segmentBytes = segmentBytesOf(repository.backups)
+    if (segmentBytes === null) return 'the backups do not tell where their WAL begins'
+    const listing = new ArchiveListing(segmentBytes)
+    const outcome = await tool.archive.list(repository, (file) => listing.add(file), signal)
+    if (outcome.kind === 'failed') return `the WAL archive cannot be listed: ${outcome.reason}`
+    const listed = JSON.stringify([repository.database, repository.backups[0]?.timeline, live, listing.historyFiles])
+    if (this.#histories?.listed !== listed) {
+      const texts = await tool.histories(repository, live, signal)
+      if (typeof texts === 'string') return `the timelines of the archive cannot be read: ${texts}`
+      this.#histories = { listed, texts }
+    }
+    return { segmentBytes, runs: listing.runs, histories: this.#histories.texts }
+  }
+
+  /**
+   * The time at which a segment arrived says nothing about its content, because the archive may have lagged by hours.
+   * @returns the time of the span's last commit; `null`: none was found
+   */
+  async lastCommit(
+    tool: ReadingTool,
+    repository: Repository,
+    { lastSegments }: Pick<Span, 'lastSegments'>,
+    { binDir, dataDir }: ReadingHost,
+    signal: AbortSignal,
+  ): Promise<number | null> {
+    if (this.#commits.size >= REMEMBERED_MAX) this.#commits.clear()
+    let failures = 0
+    for (const name of lastSegments) {
+      const key = `${repository.database?.systemIdentifier} ${name}`
+      if (!this.#commits.has(key))
+        await withSocketFolder(async (folder) => {
+          const fetched = await tool.archive.segment(repository, { name, folder, dataDir }, signal)
+          const found = fetched.kind === 'done' ? await lastCommitIn(join(folder, name), binDir, signal) : undefined
+          if (found !== undefined) this.#commits.set(key, found)
+        })
+      const atMs = this.#commits.get(key)
+      if (typeof atMs === 'number') return atMs
+      if (atMs === undefined && ++failures >= FAILED_FETCHES_MAX) break
+    }
+    return null
+  }
+}
+
+/** @returns `null`: it has none; `undefined`: it cannot be read */
+async function lastCommitIn(path: string, binDir: string, signal: AbortSignal): Promise<number | null | undefined> {
+  let newest = ''
+  const onOutputLine = (line: string): boolean => {
+    const found = TRANSACTION_END.exec(line)
+    const at = found ? `${found[1]}T${found[2]}Z` : ''
+    if (at > newest) newest = at
+    return true
+  }
+  const options = { limitMs: QUESTION_LIMIT_MS, signal, env: { TZ: 'UTC' }, inBackground: true, onOutputLine }
+  const outcome = await runTool([join(binDir, 'pg_waldump'), '--rmgr=Transaction', path], options)
+  if (signal.aborted) return undefined
+  // It fails at the end of a segment that was switched early.
+  if (newest !== '') return Date.parse(newest)
+  return outcome.kind === 'done' || /WAL record|valid record/.test(outcome.reason) ? null : undefined
+}

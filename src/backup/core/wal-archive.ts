@@ -1,0 +1,90 @@
+import { parseTimeline, type Timeline } from '../../cluster/timeline.ts'
+import { segmentNumber } from '../../cluster/wal-segment.ts'
+import type { Backup } from './repository.ts'
+import type { Histories } from './timelines.ts'
+
+/** A file of the WAL archive, as a tool lists it. */
+export interface ArchivedFile {
+  /** Without its folder, and with what the tool appends: a checksum, or the extension of its compression. */
+  readonly name: string
+  readonly bytes: number
+  readonly archivedMs: number
+}
+
+/** Consecutive segments, by their numbers from the beginning of the WAL. */
+export interface Run {
+  readonly first: number
+  readonly last: number
+  /** When the last of them arrived. Nothing in them is newer; all of it may be much older. */
+  readonly archivedMs: number
+}
+
+/** What a repository has of a cluster's WAL. */
+export interface WalArchive {
+  readonly segmentBytes: number
+  /** For each timeline, in ascending order. */
+  readonly runs: ReadonlyMap<Timeline, readonly Run[]>
+  readonly histories: Histories
+}
+
+const SEGMENT_FILE = /^[0-9A-F]{24}(?:-[0-9a-f]{40})?(\.(?!partial$)[a-z0-9]{2,4})?$/
+const HISTORY_FILE = /^[0-9A-F]{8}\.history(?:\.[a-z0-9]{2,4})?$/
+const SEGMENT_SIZES = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024].map((megabytes) => megabytes * 2 ** 20)
+
+/** Takes a listing file by file and keeps only runs, so that a large archive costs neither memory nor one long pause. */
+export class ArchiveListing {
+  /** Name and time of each. */
+  readonly historyFiles: string[] = []
+  readonly #segmentBytes: number
+  readonly #runs = new Map<Timeline, Run[]>()
+
+  constructor(segmentBytes: number) {
+    this.#segmentBytes = segmentBytes
+  }
+
+  add({ name, bytes, archivedMs }: ArchivedFile): void {
+    const timeline = parseTimeline(Number.parseInt(name.slice(0, 8), 16))
+    if (timeline === null || bytes === 0) return
+    if (HISTORY_FILE.test(name)) this.historyFiles.push(`${name} ${archivedMs}`)
+    const found = SEGMENT_FILE.exec(name)
+    const number = found && segmentNumber(name, this.#segmentBytes)
+    // The size shows a truncated file only if it is not compressed. The restore test finds the others.
+    if (number === null || (found?.[1] === undefined && bytes < this.#segmentBytes)) return
+    const runs = this.#runs.get(timeline) ?? []
+    this.#runs.set(timeline, runs)
+    append(runs, { first: number, last: number, archivedMs })
+  }
+
+  get runs(): WalArchive['runs'] {
+    return new Map([...this.#runs].map(([timeline, runs]) => [timeline, joined(runs)]))
+  }
+}
+
+/** Sorts runs, and makes one of those that touch or overlap. */
+export function joined(runs: readonly Run[]): readonly Run[] {
+  const all: Run[] = []
+  for (const run of runs.toSorted((a, b) => a.first - b.first)) append(all, run)
+  return all
+}
+
+function append(runs: Run[], run: Run): void {
+  const before = runs.at(-1)
+  if (!before || run.first < before.first || run.first > before.last + 1) runs.push(run)
+  else
+    runs[runs.length - 1] = {
+      first: before.first,
+      last: Math.max(before.last, run.last),
+      archivedMs: Math.max(before.archivedMs, run.archivedMs),
+    }
+}
+
+/**
+ * No tool tells `wal_segment_size`, but a backup names its first position and the segment of it.
+ * @returns `null`: no backup does, or they contradict each other
+ */
+export function segmentBytesOf(backups: readonly Backup[]): number | null {
+  const starts = backups.flatMap(({ start }) => start ?? [])
+  const fits = (bytes: number): boolean =>
+    starts.every(({ segment, lsn }) => segmentNumber(segment, bytes) === Math.floor(lsn / bytes))
+  return starts.length === 0 ? null : (SEGMENT_SIZES.find(fits) ?? null)
+}

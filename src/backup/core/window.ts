@@ -1,0 +1,248 @@
+/**
+ * The recovery window, from what the repository has.
+ *
+ * Invariant: a moment is in the window only if a sound backup ended before it, the archive has every segment from the start of that
+ * backup to a later commit, and each of those segments is of the timeline that PostgreSQL reads it from.
+ */
+import { type Lsn, lsn } from '../../cluster/lsn.ts'
+import type { RecoveryWindow, WindowGap, WindowInterval } from '../../cluster/recovery-window.ts'
+import { parseTimelineHistory, type Timeline, type TimelineSwitch, timelineHex } from '../../cluster/timeline.ts'
+import { segmentName, segmentNumber } from '../../cluster/wal-segment.ts'
+import type { Backup } from './repository.ts'
+import { damagedSegments, soundBackups } from './sound.ts'
+import { readPitr } from './timelines.ts'
+import { joined, type Run, type WalArchive } from './wal-archive.ts'
+
+/** Unbroken WAL, and the backups from which it can be replayed. */
+export interface Span {
+  readonly fromMs: number
+  /** Oldest first. */
+  readonly backups: readonly Backup[]
+  /**
+   * - `open`: the primary goes on archiving here.
+   * - `stalled`: nothing is missing, but the primary's newer WAL does not arrive.
+   * - `gap`: WAL is missing or damaged.
+   * - `restore`: the cluster was taken back to an earlier state, and left this history.
+   * - `expired`: retention has deleted the WAL between two backups.
+   */
+  readonly end: 'open' | 'stalled' | 'gap' | 'restore' | 'expired'
+  /** Of a gap. */
+  readonly missing: string | null
+  /** Newest first: where to look for its last commit. */
+  readonly lastSegments: readonly string[]
+  /** It has no later commit. */
+  readonly archivedMs: number
+}
+
+type Ending = Pick<Span, 'end' | 'missing'>
+
+/** What is known of the primary. */
+export interface Present {
+  /** `null`: the newest in the archive. */
+  readonly timeline: Timeline | null
+  readonly isArchiving: boolean
+}
+
+/** A bulk load can fill many segments without a commit. */
+const SEARCHED_FOR_COMMIT = 8
+
+/** The WAL that a recovery to one timeline reads. The segment in which a timeline begins is read from that timeline. */
+class Lineage {
+  readonly runs: readonly Run[]
+  readonly #bytes: number
+  /** The newest segment that is known to have been finished. */
+  readonly #last: number
+  readonly #legs: readonly { readonly timeline: Timeline; readonly first: number; readonly endLsn: number }[]
+
+  constructor(archive: WalArchive, tip: Timeline, damaged: readonly string[]) {
+    const switches = switchesTo(archive, tip)
+    this.#bytes = archive.segmentBytes
+    this.#legs = [...switches.map(({ timeline }) => timeline), tip].map((timeline, i) => ({
+      timeline,
+      first: Math.floor((switches[i - 1]?.switchpoint ?? 0) / this.#bytes),
+      endLsn: switches[i]?.switchpoint ?? Number.POSITIVE_INFINITY,
+    }))
+    const present = this.#legs.flatMap(({ timeline, first, endLsn }) =>
+      (archive.runs.get(timeline) ?? []).flatMap((run) => within(run, first, Math.floor(endLsn / this.#bytes) - 1)),
+    )
+    this.#last = Math.max(present.at(-1)?.last ?? -1, (this.#legs.at(-1)?.first ?? 0) - 1)
+    this.runs = damaged.reduce((runs, name) => {
+      const number = segmentNumber(name, this.#bytes) ?? 0
+      if (this.name(number) !== name) return runs
+      return runs.flatMap((run) => [...within(run, 0, number - 1), ...within(run, number + 1, run.last)])
+    }, joined(present))
+  }
+
+  name(number: number): string {
+    const leg = this.#legs.findLast(({ first }) => first <= number)
+    return segmentName(leg ? timelineHex(leg.timeline) : '', number, this.#bytes)
+  }
+
+  firstOf(timeline: Timeline): number {
+    return this.#legs.find((leg) => leg.timeline === timeline)?.first ?? 0
+  }
+
+  /** Its first and last segment; `null`: the cluster has left the backup behind, or the tool does not tell. */
+  segmentsOf({ timeline, start, stopLsn }: Backup): readonly [number, number] | null {
+    const leg = this.#legs.find((one) => one.timeline === timeline)
+    if (!leg || !start || stopLsn === null || stopLsn > leg.endLsn) return null
+    return [Math.floor(start.lsn / this.#bytes), Math.floor((stopLsn - 1) / this.#bytes)]
+  }
+
+  /** The run that has all of the backup's own WAL. */
+  runOf(backup: Backup): Run | undefined {
+    const own = this.segmentsOf(backup)
+    return own ? this.runs.find(({ first, last }) => first <= own[0] && own[1] <= last) : undefined
+  }
+
+  /** The first and last of the segments that are missing after a run; `null`: it reaches the end. */
+  holeAfter(run: Run): readonly [number, number] | null {
+    const next = this.runs.find(({ first }) => first > run.last)
+    return run.last >= this.#last ? null : [run.last + 1, next ? next.first - 1 : this.#last]
+  }
+
+  rangeText([first, last]: readonly [number, number]): string {
+    return first === last ? this.name(first) : `${this.name(first)} to ${this.name(last)}`
+  }
+}
+
+function within(run: Run, first: number, last: number): readonly Run[] {
+  const cut = { ...run, first: Math.max(run.first, first), last: Math.min(run.last, last) }
+  return cut.first <= cut.last ? [cut] : []
+}
+
+function switchesTo({ histories }: WalArchive, timeline: Timeline): readonly TimelineSwitch[] {
+  return parseTimelineHistory(histories.get(timeline) ?? '')
+}
+
+/** The newest timeline up to `most` of which the archive has anything. A file that marks a number as passed over is no history. */
+function newestTimeline(archive: WalArchive, most: number | null): Timeline | null {
+  const { runs, histories } = archive
+  const known = [...runs.keys(), ...histories.keys()].filter((timeline) => most === null || timeline <= most)
+  return known.sort((a, b) => b - a).find((one) => runs.has(one) || switchesTo(archive, one).length > 0) ?? null
+}
+
+/** All that can be restored, each moment along the timeline that `timelineAt` chooses for it. Oldest first. */
+export function spansOf(archive: WalArchive, all: readonly Backup[], present: Present): readonly Span[] {
+  const spans: Span[] = []
+  let tip = newestTimeline(archive, present.timeline)
+  const isLive = present.isArchiving && (present.timeline ?? tip) === tip
+  let ending: Ending = { end: isLive ? 'open' : 'stalled', missing: null }
+  // Each round covers the time from one PITR of the cluster to the next, along the timeline that was the newest then.
+  while (tip !== null) {
+    const switches = switchesTo(archive, tip)
+    const back = switches.findLastIndex(({ reason }) => readPitr(reason) !== null)
+    const began: Timeline = switches[back + 1]?.timeline ?? tip
+    const lineage = new Lineage(archive, tip, damagedSegments(all))
+    const pitr = readPitr(switches[back]?.reason ?? '')
+    // Only a backup dates a restore that was made by hand.
+    const sinceMs = pitr ? (pitr.sinceMs ?? all.find(({ timeline }) => (timeline ?? 0) >= began)?.stopMs) : 0
+    if (sinceMs !== undefined)
+      spans.unshift(...spansAlong(lineage, all, { first: lineage.firstOf(began), sinceMs, ending }))
+    ending = pitr ? { end: 'restore', missing: null } : withoutHistory(began)
+    tip = newestTimeline(archive, began - 1)
+  }
+  return spans
+}
+
+/** What a recovery along one timeline can reach. Oldest first. @param present the timeline that it is meant to arrive at */
+export function spansTo(
+  archive: WalArchive,
+  all: readonly Backup[],
+  { followed, present }: { readonly followed: Timeline; readonly present: Timeline | null },
+): readonly Span[] {
+  const ending: Ending =
+    present !== null && present > followed ? withoutHistory(present) : { end: 'open', missing: null }
+  return spansAlong(new Lineage(archive, followed, damagedSegments(all)), all, { first: 0, sinceMs: 0, ending })
+}
+
+function withoutHistory(timeline: Timeline): Ending {
+  return { end: 'gap', missing: `${timelineHex(timeline)}.history` }
+}
+
+function spansAlong(
+  lineage: Lineage,
+  all: readonly Backup[],
+  era: { readonly first: number; readonly sinceMs: number; readonly ending: Ending },
+): readonly Span[] {
+  const backups = soundBackups(all).filter(({ hasErrors }) => !hasErrors)
+  const byRun = new Map<Run | undefined, Backup[]>()
+  for (const backup of backups) {
+    const run = lineage.runOf(backup)
+    if (byRun.get(run)?.push(backup) === undefined) byRun.set(run, [backup])
+  }
+  const bounds = backups.map((backup) => lineage.segmentsOf(backup))
+  const [starts, stops] = [new Set(bounds.map((one) => one?.[0])), new Set(bounds.map((one) => one?.[1]))]
+  return lineage.runs.flatMap((run): Span[] => {
+    const own = byRun.get(run) ?? []
+    const [oldest] = own
+    if (!oldest || run.last + 1 < era.first) return []
+    const hole = lineage.holeAfter(run)
+    const isExpired = hole !== null && stops.has(hole[0] - 1) && starts.has(hole[1] + 1)
+    const searched = Math.min(SEARCHED_FOR_COMMIT, run.last - run.first + 1)
+    return [
+      {
+        // pgBackRest and the listings tell whole seconds.
+        fromMs: Math.floor(Math.max(oldest.stopMs, era.sinceMs) / 1000) * 1000 + 1000,
+        backups: own,
+        ...(hole ? { end: isExpired ? 'expired' : 'gap', missing: lineage.rangeText(hole) } : era.ending),
+        lastSegments: Array.from({ length: searched }, (_, i) => lineage.name(run.last - i)),
+        archivedMs: run.archivedMs + 1000,
+      },
+    ]
+  })
+}
+
+/** Whether a backup leads to the end of the archive. Where none does, only a new one protects what is written now. */
+export function reachesEnd(spans: readonly Span[]): boolean {
+  const end = spans.at(-1)?.end
+  return end === 'open' || end === 'stalled'
+}
+
+/** The last whole second that can be restored: recovery finds its target only by a later commit. */
+export function lastMoment(commitMs: number): number {
+  return Math.floor((commitMs - 1) / 1000) * 1000
+}
+
+/** @param lastCommits of the spans that have an end */
+export function recoveryWindow(spans: readonly Span[], lastCommits: ReadonlyMap<Span, number>): RecoveryWindow {
+  const intervals: WindowInterval[] = []
+  const gaps: WindowGap[] = []
+  for (const [i, span] of spans.entries()) {
+    const { fromMs, end, missing } = span
+    if (end === 'expired') continue
+    const commitMs = lastCommits.get(span)
+    const untilMs = commitMs === undefined ? null : lastMoment(commitMs)
+    if (untilMs === null || untilMs >= fromMs) intervals.push({ fromMs, untilMs, isOpen: end === 'open' })
+    if (missing !== null) gaps.push({ fromMs: untilMs, untilMs: spans[i + 1]?.fromMs ?? null, missing })
+  }
+  return { intervals, gaps, unknown: null }
+}
+
+/** How far a restore test replays. */
+export interface ReplayGoal {
+  readonly timeline: Timeline
+  readonly lsn: Lsn
+  /** The one that has this position. */
+  readonly segment: string
+}
+
+/**
+ * The start of the newest segment. The findings of earlier tests do not count, so that a test can clear them.
+ * @param member the one that tests. A copy that overtook it could create a tablespace in a folder that this member is about to use
+ */
+export function replayGoal(
+  archive: WalArchive,
+  backup: Backup,
+  member: { readonly timeline: Timeline | null; readonly replayedLsn: Lsn | null },
+): ReplayGoal | { readonly obstacle: string } {
+  const timeline = newestTimeline(archive, member.timeline)
+  const lineage = timeline === null ? null : new Lineage(archive, timeline, [])
+  const run = lineage?.runOf(backup)
+  if (timeline === null || !lineage || !run)
+    return { obstacle: `the archive has no WAL that leads from the backup ${backup.label} to the present` }
+  const hole = lineage.holeAfter(run)
+  if (hole) return { obstacle: `the archive lacks WAL ${lineage.rangeText(hole)}, after the backup ${backup.label}` }
+  const last = Math.min(run.last, Math.floor((member.replayedLsn ?? Number.POSITIVE_INFINITY) / archive.segmentBytes))
+  return { timeline, lsn: lsn(last * archive.segmentBytes), segment: lineage.name(last) }
+}

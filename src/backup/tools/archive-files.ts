@@ -1,0 +1,107 @@
+import { join } from 'node:path'
+import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
+import type { Repository } from '../core/repository.ts'
+import type { ArchivedFile } from '../core/wal-archive.ts'
+
+type Places = Pick<Repository, 'walFolders'>
+
+/** Reads the WAL archive of a repository. Nothing here writes to it. */
+export interface ArchiveFiles {
+  list(places: Places, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
+  /** @param dataDir of a member on this host; pgBackRest delivers no segment without one */
+  segment(
+    places: Places,
+    request: { readonly name: string; readonly folder: string; readonly dataDir: string | null },
+    signal: AbortSignal,
+  ): Promise<ToolOutcome>
+}
+
+const FILE_LIMIT_MS = 60_000
+const LIST_LIMIT_MS = 300_000
+const DONE: ToolOutcome = { kind: 'done', output: '' }
+const JSON_ENTRY = /([^"/]{1,100})":\{"type":"file","size":(\d+),"time":(\d+)[,}]/g
+/** Longer than an entry. */
+const CARRIED_MAX = 1000
+/** `obj 4332547 2026-12-24 23:26:24.125087749 +0000 UTC 000000010000000000000002.lz4` */
+const WAL_G_LINE = /^obj +(\d+) +(\S+) ([\d:]{8})\S* ([+-]\d\d)(\d\d) \S+ +(\S+)/
+
+/** Reads `pgbackrest repo-ls --output=json`, which is one long line, in pieces that may end anywhere. */
+export function repoLsReader(onFile: (file: ArchivedFile) => void): (piece: string) => void {
+  let rest = ''
+  return (piece) => {
+    const text = rest + piece
+    let end = 0
+    for (const { 0: whole, 1: name = '', 2: bytes, 3: seconds, index } of text.matchAll(JSON_ENTRY)) {
+      onFile({ name, bytes: Number(bytes), archivedMs: Number(seconds) * 1000 })
+      end = index + whole.length
+    }
+    rest = text.slice(end).slice(-CARRIED_MAX)
+  }
+}
+
+/** Reads a line of `wal-g st ls`. */
+export function parseWalGLine(line: string): ArchivedFile | null {
+  const [, bytes, day, time, hours, minutes, name] = WAL_G_LINE.exec(line) ?? []
+  const archivedMs = Date.parse(`${day}T${time}${hours}:${minutes}`)
+  return name === undefined || Number.isNaN(archivedMs) ? null : { name, bytes: Number(bytes), archivedMs }
+}
+
+function listing(signal: AbortSignal, read: (line: string) => void): ToolOptions {
+  const onOutputLine = (line: string): boolean => {
+    read(line)
+    return true
+  }
+  return { limitMs: LIST_LIMIT_MS, signal, inBackground: true, onOutputLine }
+}
+
+/** Recovery takes each file from any of the repositories, so they count as one. */
+export function pgBackRestFiles(command: readonly string[], stanza: string): ArchiveFiles {
+  const run = (repository: number, words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
+    runTool(
+      [
+        ...command,
+        `--stanza=${stanza}`,
+        '--log-level-console=off',
+        '--log-level-stderr=warn',
+        `--repo=${repository}`,
+        ...words,
+      ],
+      options,
+    )
+  return {
+    async list({ walFolders = [] }, onFile, signal) {
+      for (const { repository, id } of walFolders) {
+        const words = ['--output=json', '--recurse', 'repo-ls', `archive/${stanza}/${id}`]
+        const outcome = await run(repository, words, listing(signal, repoLsReader(onFile)))
+        if (outcome.kind === 'failed') return outcome
+      }
+      return DONE
+    },
+    async segment({ walFolders = [] }, { name, folder, dataDir }, signal) {
+      let outcome: ToolOutcome = { kind: 'failed', reason: 'this host has no data directory of the cluster' }
+      const words = [`--pg1-path=${dataDir}`, '--no-archive-async', 'archive-get', name, join(folder, name)]
+      for (const { repository } of dataDir === null ? [] : walFolders) {
+        outcome = await run(repository, words, { limitMs: FILE_LIMIT_MS, signal })
+        if (outcome.kind === 'done') break
+      }
+      return outcome
+    },
+  }
+}
+
+export function walGFiles(command: readonly string[]): ArchiveFiles {
+  // With more, WAL-G leaves processes behind that fetch the following segments.
+  const env = { WALG_DOWNLOAD_CONCURRENCY: '1' }
+  return {
+    list: (_places, onFile, signal) =>
+      runTool(
+        [...command, 'st', 'ls', 'wal_005/'],
+        listing(signal, (line) => {
+          const file = parseWalGLine(line)
+          if (file) onFile(file)
+        }),
+      ),
+    segment: (_places, { name, folder }, signal) =>
+      runTool([...command, 'wal-fetch', name, join(folder, name)], { limitMs: FILE_LIMIT_MS, signal, env }),
+  }
+}

@@ -1,0 +1,109 @@
+import { gapText, type RecoveryWindow, unknownWindow } from '../cluster/recovery-window.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
+import type { Clock } from '../ports/clock.ts'
+import type { ArchiveReader, ReadingHost, ReadingTool } from './archive-reader.ts'
+import type { WalVerdict } from './core/due.ts'
+import type { Repository } from './core/repository.ts'
+import { soundBackups } from './core/sound.ts'
+import { type Present, reachesEnd, recoveryWindow, type Span, spansOf } from './core/window.ts'
+
+/** After a change of primary the members archive the former one's backlog. A gap is real once it has not shrunk for so long. */
+export const GAP_PATIENCE_MS = 30_000
+/** A backup may end a gap within a minute, and the DBA must still learn of it. */
+const GAP_REPORT_MS = 24 * 3_600_000
+/** However often clients ask, listing a large archive takes at most one part in so many of the time. */
+const LISTING_SHARE = 20
+const QUICK_MS = 1000
+/** The first look after a start fetches a segment for each. */
+const ENDS_READ_MAX = 50
+
+/** The leader's knowledge of the recovery window. */
+export class WindowWatch {
+  readonly #clock: Clock
+  readonly #reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
+  #window: RecoveryWindow | null = null
+  #verdict: WalVerdict | null = null
+  #broken: { readonly at: string; readonly since: Instant } | null = null
+  #last = { question: '', goodUntil: LONG_AGO }
+
+  constructor(clock: Clock, reader: Pick<ArchiveReader, 'read' | 'lastCommit'>) {
+    this.#clock = clock
+    this.#reader = reader
+  }
+
+  /** `null`: it has not looked. */
+  get window(): RecoveryWindow | null {
+    return this.#window
+  }
+
+  get verdict(): WalVerdict | null {
+    return this.#verdict
+  }
+
+  /** The next look may well find something else. */
+  get isUnsettled(): boolean {
+    return this.#verdict !== null && this.#window?.intervals.at(-1)?.isOpen !== true
+  }
+
+  /** The text of the problem `archive_gap`. */
+  get problem(): string | null {
+    const gaps = this.#window?.gaps ?? []
+    const newest = gaps.at(-1)
+    if (this.#verdict?.brokenSinceMs != null)
+      return newest?.untilMs === null ? gapText(newest) : 'the repository lacks the WAL that its newest backup needs'
+    const recent = gaps.findLast(({ untilMs }) => untilMs !== null && untilMs > this.#clock.wallMs() - GAP_REPORT_MS)
+    return recent ? `${gapText(recent)}. A backup protects all that is newer` : null
+  }
+
+  /** @param reason why nothing is known; `null`: this member does not watch */
+  forget(reason: string | null): void {
+    this.#window = reason === null ? null : unknownWindow(reason)
+    this.#verdict = null
+    this.#broken = null
+    this.#last = { question: '', goodUntil: LONG_AGO }
+  }
+
+  async look(
+    tool: ReadingTool,
+    repository: Repository,
+    facts: Present & ReadingHost,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { backups } = repository
+    if (backups.length === 0) {
+      this.forget(null)
+      this.#window = recoveryWindow([], new Map())
+      return
+    }
+    const began = this.#clock.now()
+    const tests = backups.map(({ label, test }) => [label, test?.atMs])
+    const question = JSON.stringify([tests, facts.timeline, facts.isArchiving])
+    if (question === this.#last.question && began < this.#last.goodUntil) return
+    const archive = await this.#reader.read(tool, repository, facts.timeline, signal)
+    if (signal.aborted) return
+    if (typeof archive === 'string') return this.forget(archive)
+    const tookMs = elapsedMs(began, this.#clock.now())
+    const spans = spansOf(archive, backups, facts)
+    const commits = new Map<Span, number>()
+    for (const span of spans.filter(({ end }) => end !== 'open' && end !== 'expired').slice(-ENDS_READ_MAX)) {
+      const atMs = await this.#reader.lastCommit(tool, repository, span, facts, signal)
+      if (atMs !== null) commits.set(span, atMs)
+    }
+    if (signal.aborted) return
+    this.#last = { question, goodUntil: later(began, Math.max(0, tookMs - QUICK_MS) * LISTING_SHARE) }
+    this.#window = recoveryWindow(spans, commits)
+    const hasSound = soundBackups(backups).some(({ hasErrors }) => !hasErrors)
+    this.#verdict = {
+      restorable: new Set(spans.flatMap((span) => span.backups.map(({ label }) => label))),
+      brokenSinceMs: this.#brokenSinceMs(hasSound && !reachesEnd(spans), spans, began),
+    }
+  }
+
+  #brokenSinceMs(isBroken: boolean, spans: readonly Span[], now: Instant): number | null {
+    const at = spans.at(-1)?.lastSegments[0] ?? ''
+    if (!isBroken) this.#broken = null
+    else if (this.#broken?.at !== at) this.#broken = { at, since: now }
+    const forMs = this.#broken ? elapsedMs(this.#broken.since, now) : 0
+    return forMs >= GAP_PATIENCE_MS ? this.#clock.wallMs() - forMs : null
+  }
+}
