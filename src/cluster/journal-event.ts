@@ -128,7 +128,7 @@ export type Done = {
   }
   readonly 'stop PostgreSQL': { readonly mode: string; readonly outcome: string; readonly tookMs: number }
   readonly 'stop PostgreSQL for shutdown': { readonly outcome: string; readonly releasedEarly: boolean }
-  /** Fast failover. `voters`: all of them consented. `silentMs`: since the last heartbeat of `leader`. */
+  /** Fast failover. `voters`: those that consented. `silentMs`: since the last heartbeat of `leader`. */
   readonly 'revoke leader key': {
     readonly leader: string
     readonly voters: readonly string[]

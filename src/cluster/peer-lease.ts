@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from './json.ts'
+import { isCount, isObject, type Json, type JsonObject } from './json.ts'
 import { type Version, version } from './stored.ts'
 import { inOneLine, shortForm, textItems } from './values.ts'
 
@@ -17,9 +17,20 @@ export type Heartbeat = {
   readonly kind: 'heartbeat'
   readonly ticket: string
   readonly sequence: number
-  /** The version of the leader key that the voters may delete if they all consent. */
+  /** The version of the leader key that the voters may delete if enough of them consent. */
   readonly lock: Version
   readonly voters: readonly Voter[]
+  /** How many are enough. A primary of an earlier release names no number, and relies on all of them. */
+  readonly consents?: number
+}
+
+/**
+ * Invariant: `acknowledgements + consents > voters`, so one voter is in both sets. Its promise has run out before a revocation, and
+ * it cannot both release and consent. The primary and the acknowledging voters are a majority of the members.
+ */
+export function leaseQuorums(voters: number): { readonly acknowledgements: number; readonly consents: number } {
+  const acknowledgements = Math.max(1, Math.ceil(voters / 2))
+  return { acknowledgements, consents: voters - acknowledgements + 1 }
 }
 
 /** What a voter is asked. */
@@ -58,7 +69,10 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   const voters = parseVoters(body['voters'])
   if (!voters?.some((voter) => voter.ticket === ticket))
     return wrong('voters', `up to ${VOTERS_MAX} objects with name, url and ticket, the receiver among them`)
-  return { kind, ticket, sequence, lock: version(lock), voters }
+  const { consents } = body
+  if (consents !== undefined && !(isCount(consents) && consents >= 1 && consents <= voters.length))
+    return wrong('consents', 'a number from 1 to that of the voters')
+  return { kind, ticket, sequence, lock: version(lock), voters, ...(consents !== undefined && { consents }) }
 }
 
 /** All or none: a voter that was skipped would not be asked for its consent. */

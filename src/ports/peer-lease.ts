@@ -48,7 +48,7 @@ export type SendPeerLease = (apiUrl: string, request: PeerLeaseRequest, budget: 
 export interface FastFailoverHooks {
   /** For the member key; `null`: the setting is off. */
   state(): FastFailoverState | null
-  /** The voters that have just missed their heartbeats: for a whole timeout, or for half of it if all did. */
+  /** The voters that have just missed their heartbeats: for a whole timeout, or for half of it if too few are left to renew the lease. */
   lostVoters(): readonly string[]
   /** Disarms, because the peer guard would not know a new postmaster. @returns false: the lock may be revoked */
   allowsLaunch(): Promise<boolean>

@@ -92,7 +92,7 @@ const WORDS: StepWords = {
       `${stopped(outcome)} (${textOf(mode) ?? ''}, ${duration(numberOf(tookMs) ?? 0)})`,
     'stop PostgreSQL for shutdown': ({ outcome }) => `its agent received a stop signal: ${stopped(outcome)}`,
     'revoke leader key': ({ leader, voters, silentMs }) =>
-      `revoked the leader key of ${plain(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of all voters (${Array.isArray(voters) ? voters.map(plain).join(', ') : ''})`,
+      `revoked the leader key of ${plain(leader)} after ${duration(numberOf(silentMs) ?? 0)} without a heartbeat, with the consent of the voters (${Array.isArray(voters) ? voters.map(plain).join(', ') : ''})`,
     'delete leader key': ({ outcome }) =>
       isDone(outcome) ? 'gave the leader key back' : `tried to give the leader key back: ${plain(outcome)}`,
     'archive the shutdown checkpoint': ({ archived }) =>

@@ -1,4 +1,4 @@
-import type { Voter } from '../../cluster/peer-lease.ts'
+import { leaseQuorums, type Voter } from '../../cluster/peer-lease.ts'
 import type { Version } from '../../cluster/stored.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
@@ -20,11 +20,13 @@ export class Epoch {
   readonly #ended: Wakeup
   /** By voter: when the newest heartbeat that it acknowledged was sent. */
   readonly #heard = new Map<string, Instant>()
+  /** So many voters renew the lease, or release the primary from it. */
+  readonly #needed: number
+  readonly #releases = new Set<string>()
   #lock: Version | null
   #sequence = 0
   #end: EpochEnd | null = null
   #toldFailure = false
-  #isReleased = false
 
   /** @param lock `null` for the epoch of an earlier agent, which can only be disarmed */
   constructor(scope: Scope, voters: readonly Voter[], timeoutMs: number, lock: Version | null) {
@@ -32,6 +34,7 @@ export class Epoch {
     this.voters = voters
     this.timeoutMs = timeoutMs
     this.timing = peerTiming(timeoutMs)
+    this.#needed = leaseQuorums(voters.length).acknowledgements
     this.#lock = lock
     this.#ended = new Wakeup(scope.clock)
     for (const { name } of voters) this.#heard.set(name, scope.clock.now())
@@ -44,7 +47,7 @@ export class Epoch {
   }
 
   get isUnheard(): boolean {
-    return this.silentFor(this.timing.silenceMs).length === this.voters.length
+    return this.voters.length - this.silentFor(this.timing.silenceMs).length < this.#needed
   }
 
   /**
@@ -76,21 +79,23 @@ export class Epoch {
     if (lock === null) return
     this.#lock = lock
     const { voters } = this
+    const { consents } = leaseQuorums(voters.length)
     const sequence = ++this.#sequence
     const sentAt = clock.now()
     const budget = budgetOf(clock, this.timing.leaseMs, signal)
     for (const { name, url, ticket } of voters) {
-      void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters }, budget).then((answer) => {
+      void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters, consents }, budget).then((answer) => {
         if (answer.kind !== 'granted' || this.#end !== null) return
         if (sentAt > (this.#heard.get(name) ?? sentAt)) this.#heard.set(name, sentAt)
-        guard.extend(later(sentAt, this.timing.leaseMs))
+        const heardByEnough = [...this.#heard.values()].sort((a, b) => b - a)[this.#needed - 1]
+        if (heardByEnough !== undefined) guard.extend(later(heardByEnough, this.timing.leaseMs))
       })
     }
   }
 
   /**
-   * A revocation needs every voter and the announced version of the leader key. So one voter's release ends the epoch, and so
-   * does a new version. Until then the guard stays bound, and limits the wait by killing the server.
+   * A revocation needs consents and the announced version of the leader key. So the epoch ends with releases that leave too few
+   * voters to consent, or with a new version. Until then the guard stays bound, and limits the wait by killing the server.
    * @returns `null`: the agent ends
    */
   async disarm(): Promise<EpochEnd | null> {
@@ -104,9 +109,9 @@ export class Epoch {
     return this.#end
   }
 
-  /** A voter has promised never to consent. Unlike a rewrite, no restore of the DCS undoes that. */
+  /** Enough voters have promised never to consent. Unlike a rewrite, no restore of the DCS undoes that. */
   get isReleased(): boolean {
-    return this.#isReleased
+    return this.#releases.size >= this.#needed
   }
 
   askForRelease(): void {
@@ -119,8 +124,8 @@ export class Epoch {
       send(url, { kind: 'release', ticket }, budget),
     )
     if (answer.kind !== 'granted') return
-    this.#isReleased = true
-    this.#finish('disarmed')
+    this.#releases.add(ticket)
+    if (this.isReleased) this.#finish('disarmed')
   }
 
   async #rewriteLock(): Promise<void> {

@@ -185,8 +185,8 @@ export class PrimarySide {
     const isUnheard = epoch.isUnheard || guard.hasExpired()
     const silent = epoch.silentFor(isUnheard ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
-    if (isUnheard) return 'no replica acknowledged the heartbeats'
-    if (silent.length === 0) return null
+    if (silent.length === 0 || silent.length === epoch.voters.length)
+      return isUnheard ? 'no replica acknowledged the heartbeats' : null
     return `${silent.join(', ')} did not acknowledge the heartbeats`
   }
 

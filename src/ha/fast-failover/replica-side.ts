@@ -1,7 +1,7 @@
-import type { Heartbeat, PeerLeaseAnswer, VoterRequest } from '../../cluster/peer-lease.ts'
+import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../cluster/peer-lease.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { memberNamed } from '../../cluster/view.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { type Budget, withBudget } from '../../ports/clock.ts'
 import { did } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
@@ -16,7 +16,7 @@ const PROBE_MS = 100
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
 
-/** A replica's part: it votes, and revokes the leader key when no voter hears the primary any more. */
+/** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
 export class ReplicaSide {
   readonly #c: PeerLeaseContext
   readonly #notice: Wakeup
@@ -124,10 +124,12 @@ export class ReplicaSide {
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
     if (await this.#takesWrites(vote.leader)) return
     this.#keepTrying(vote)
-    const answers = await this.#askOthers(vote, heartbeat, 'consent')
-    if (!answers.every(({ kind }) => kind === 'granted')) return
+    const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
+    const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
+    if (others.length < needed) return
     // Last, because it is final: a voter that alone lost the primary for a moment can go on acknowledging.
-    if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted') void this.#revoke(vote, heartbeat)
+    if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted')
+      void this.#revoke(vote, heartbeat, [this.#c.name, ...others])
   }
 
   /** The protocol does not rely on this. It catches a primary whose guard was killed together with its agent. */
@@ -142,7 +144,7 @@ export class ReplicaSide {
     return role === 'primary'
   }
 
-  async #revoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
+  async #revoke(vote: Vote, heartbeat: Heartbeat, consenting: readonly string[]): Promise<void> {
     const c = this.#c
     const { leader, ticket, timeoutMs, promisedUntil } = vote
     const leftMs = this.#leftToRevokeMs(vote)
@@ -156,13 +158,13 @@ export class ReplicaSide {
       return
     }
     const silentMs = Math.round(timeoutMs + elapsedMs(promisedUntil, c.clock.now()))
-    const voters = heartbeat.voters.map(({ name }) => name)
+    const voters = heartbeat.voters.map(({ name }) => name).filter((name) => consenting.includes(name))
     c.log.warning(
       `Fast failover: revoked the leader key of ${leader} after ${silentMs} ms without a heartbeat, with the consent of ${voters.join(', ')}`,
     )
     did(c, 'revoke leader key', { leader, voters, silentMs })
     this.#noteRevoked(vote)
-    await this.#askOthers(vote, heartbeat, 'revoked')
+    await this.#askOthers(vote, heartbeat, 'revoked', heartbeat.voters.length - 1)
   }
 
   #noteRevoked(vote: Vote): void {
@@ -176,11 +178,24 @@ export class ReplicaSide {
     wake()
   }
 
-  #askOthers(vote: Vote, { voters }: Heartbeat, kind: 'consent' | 'revoked'): Promise<readonly PeerLeaseAnswer[]> {
+  /** @returns the voters that have granted it, as soon as they are `enough`: a silent one delays nothing */
+  #askOthers(
+    vote: Vote,
+    { voters }: Heartbeat,
+    kind: 'consent' | 'revoked',
+    enough: number,
+  ): Promise<readonly string[]> {
     const { clock, signal, send } = this.#c
     const others = voters.filter(({ ticket }) => ticket !== vote.ticket)
-    return withBudget(clock, peerTiming(vote.timeoutMs).silenceMs, signal, (budget) =>
-      Promise.all(others.map(({ url, ticket }) => send(url, { kind, ticket }, budget))),
-    )
+    const granted: string[] = []
+    return new Promise((resolve, reject) => {
+      const ask = async ({ name, url, ticket }: Voter, budget: Budget): Promise<void> => {
+        if ((await send(url, { kind, ticket }, budget)).kind === 'granted') granted.push(name)
+        if (granted.length >= enough) resolve([...granted])
+      }
+      withBudget(clock, peerTiming(vote.timeoutMs).silenceMs, signal, (budget) =>
+        Promise.all(others.map((voter) => ask(voter, budget))),
+      ).then(() => resolve(granted), reject)
+    })
   }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
 import { type Member, parseMember } from '../../cluster/member.ts'
-import { type Heartbeat, parsePeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import { type Heartbeat, leaseQuorums, parsePeerLeaseRequest } from '../../cluster/peer-lease.ts'
 import { clusterSettings, DEFAULT_TIMING, peerLeaseMs } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
@@ -37,6 +37,12 @@ test('a voter that has released the primary says so again, and never consents', 
   const released = granted(judgeRequest(ARMED, { kind: 'release', ticket }, at(1100)))
   assert.deepEqual(judgeRequest(released, { kind: 'release', ticket }, at(1200)), released)
   assert.match(refusal(judgeRequest(released, { kind: 'consent', ticket }, at(9000))), /has released/)
+})
+
+test('one voter is in every set that renews or releases, and in every set that revokes', () => {
+  const quorums = [1, 2, 3, 4, 5, 6].map((voters) => Object.values(leaseQuorums(voters)).join(' '))
+  assert.deepEqual(quorums, ['1 1', '1 2', '2 2', '2 3', '3 3', '3 4'])
+  assert.equal(leaseQuorums(0).acknowledgements, 1, 'an inherited epoch is not released by no voter')
 })
 
 test('a repeated heartbeat, one of an earlier epoch and one from before a restart are refused', () => {
@@ -104,6 +110,7 @@ test('a malformed message is refused with the name of its field', () => {
     [{ kind: 'consent', ticket: 'x'.repeat(501) }, 'ticket'],
     [{ ...beat(1), sequence: 1.5 }, 'sequence'],
     [{ ...beat(1), voters: [] }, 'voters'],
+    [{ ...beat(1), consents: 0 }, 'consents'],
     [{ ...beat(1), voters: [VOTER, { name: 'c' }] }, 'voters'],
   ]
   for (const [body, field] of cases)

@@ -39,7 +39,10 @@ export function judgeRequest(
       return { ...vote, state: 'consented' }
     case 'release':
       return vote.state === 'consented' ? CONSENTED : { ...vote, state: 'released' }
-    case 'revoked':
-      return vote.state === 'consented' ? vote : 'this member has not consented'
+    case 'revoked': {
+      const mayBeOutvoted =
+        (vote.heartbeat?.consents ?? Number.POSITIVE_INFINITY) < (vote.heartbeat?.voters.length ?? 0)
+      return vote.state === 'consented' || mayBeOutvoted ? vote : 'this member has not consented'
+    }
   }
 }

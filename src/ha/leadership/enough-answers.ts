@@ -1,10 +1,13 @@
+import { isSyncMember } from '../../cluster/sync-state.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { comparison } from './best-copy.ts'
 import { formerLeader, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
 import { lostBytesIfPromoted } from './lost-bytes.ts'
+import { votesNeeded } from './promise-rule.ts'
 import { leaveToCandidate } from './request-rules.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
 
@@ -47,4 +50,17 @@ function mayBeOutranked(facts: RaceFacts): boolean {
       !heard.has(name) &&
       (siteAdvantage(ranks, name, facts.name) || failoverPriority(data.tags) - failoverPriority(tags)) > 0,
   )
+}
+
+/** After a fast failover in quorum mode, where fewer than all the others are a quorum. */
+export function mayDoWithoutSome(facts: RaceFacts, others: number): boolean {
+  const { revokedLeader, trust, view, name } = facts
+  if (!revokedLeader || !isQuorumActive(facts) || !trust.isConfirmed || asksFailsafeRecord(facts)) return false
+  return others > votesNeeded(view.sync, name)
+}
+
+/** One of these voters, or this member, has every acknowledged commit. */
+export function haveEnoughVotersAnswered({ view, name }: RaceFacts, answers: readonly PeerStatus[]): boolean {
+  const voters = answers.filter((peer) => peer.kind === 'reachable' && isSyncMember(view.sync, peer.name))
+  return voters.length >= votesNeeded(view.sync, name)
 }

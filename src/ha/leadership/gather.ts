@@ -7,9 +7,9 @@ import { doubtText } from '../recovery/wal-doubt.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
-import { askInRace, askMembersUntil, noteAnswers } from './ask-members.ts'
+import { askInRace, askMembers, askMembersUntil, noteAnswers } from './ask-members.ts'
 import { standbyToCatchUpFrom } from './catch-up.ts'
-import { areAnswersEnough } from './enough-answers.ts'
+import { areAnswersEnough, haveEnoughVotersAnswered, mayDoWithoutSome } from './enough-answers.ts'
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
 import { livingPrimary, noteFreeLock, noteRaceAnswers, noteStandbyAhead } from './free-lock.ts'
@@ -102,6 +102,9 @@ function stoppedLeader({ request }: OwnFacts, answers: readonly PeerStatus[]): s
   return answer?.kind === 'unreachable' && answer.stopped ? answer.name : null
 }
 
+/** A voter that was lost with the primary holds the race up for so long, where the others are a quorum. */
+const AFTER_REVOCATION_MS = 300
+
 /** @param own with no answers yet */
 async function askOthers(
   c: Pick<Cycle, 'settings' | 'clock' | 'signal' | 'journal' | 'peers'>,
@@ -114,6 +117,10 @@ async function askOthers(
     .map(({ name }): PeerStatus => ({ kind: 'unreachable', name, stopped: true }))
   noteAnswers(c, revoked)
   if (!own.request) {
+    if (mayDoWithoutSome(own, members.length)) {
+      const early = await askMembers(c, members, AFTER_REVOCATION_MS)
+      if (haveEnoughVotersAnswered(own, early)) return [...early, ...revoked]
+    }
     const awaited = new Set(awaitedMembers(own))
     return [...(await askInRace(c, members, ({ name }) => awaited.has(name))), ...revoked]
   }

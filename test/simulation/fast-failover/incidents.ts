@@ -75,6 +75,20 @@ const oneVoterLeft = (meanwhile: (stage: Stage, voter: Host) => void): Incident 
     meanwhile(stage, stage.host(left))
   })
 
+export const FIVE = ['a', 'b', 'c', 'd', 'e']
+
+/** Of five members, the primary keeps so many voters. They and the primary reach neither the DCS nor the other voters. */
+async function split(stage: Stage, kept: number): Promise<void> {
+  const names = replicaNames(stage)
+  // Else the race would wait for their answers.
+  for (const host of stage.standbys.slice(0, kept)) host.tags = { nofailover: true }
+  await stage.run(12_000)
+  for (const host of [stage.leader, ...stage.standbys.slice(0, kept)])
+    cutFrom(stage, host, [STORE, ...names.slice(kept)])
+}
+
+const ofFive = (play: Incident['play']): Incident => ({ ...slow(play), members: FIVE })
+
 /** The incidents in which one rule of the protocol alone prevents a split-brain (mutants.test.ts). */
 export const INCIDENTS = {
   isolated: slow(async (stage) => void isolate(stage.world, stage.leader.name)),
@@ -112,4 +126,6 @@ export const INCIDENTS = {
     await stage.until('it disarms', () => !leader.peerGuard.isWatching())
     cutFrom(stage, leader, [STORE])
   }),
+  minority: ofFive((stage) => split(stage, 1)),
+  majority: ofFive((stage) => split(stage, 2)),
 } as const satisfies Record<string, Incident>

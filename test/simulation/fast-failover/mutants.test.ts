@@ -26,7 +26,11 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
       "const vote = this.#vote && { ...this.#vote, state: 'released' } || judgeRequest(",
     ],
   ],
-  ['the lease counts from the answer', 'lateAnswers', [`${HERE}/epoch.js`, 'later(sentAt,', 'later(clock.now(),']],
+  [
+    'the lease counts from the answer',
+    'lateAnswers',
+    [`${HERE}/epoch.js`, 'later(heardByEnough,', 'later(clock.now(),'],
+  ],
   ['a restart forgets the promise', 'lastVoterRestarts', grantsAfterRestart('consent')],
   ['a restart forgets the consent', 'returnsToRestartedVoter', grantsAfterRestart('release')],
   [
@@ -39,7 +43,26 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     'guardStartHangs',
     [`${HERE}/primary-side.js`, 'const failure =', 'epoch.sendHeartbeat(); const failure ='],
   ],
-  ['one consent is enough', 'oneVoterLeft', [`${HERE}/replica-side.js`, '!answers.every(', 'false && !answers.every(']],
+  ['one consent is enough', 'oneVoterLeft', [`${HERE}/replica-side.js`, 'others.length < needed', 'false']],
+  ['one acknowledgement of four renews', 'minority', [`${HERE}/epoch.js`, '[this.#needed - 1]', '[0]']],
+  ['one release of four disarms', 'minority', [`${HERE}/epoch.js`, 'size >= this.#needed', 'size >= 1']],
+  [
+    'two consents of four revoke',
+    'majority',
+    ['src/cluster/peer-lease.js', 'acknowledgements + 1', 'acknowledgements'],
+  ],
+  [
+    'silent voters are dropped without a new epoch',
+    'minority',
+    [
+      `${HERE}/epoch.js`,
+      'get isUnheard() {',
+      `get isUnheard() {
+        for (const name of this.silentFor(this.timing.silenceMs)) this.#heard.delete(name);
+        this.#needed = leaseQuorums(this.#heard.size).acknowledgements;
+        return false;`,
+    ],
+  ],
   [
     'the consents of an ended epoch still revoke',
     'disarmedUnseen',

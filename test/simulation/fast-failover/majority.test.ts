@@ -1,0 +1,102 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Heartbeat } from '../../../src/cluster/peer-lease.ts'
+import { Rng } from '../engine/random.ts'
+import { crashHost } from '../faults/processes.ts'
+import { isolate } from '../faults/wires.ts'
+import type { Stage } from '../scenario.ts'
+import { STORE } from '../store/service.ts'
+import { REAL_STORES } from '../store/styles.ts'
+import type { Host } from '../world/host.ts'
+import { FIVE, type Incident, playArmed, replicaNames, restartAgent, votersOf } from './incidents.ts'
+
+const QUORUM = { synchronous_mode: 'quorum', synchronous_mode_strict: true, synchronous_node_count: 2 }
+const SITES: Readonly<Record<string, string>> = { a: 'east', b: 'east', c: 'west', d: 'west', e: 'north' }
+const store = { ...REAL_STORES.raft, tellsAll: true, watchDelayMs: 5 }
+
+async function assertClean(incident: Incident, seed?: string): Promise<void> {
+  const [violation] = await playArmed({ members: FIVE, ...incident }, seed)
+  if (violation !== undefined) assert.fail(`${seed ?? ''} ${violation}`)
+}
+
+function replaced(stage: Stage, old: Host, limitMs: number): Promise<void> {
+  const { singleWriter } = stage.world
+  return stage.until('a replica takes writes', () => singleWriter.writers().some((one) => one !== old.server), limitMs)
+}
+
+for (const crossSite of ['remote_only', 'any'])
+  test(`synchronous_cross_site ${crossSite}: a primary that falls silent with its site is replaced within 3 s`, () =>
+    assertClean({
+      config: { ...QUORUM, synchronous_cross_site: crossSite },
+      options: { sites: SITES, store },
+      tags: { e: { nofailover: true } },
+      async play(stage) {
+        await stage.run(30_000)
+        const old = stage.leader
+        for (const name of FIVE) if (SITES[name] === SITES[old.name]) isolate(stage.world, name)
+        await replaced(stage, old, 3000)
+        await stage.run(20_000)
+      },
+    }))
+
+test('the loss of two voters of four neither suspends nor replaces the primary', () =>
+  assertClean({
+    config: QUORUM,
+    async play(stage) {
+      const { leader, standbys, world } = stage
+      for (const host of standbys.slice(2)) crashHost(world, host)
+      // As with the embedded Raft, while it elects a leader.
+      const endOutage = world.store.trouble('*', { kind: 'error', reason: 'no leader', applies: false })
+      await stage.run(5000)
+      endOutage()
+      await stage.until('it is armed with the other two', () => votersOf(stage).length === 2)
+      stage.expect(stage.primary === leader && leader.peerGuard.suspensions === 0, 'it was never suspended')
+    },
+  }))
+
+test('a primary of an earlier release renews with one voter, so all have to consent', () =>
+  assertClean({
+    async play(stage) {
+      const { leader: old, standbys, world } = stage
+      for (const { agent } of standbys) {
+        const { fastFailover } = agent ?? assert.fail()
+        const receive = fastFailover.receive.bind(fastFailover)
+        fastFailover.receive = (request) => {
+          const { consents: _, ...earlier } = request as Heartbeat
+          return receive(earlier)
+        }
+      }
+      await stage.run(1000)
+      for (const host of [old, ...standbys.slice(3)]) crashHost(world, host)
+      await stage.run(15_000)
+      stage.expect(stage.holder === old.name, 'the leader key is not revoked')
+    },
+  }))
+
+/** There are 2^30 of them. MATRIARCH_PARTITIONS=all samples 2,000 pairs. */
+test('two partitions of five members and the DCS in a row, with a change of voters: one writer, no commit lost', async () => {
+  for (let seed = 0; seed < (process.env['MATRIARCH_PARTITIONS'] === 'all' ? 2000 : 16); seed++) {
+    const rng = new Rng(`five ${seed}`)
+    const chance = (share: number): boolean => rng.between(0, 1) < share
+    const partition = async (stage: Stage, nodes: readonly string[]): Promise<void> => {
+      // Random cuts alone would seldom split the members in two.
+      const side = new Set(nodes.filter(() => chance(0.4)))
+      const noise = rng.between(0, 0.25)
+      const links = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to) => [from, to] as const))
+      const cut = links.filter(([from, to]) => (side.has(from) !== side.has(to)) !== chance(noise))
+      const ends = cut.map(([from, to]) => stage.world.network.cut(from, to))
+      await stage.run(rng.between(500, 3000))
+      for (const host of stage.standbys) if (chance(0.1)) restartAgent(stage, host)
+      await stage.run(rng.between(0, 5000))
+      for (const end of ends) end()
+    }
+    const play: Incident['play'] = async (stage) => {
+      const nodes = [stage.leader.name, ...replicaNames(stage), STORE]
+      await partition(stage, nodes)
+      await partition(stage, nodes)
+      await stage.run(3000)
+      await stage.settled()
+    }
+    await assertClean({ config: { ...QUORUM, loop_wait: 2 }, play }, `partition ${seed}`)
+  }
+})
