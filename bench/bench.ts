@@ -11,7 +11,7 @@ import { Patroni } from '../test/harness/patroni.ts'
 import { Pooler } from '../test/harness/pooler.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { AGENT_TITLES, type Conditions } from './conditions.ts'
-import { Hosts, MEMBERS } from './hosts.ts'
+import { Hosts } from './hosts.ts'
 import { fill, parametersFor } from './load.ts'
 import { type Figures, HEAL_MS } from './probe.ts'
 
@@ -20,6 +20,7 @@ const COPY_MS = 1_800_000
 export interface BenchOptions {
   readonly agent: string
   readonly conditions: Conditions
+  readonly members: number
   readonly patroniVersion: string
   readonly withRouter: boolean
   readonly showsLogs: boolean
@@ -46,16 +47,17 @@ export class Bench {
   static async create(options: BenchOptions, network: Network | null, prefix: string): Promise<Bench> {
     const { agent, conditions } = options
     const hosts = new Hosts(network, prefix, conditions)
+    const members = Array.from({ length: options.members }, (_, i) => `n${i}`)
     const cluster = await Cluster.create({
       checkout: agent in AGENT_TITLES ? process.cwd() : await checkoutOf(agent),
       scope: 'bench',
-      members: MEMBERS,
+      members,
       timing: conditions.timing,
       store: conditions.dcs,
       purpose: 'bench',
       parameters: parametersFor(conditions.load),
       dcs: agent === 'matriarch' ? { fast_failover: true } : {},
-      ...(await hosts.place()),
+      ...(await hosts.place(members)),
     })
     return new Bench(options, cluster, hosts)
   }
@@ -113,10 +115,15 @@ export class Bench {
   }
 
   #quorumOfAll(): Promise<boolean> {
-    return until('all standbys are in the quorum', HEAL_MS, async () => {
+    return until("all standbys outside the primary's site are in the quorum", HEAL_MS, async () => {
       await sleep(200)
-      const voters = (await this.cluster.rows()).filter(({ role }) => role === 'quorum_standby')
-      return voters.length === this.cluster.members.length - 1
+      const { members } = this.cluster
+      const rows = await this.cluster.rows()
+      const site = members.find(({ name }) => rows.some((row) => row.name === name && row.role === 'leader'))?.config[
+        'site'
+      ]
+      const beside = site === undefined ? 1 : members.filter(({ config }) => config['site'] === site).length
+      return rows.filter(({ role }) => role === 'quorum_standby').length === members.length - beside
     })
   }
 

@@ -10,7 +10,6 @@ import type { Network } from '../test/harness/network.ts'
 import { until } from '../test/harness/wait.ts'
 import type { Conditions } from './conditions.ts'
 
-export const MEMBERS = ['n0', 'n1', 'n2'] as const
 export type Loss = 'killed' | 'silent'
 
 type Placement = Pick<ClusterOptions, 'storeHosts' | 'placeOf' | 'raftAddresses' | 'apiAddress'>
@@ -29,11 +28,11 @@ export class Hosts {
     this.#conditions = conditions
   }
 
-  async place(): Promise<Placement> {
+  async place(members: readonly string[]): Promise<Placement> {
     const network = this.#network
     if (!network) return {}
     const hosts = new Map<string, Host>()
-    for (const name of MEMBERS) hosts.set(name, await network.addHost(this.#prefix + name))
+    for (const name of members) hosts.set(name, await network.addHost(this.#prefix + name))
     const all = [...hosts.values()]
     return {
       placeOf: (name) => ({ host: hosts.get(name) as Host }),
@@ -59,9 +58,9 @@ export class Hosts {
   }
 
   /** Where the DCS runs on these hosts, `victim` leads it exactly if the conditions say so. */
-  async chooseDcsLeader(cluster: Cluster, victim: Member): Promise<void> {
+  async chooseDcsLeader(cluster: Cluster, victim: Member, lost: readonly Member[] = [victim]): Promise<void> {
     const { dcsLeader } = this.#conditions
-    const leader = dcsLeader ? victim : cluster.members.find((member) => member !== victim)
+    const leader = dcsLeader ? victim : cluster.members.find((member) => !lost.includes(member))
     if (leader) await cluster.store.leadFrom(leader.config)
     const etcd = this.#etcdOn(cluster, victim)
     if (etcd) await moveEtcdLeader(cluster.stores, etcd)

@@ -15,12 +15,13 @@ import { watchLogs } from './logs.ts'
 import { tables } from './page.ts'
 import { type Run, record, writePage } from './results.ts'
 import { EVENTS, OF_AGENTS, type Scenario } from './scenarios.ts'
+import { SITE_LOST } from './site-lost.ts'
 import { SLOW_WAL } from './slow-wal.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
 /** Their relays and helpers listen on loopback. */
 const ON_LOOPBACK = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
-const ALL = [...OF_AGENTS, ...EVENTS, ...SLOW_WAL, ...ON_LOOPBACK]
+const ALL = [...OF_AGENTS, ...EVENTS, ...SLOW_WAL, SITE_LOST, ...ON_LOOPBACK]
 const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)
 
 const USAGE = `usage: npm run bench -- [options]
@@ -33,7 +34,7 @@ Each run is added to failover.jsonl, from which failover.md and failover.svg are
   --load NAME         may be repeated; default: idle and busy. large is ten times the data and WAL, and needs 50 GB
   --scenario NAME     may be repeated; default: rest and the events
                       events: ${names(EVENTS).join(', ')}
-                      idle only: ${names([...OF_AGENTS, ...SLOW_WAL]).join(', ')}
+                      idle only: ${names([...OF_AGENTS, ...SLOW_WAL, SITE_LOST]).join(', ')}
                       on loopback: ${names(ON_LOOPBACK).join(', ')}
   --repeat N          runs of each scenario (default 5)
   --dcs NAME          ${STORE_KINDS.join(', ')} (default etcd3)
@@ -112,7 +113,16 @@ async function main(): Promise<number> {
       showsLogs: options.logs,
     }))
     const scenarios = chosen.filter((scenario) => load === 'idle' || EVENTS.includes(scenario))
-    if (scenarios.length > 0) await compare(each, scenarios, repeat, keep)
+    const sizeOf = ({ members = 3 }: Scenario): number => members
+    for (const members of new Set(scenarios.map(sizeOf))) {
+      const sized = each.map((one) => ({ ...one, members }))
+      await compare(
+        sized,
+        scenarios.filter((one) => sizeOf(one) === members),
+        repeat,
+        keep,
+      )
+    }
   }
   if (options.results !== 'none') writePage(options.results)
   process.stdout.write(`\n${tables(runs)}`)

@@ -25,6 +25,7 @@ Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the v
   a bulk update after the checkpoint for ten times the WAL. The table has the rate that was reached and the WAL since the checkpoint.
 - **killed**: SIGKILL to the host's agent and PostgreSQL. **silent**: its link drops every packet. **crash**: SIGKILL to the postmaster.
   **led the DCS**: three etcd or Raft servers run on the members' hosts, and the lost one was their leader.
+- **site silent**: five members in three sites (2, 2 and 1) with \`synchronous_cross_site: remote_only\`; the primary and its neighbour are lost.
 - Load is the machine's one-minute load average at the end of a run, as a median. It includes other clusters and jobs that ran
   at the same time; above the number of CPUs, times are too high.
 - Through the router, one more client writes through PgBouncer in the same run. Idle rows have \`shared_buffers\` 16 MB.

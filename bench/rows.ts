@@ -22,6 +22,7 @@ export const EVENT_TITLES: Readonly<Record<string, string>> = {
   'host-silent-quorum': 'host silent, quorum mode',
   'host-lost-archive-hangs': 'host killed, quorum mode, restore_command hangs',
   'host-lost-bulk-load': 'host killed, quorum mode, standbys 50 MB behind',
+  'site-lost': 'site silent, five members, quorum mode',
   'host-silent': 'host silent',
   switchover: 'switchover',
   crash: 'crash',

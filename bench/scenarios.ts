@@ -14,6 +14,8 @@ export interface Scenario {
   readonly name: string
   /** May be run several times in a row. */
   readonly repeats: boolean
+  /** Default: 3. */
+  readonly members?: number
   /** On which it can run; default: all. */
   readonly stores?: readonly StoreKind[]
   /** Dynamic settings while it runs. */

@@ -1,0 +1,52 @@
+import type { Member } from '../test/harness/member.ts'
+import type { Bench } from './bench.ts'
+import { type Figures, HEAL_MS, probe } from './probe.ts'
+import type { Scenario } from './scenarios.ts'
+
+const SITES = ['east', 'east', 'west', 'west', 'north']
+
+export const SITE_LOST: Scenario = {
+  name: 'site-lost',
+  repeats: true,
+  members: SITES.length,
+  stores: ['etcd3', 'raft'],
+  isLossless: true,
+  settings: {
+    synchronous_mode: 'quorum',
+    synchronous_mode_strict: true,
+    synchronous_node_count: 2,
+    synchronous_cross_site: 'remote_only',
+  },
+  prepare: async ({ members }) => {
+    for (const [i, { config }] of members.entries()) config['site'] = SITES[i] ?? null
+  },
+  run: loseSite,
+}
+
+/** The primary and the other member of its site fall silent at once. */
+async function loseSite(bench: Bench): Promise<Figures> {
+  const { cluster, hosts } = bench
+  const siteOf = (member: Member): readonly Member[] =>
+    cluster.members.filter(({ config }) => config['site'] === member.config['site'])
+  const leader = await cluster.healthy(HEAL_MS)
+  if (siteOf(leader).length === 1) {
+    await leader.rest('POST', '/switchover', { leader: leader.name, candidate: cluster.members[0]?.name }, HEAL_MS)
+    await bench.ready(SITE_LOST.settings ?? {})
+  }
+  let bringBack: (() => Promise<void>)[] = []
+  const after = async (): Promise<void> => {
+    for (const one of bringBack.splice(0)) await one()
+  }
+  try {
+    return await probe(bench, {
+      before: (old) => hosts.chooseDcsLeader(cluster, old, siteOf(old)),
+      waitsForLease: true,
+      act: async (old) => {
+        bringBack = await Promise.all(siteOf(old).map((member) => hosts.lose(cluster, member, 'silent')))
+      },
+      after,
+    })
+  } finally {
+    await after()
+  }
+}
