@@ -16,8 +16,7 @@ export function preCampaign(state: State): void {
 export function campaign(state: State, transfer: boolean): void {
   if (!mayCampaign(state)) return
   const { log, options } = state
-  state.hardState = { term: state.hardState.term + 1 + state.termsToSkip, vote: options.id }
-  state.termsToSkip = 0
+  state.hardState = { term: state.hardState.term + 1 + (options.termsToSkip?.() ?? 0), vote: options.id }
   begin(state, 'candidate')
   ask(state, { kind: 'vote', lastIndex: log.lastIndex, lastTerm: log.lastTerm, transfer }, state.hardState.term)
   count(state, options.id, true)

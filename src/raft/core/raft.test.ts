@@ -30,7 +30,7 @@ class Group {
 
   start(id: NodeId, termsToSkip = 0): Raft {
     const options = { id, heartbeatTicks: 2, electionTicks: 8, jitterTicks: 0, appendBytesMax: 1e6, random: () => 0.5 }
-    const raft = new Raft({ ...options, termsToSkip }, this.disks.get(id) as Restored)
+    const raft = new Raft({ ...options, termsToSkip: () => termsToSkip }, this.disks.get(id) as Restored)
     this.rafts.set(id, raft)
     this.applied.set(id, [])
     return raft
@@ -387,4 +387,29 @@ test('a leader that was reverted to before its election does not win the same te
   group.propose(A, 'new')
   group.cut.clear()
   assert.throws(() => group.tick(4, [A]), /entry 2 is committed here, but the leader has another one/)
+})
+
+test('nor does a member that missed that election win its term with the vote of the reverted leader', () => {
+  const group = new Group([A, B, C])
+  group.start(A, 7)
+  group.start(C, 3)
+  // Both have campaigned since their start.
+  group.elect(C)
+  group.of(C).transfer(A)
+  group.settle()
+  group.of(A).transfer(B)
+  group.settle()
+  const copy = group.disks.get(A) as Restored
+  group.cut.add(C)
+  group.of(B).transfer(A)
+  group.settle()
+  group.propose(A, 'old')
+  group.disks.set(A, copy)
+  group.start(A, 7)
+  group.cut.clear()
+  group.cut.add(B)
+  group.elect(C)
+  group.propose(C, 'new')
+  group.cut.clear()
+  assert.throws(() => group.tick(30), /is committed here, but the leader has another one/)
 })

@@ -26,7 +26,6 @@ export interface State {
   heartbeatElapsed: number
   /** Ticks of silence after which this member campaigns. */
   patience: number
-  termsToSkip: number
   votes: Map<NodeId, boolean>
   /** Leader only; of everybody but ourselves. */
   followers: Map<NodeId, Progress>
@@ -51,7 +50,6 @@ export function newState(options: RaftOptions, restored: Restored): State {
     elapsed: 0,
     heartbeatElapsed: 0,
     patience: 0,
-    termsToSkip: options.termsToSkip ?? 0,
     votes: new Map(),
     followers: new Map(),
     transferTo: null,

@@ -107,10 +107,10 @@ export interface RaftOptions {
   /** Entries in one append take about so many bytes at most; one entry always goes. */
   readonly appendBytesMax: number
   /**
-   * Its first campaign passes over so many terms. A reverted disk has forgotten which terms this member won, and if it won one of
-   * them again, different entries would have the same index and term.
+   * Each campaign passes over so many terms. A voter with a reverted disk has forgotten its votes, and no candidate can know that. If
+   * a term were won a second time, different entries would have the same index and term.
    */
-  readonly termsToSkip?: number
+  readonly termsToSkip?: () => number
   /** Uniform in [0, 1). */
   readonly random: () => number
 }

@@ -44,7 +44,7 @@ export class Driver {
     this.#deps = deps
     const { clock, storage, random } = deps
     const { heartbeatTicks, electionTicks, jitterTicks } = TIMING
-    const termsToSkip = restored.hardState.term > 1 ? Math.floor(random() * TERMS_TO_SKIP_MAX) : 0
+    const termsToSkip = (): number => Math.floor(random() * TERMS_TO_SKIP_MAX)
     this.replica = new Replica(
       {
         raft: {
