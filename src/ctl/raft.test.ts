@@ -17,7 +17,6 @@ function groupWorld(answers: readonly RaftAnswer[], after: (asked: number) => re
   const world = testWorld({ orders: ORDERS })
   let asked = 0
   world.raft = {
-    ...world.raft,
     status: async () => ({
       self: 'a:1',
       role: 'leader',
@@ -28,6 +27,7 @@ function groupWorld(answers: readonly RaftAnswer[], after: (asked: number) => re
       logLength: 20,
       members: after(asked),
     }),
+    ask: async () => ({ successor: null }),
     change: async () => answers[asked++] ?? { kind: 'refused', reason: 'asked too often' },
   }
   return world

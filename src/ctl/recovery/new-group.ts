@@ -9,7 +9,7 @@ import { KEYS } from '../../cluster/view.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Refounding } from '../../raft/replica/refounding.ts'
 import { settingsOf } from '../snapshot.ts'
-import { isStrict, type RecoveryFacts } from './verdict.ts'
+import { followers, isStrict, type RecoveryFacts } from './verdict.ts'
 
 /** A paused agent would start no PostgreSQL, and in strict mode one host takes no writes. */
 export function recoveredConfig(document: JsonObject, wallMs: number, timeline: number | null = null): JsonObject {
@@ -58,7 +58,7 @@ export function newGroup(
     group,
     replaces: [...new Set(groups.filter((one) => typeof one === 'string'))],
     // A member without a log joins by itself.
-    learners: surveys.slice(1).flatMap((survey) => (survey.group === null ? [] : [survey.id])),
+    learners: followers({ own, peers }).flatMap(({ survey }) => (survey.group === null ? [] : [survey.id])),
     lastIndex: Math.max(...surveys.flatMap(({ lastIndex, successor }) => [lastIndex, successor?.lastIndex ?? 0])),
     keys: {
       ...Object.fromEntries(kept.map(({ key, value }) => [key, value])),

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseHostReport } from '../../cluster/host-report.ts'
+import type { Json, JsonObject } from '../../cluster/json.ts'
+import { ORDERS, testWorld } from '../testing/world.ts'
 import { takeBackObstacle } from './take-back.ts'
 
 const host = (timeline: number | null, systemIdentifier: string | null = '7') =>
@@ -12,3 +14,52 @@ test('an old host is taken back only if it has no timeline of its own', () => {
   assert.match(takeBackObstacle(host(null), 3) ?? '', /unknown whether db2 was promoted/)
   assert.match(takeBackObstacle(host(1), 0) ?? '', /unknown whether db2 was promoted/)
 })
+
+const SUCCESSOR = { group: 'new', replaces: ['old', 'older'], members: ['db1:2380#life'], lastIndex: 1e9 }
+
+/** Runs `raft add` in a cluster that was recovered on timeline 3. @param survey `null`: the host does not answer this command */
+async function add(survey: JsonObject | null, successor: Json = SUCCESSOR): Promise<string> {
+  const world = testWorld({ orders: { ...ORDERS, config: '{"recovered_timeline":3}' } })
+  const isAdded: boolean[] = []
+  const db2 = { address: 'db2:2380', isVoter: true, isLeader: false, isThere: true, match: 1 }
+  const counts = { term: 1, committed: 1, applied: 1, logLength: 1 }
+  world.raft = {
+    status: async () => ({
+      ...counts,
+      self: 'db1:2380',
+      role: 'leader',
+      leader: 'db1:2380',
+      members: isAdded.map(() => db2),
+    }),
+    change: async () => {
+      isAdded.push(true)
+      return { kind: 'under way' }
+    },
+    ask: async (address) => (address === 'db1:2380' ? { successor } : (survey ?? 'connect ECONNREFUSED')),
+  }
+  const { out, err, code } = await world.run('raft', 'add', 'db2:2380')
+  assert.equal(isAdded.length > 0, code === 0)
+  return out + err
+}
+
+function surveyOf(group: string | null, timeline: number, successor: Json = SUCCESSOR): JsonObject {
+  const report = { name: 'db2', dynamic: {}, systemIdentifier: '7', walEnd: { timeline, lsn: 100 } }
+  const log = { voters: [], learners: [], leaderlessMs: 0, lastIndex: 1, keys: [] }
+  return { ...log, id: 'db2:2380#life', group, successor, host: report }
+}
+
+test('raft add takes back a host of the replaced group, and adds a member without a log', async () => {
+  assert.match(await add(surveyOf('old', 3)), /Success/)
+  assert.match(await add(surveyOf('old', 4)), /on timeline 4/)
+  assert.match(await add(surveyOf(null, 4, null)), /Success/)
+  assert.match(await add(null, null), /Success/, 'without a recovery only the Raft leader has to reach it')
+})
+
+test('raft add checks a host that has not heard of the recovery', async () =>
+  assert.match(await add(surveyOf('old', 4, null)), /on timeline 4/))
+
+test('after a recovery, raft add adds no host that it cannot check', async () =>
+  assert.match(await add(null), /Nothing was changed: db2:2380 .*ECONNREFUSED/))
+
+test('the timeline of the last recovery says nothing about a host that an earlier one left out', async () =>
+  assert.match(await add(surveyOf('older', 2)), /unknown whether db2 was promoted/))

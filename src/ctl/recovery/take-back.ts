@@ -1,8 +1,8 @@
 import type { HostReport } from '../../cluster/host-report.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSuccessor } from '../../raft/node/lineage.ts'
-import { addressOf } from '../../raft/replica/identity.ts'
 import { CtlError } from '../errors.ts'
+import { raftStatus } from '../raft-changes.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { askPeer } from './look.ts'
@@ -23,16 +23,25 @@ export function takeBackObstacle(host: HostReport | null, recoveredTimeline: num
     : null
 }
 
-/** Before `raft add`. @throws {CtlError} for a member that a recovery has left out, and that needs a new copy */
+/**
+ * Before `raft add`. The cluster says whether it was recovered: the host may not have heard of that, least of all while it is a primary.
+ * @throws {CtlError} for a member that a recovery has left out, and that needs a new copy
+ */
 export async function checkTakeBack(session: Session, address: string): Promise<void> {
   const { raft, clock, signal } = session
-  const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(address, { do: 'successor' }, budget))
-  const successor = typeof answer === 'string' ? null : parseSuccessor(answer['successor'])
-  if (!successor || successor.members.map(addressOf).includes(address)) return
+  const { leader, self } = await raftStatus(session)
+  const asked = leader ?? self
+  const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(asked, { do: 'successor' }, budget))
+  if (typeof answer === 'string') throw new CtlError(`Nothing was changed: ${asked} does not answer (${answer})`)
+  const successor = parseSuccessor(answer['successor'])
+  if (!successor) return
   const peer = await askPeer(session, address)
-  if (typeof peer === 'string') throw new CtlError(`Nothing was changed: ${peer}`)
+  if (typeof peer === 'string') throw new CtlError(`Nothing was changed: ${address} does not answer (${peer})`)
+  const { id, group } = peer.survey
+  if (group === null || !successor.replaces.includes(group) || successor.members.includes(id)) return
   const { settings } = (await readSnapshot(session, clusterName(session, null), null)).groups[0]
-  const obstacle = takeBackObstacle(peer.host, settings.recoveredTimeline)
+  // The survivor's own group comes first. Hosts of the others did not share its timelines.
+  const obstacle = takeBackObstacle(peer.host, group === successor.replaces[0] ? settings.recoveredTimeline : 0)
   if (obstacle !== null)
     throw new CtlError(
       `Nothing was changed: ${obstacle}. It may hold commits that the cluster lacks. Stop its agent, move its data directory to a safe place, start the agent, and run this again`,

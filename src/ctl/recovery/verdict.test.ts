@@ -149,6 +149,15 @@ for (const [title, changes] of ALLOWED)
   test(`a host may be recovered where ${title}`, () =>
     assert.deepEqual(judgeRecovery(facts(changes)), { kind: 'recover' }))
 
+test('a second recovery neither defers to a host that the first left out, nor takes it in', () => {
+  const own = member(2, {}, { group: 'new', voters: [2, 6, 7].map(id), successor: SUCCESSOR })
+  const promotedAlone = member(4, at(2, 2000), { successor: SUCCESSOR })
+  const second = facts({ own, peers: [promotedAlone] })
+  assert.deepEqual(newGroup(second, { group: 'third', prefix: '/s/', wallMs: 0 }).learners, [])
+  assert.deepEqual(judgeRecovery(second), { kind: 'recover' })
+  assert.doesNotMatch(consequences(second).join('\n'), /followed by/)
+})
+
 test('it waits out the lease of a primary that it cannot reach', () => {
   const verdict = judgeRecovery(facts({ own: member(3, {}, { leaderlessMs: 12_000 }) }))
   assert.deepEqual([verdict.kind, 'ms' in verdict && verdict.ms], ['wait', 18_000])

@@ -97,6 +97,15 @@ function replaces({ successor }: Survey, group: string | null): boolean {
   return group !== null && successor !== null && successor.replaces.includes(group)
 }
 
+/** The peers that join the new group. One that an earlier recovery left out may have timelines of its own, so `raft add` has to check it. */
+export function followers({ own, peers }: Pick<RecoveryFacts, 'own' | 'peers'>): readonly Peer[] {
+  const { group, successor } = own.survey
+  return peers.filter(
+    ({ survey }) =>
+      survey.group === group || !replaces(own.survey, survey.group) || successor?.members.includes(survey.id),
+  )
+}
+
 function unfitSurvivor({ own: { host }, view }: RecoveryFacts): string | null {
   const { name, systemIdentifier } = host
   if (systemIdentifier === null)
@@ -118,8 +127,11 @@ function otherPrimary({ peers, strays }: RecoveryFacts): string | null {
   return `PostgreSQL at ${address} ${what}, so that host is not lost. Start its agent or repair the network to its Raft port; or else stop that PostgreSQL`
 }
 
-function betterCopy({ own: { host: own }, peers }: RecoveryFacts): string | null {
-  const copies = peers.filter(hasData).map(({ host }) => host)
+function betterCopy(facts: RecoveryFacts): string | null {
+  const own = facts.own.host
+  const copies = followers(facts)
+    .filter(hasData)
+    .map(({ host }) => host)
   const foreign = copies.find(({ systemIdentifier }) => systemIdentifier !== own.systemIdentifier)
   if (foreign)
     return `${foreign.name} has another database (system identifier ${foreign.systemIdentifier}, here ${own.systemIdentifier}). If the one here is right, ${STOP_IT}`
@@ -150,7 +162,8 @@ function placeText({ lsn, timeline }: WalPlace): string {
 
 /** What the operator confirms. */
 export function consequences(facts: RecoveryFacts): readonly string[] {
-  const { own, peers, silent, settings } = facts
+  const { own, silent, settings } = facts
+  const peers = followers(facts)
   const { name, walEnd, lastCommitAt } = own.host
   const end = walEnd ? `ends at ${placeText(walEnd)}` : 'cannot be measured'
   const lost = silent.length > 0 ? namesText(silent) : null
