@@ -64,7 +64,9 @@ async function awaitStandbys(ha: Scope, closedAt: Instant, signal: AbortSignal):
     const text = `PostgreSQL refuses clients: ${obstacle}`
     if (ms >= REPORT_MS && problems.report('clients_not_admitted', text)) log.warning(text)
     // Only a cycle can name a standby that has begun to stream, give up on the standbys, or publish the problem.
-    const streaming = seen?.walSenders.filter(({ state, flushLsn }) => state === 'streaming' && flushLsn !== null)
+    const streaming = seen?.walSenders.filter(
+      (one) => one.state === 'streaming' && one.flushLsn !== null && !one.mayLackFork,
+    )
     const news = `${streaming?.length ?? 0} ${ms >= settings.retryTimeoutMs} ${ms >= REPORT_MS}`
     if (news !== lastNews) ha.wake()
     lastNews = news

@@ -106,7 +106,8 @@ function eligible(
   const found = new Map<string, Candidate>()
   for (const { sender, name } of senders) {
     const member = members.get(name.toLowerCase())
-    const lsn = confirmedLsn(seen, sender)
+    // PostgreSQL would count what such a standby confirms, although it could not be promoted with that WAL.
+    const lsn = sender.mayLackFork ? null : confirmedLsn(seen, sender)
     // While the old connection of a standby lingers beside its new one, commits wait for only one of them.
     if (member && found.get(member.name)?.sender.syncState === 'sync') continue
     if (sender.state === 'streaming' && member && lsn !== null && speaksFor(c, member.name, sender))

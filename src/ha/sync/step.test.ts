@@ -13,6 +13,7 @@ import { prepareSyncForPromotion } from './step.ts'
 class Synchronous extends Scene {
   live = ''
   streaming: Record<string, number> = { b: 1000, c: 1000 }
+  withGap: readonly string[] = []
 
   constructor(settings: JsonObject) {
     super()
@@ -51,6 +52,7 @@ class Synchronous extends Scene {
       writeLsn: here,
       flushLsn: here,
       replayLsn: here,
+      ...(this.withGap.includes(name) ? { mayLackFork: true } : {}),
     }
   }
 
@@ -79,6 +81,18 @@ test('16.5 and 16.6, postgres 8.5 a standby goes into PostgreSQL first and into 
   s.streaming = { c: 1000 }
   assert.deepEqual(await s.step(), ['sync a::0', 'names c', 'sync a:c:0'])
   assert.ok(s.said("INFO Updating /sync key temporarily from ['b'] to []"))
+})
+
+test('a standby that may lack the WAL after the fork is not listed, because PostgreSQL would count its confirmations', async () => {
+  const s = new Synchronous({ synchronous_mode: 'quorum', synchronous_mode_strict: true })
+  await s.step()
+  assert.equal(s.live, 'ANY 1 (b,c)')
+  Object.assign(s, { withGap: ['b'], streaming: { b: 900, c: 1000 } })
+  await s.step()
+  assert.equal(s.live, 'ANY 1 (c)')
+  Object.assign(s, { withGap: [], streaming: { b: 1000, c: 1000 } })
+  await s.step()
+  assert.equal(s.live, 'ANY 1 (b,c)')
 })
 
 test('a former primary that confirms commits keeps its place while its member key still says that it starts', async () => {
