@@ -112,9 +112,9 @@ export interface ServerActivity {
   /** Wait event of the process that replays WAL. */
   readonly startupWait: string | null
   readonly checkpointerPid: number | null
-  /** Changes when a transaction that has written ends. */
+  /** Changes when a transaction that has written ends, except the agent's own. */
   readonly nextXid: string
-  /** Changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. */
+  /** Changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. The agent's login check is no client. */
   readonly clientMark: string
 }
 

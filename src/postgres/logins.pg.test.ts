@@ -5,6 +5,8 @@ import { after, before, test } from 'node:test'
 import type { TestMember } from '../../test/support/member.ts'
 import { Herd, until } from '../../test/support/pair.ts'
 import { leaveRoot } from '../../test/support/postgres.ts'
+import { budgetOf } from '../ports/clock.ts'
+import { systemClock } from '../system/clock.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -13,7 +15,7 @@ let member: TestMember
 before(async () => {
   await leaveRoot()
   member = await herd.primary('node-1', {
-    parameters: { dynamic_shared_memory_type: 'mmap' },
+    parameters: { dynamic_shared_memory_type: 'mmap', autovacuum: 'off' },
     postgresql: { useUnixSocket: false },
   })
 })
@@ -33,6 +35,27 @@ function logsIn(expected: RegExp): Promise<void> {
 async function run(sql: string): Promise<void> {
   assert.equal((await member.sql.query(sql, [], never)).kind, 'rows')
 }
+
+test("the agent's own logins and transactions do not look like clients, and those of a client do", async () => {
+  const signs = async (): Promise<readonly unknown[]> => {
+    member.sql.forgetObservation()
+    const seen = await member.sql.observe(never)
+    assert.ok(seen.kind === 'observed')
+    return [seen.observation.activity?.clientMark, seen.observation.activity?.nextXid]
+  }
+  const before = await signs()
+  await member.sql.testLogin()
+  assert.deepEqual(await signs(), before, 'after a login')
+  await member.sql.nudgeWal(never)
+  assert.deepEqual(await signs(), before, 'after a transaction')
+
+  const client = member.sql.connector.connection(member.sql.superuserKeywords)
+  await client.query('SELECT txid_current()', [], budgetOf(systemClock, 30_000, never))
+  client.close()
+  const [mark, nextXid] = await signs()
+  assert.notEqual(nextXid, before[1])
+  if (member.sql.serverVersion >= 150000) assert.notEqual(mark, before[0])
+})
 
 test("a changed password and a missing library are reported, and are not the server's fault", async () => {
   const { password } = member.config().postgresql.superuser

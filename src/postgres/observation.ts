@@ -94,8 +94,14 @@ export function readTransaction(row: SqlRow): OpenTransaction {
   }
 }
 
+/** What the agent itself has added to the counters by which it tells whether clients are at work. */
+export interface OwnActivity {
+  readonly sessions: number
+  readonly transactions: number
+}
+
 /** @returns `null` where the row is not what `observationQuery` asks for */
-export function readObservation(row: SqlRow, at: Instant): Observation | null {
+export function readObservation(row: SqlRow, at: Instant, own: OwnActivity): Observation | null {
   if (typeof row['in_recovery'] !== 'boolean' || !Array.isArray(row['wal_senders']) || !Array.isArray(row['slots']))
     return null
   const receiverStatus = text(row['receiver_status'])
@@ -128,7 +134,7 @@ export function readObservation(row: SqlRow, at: Instant): Observation | null {
     walSenders: row['wal_senders'].map((one) => walSender(one as SqlRow)),
     slots: row['slots'].map((one) => slotFact(one as SqlRow)),
     commitsWaitFor: waitOf(text(row['commits_wait_for'])),
-    activity: activity(row),
+    activity: activity(row, own),
     ...(Number(row['checksum_failures']) > 0 ? { checksumFailures: Number(row['checksum_failures']) } : {}),
     synchronousStandbyNames: text(row['synchronous_standby_names']) ?? '',
     synchronousCommit: text(row['synchronous_commit']) ?? 'on',
@@ -138,14 +144,15 @@ export function readObservation(row: SqlRow, at: Instant): Observation | null {
   }
 }
 
-function activity(row: SqlRow): ServerActivity {
+function activity(row: SqlRow, own: OwnActivity): ServerActivity {
+  const without = (count: unknown, ours: number): string => (typeof count === 'string' ? `${Number(count) - ours}` : '')
   return {
     freeConnections: Number(row['free_connections']),
     waitsForIo: row['waits_for_io'] === true,
     startupWait: text(row['startup_wait']),
     checkpointerPid: Number(row['checkpointer_pid']) || null,
-    nextXid: text(row['next_xid']) ?? '',
-    clientMark: `${text(row['last_statement_at'])} ${text(row['sessions'])}`,
+    nextXid: without(row['next_xid'], own.transactions),
+    clientMark: `${text(row['last_statement_at'])} ${without(row['sessions'], own.sessions)}`,
   }
 }
 

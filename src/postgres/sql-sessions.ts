@@ -36,6 +36,8 @@ const REOPEN_LIMIT_MS = 10_000
 const OPEN_LIMIT_MS = 3000
 /** The server cancels the statement after 2 s; a server that does not even do that hangs. */
 const LOOK_LIMIT_MS = 2600
+/** A slower login check may be counted as a client's session. */
+const LOGIN_WAIT_MS = 250
 const READINESS_LIMIT_MS = 1000
 const STATEMENT_LIMIT_MS = 2500
 const ARCHIVE_POLL_MS = 200
@@ -67,7 +69,9 @@ export class SqlSessions implements ServerSql {
   readonly timelines: TimelineSession
   readonly logins: Logins
   readonly #forks: Forks
-  #isTestingLogin = false
+  /** Aborted when the login check that is under way ends. */
+  #loginCheck: AbortController | null = null
+  readonly #own = { sessions: 0, transactions: 0 }
   /** As the server was started to listen; `null`: it was found running. */
   #listening: Listening | null = null
   /** Identity of the postmaster that was told to stop. */
@@ -225,6 +229,9 @@ export class SqlSessions implements ServerSql {
 
   async #observeNow(signal: AbortSignal): Promise<ObservationOutcome> {
     const server = this.#server
+    // PostgreSQL counts a session a moment before the agent does.
+    if (this.#loginCheck && server.role === 'primary')
+      await this.#context.clock.sleep(LOGIN_WAIT_MS, this.#loginCheck.signal)
     const first = await this.#lookWith(this.heartbeat, signal)
     if (first.kind === 'observed' || first.final) return first
     const second = await this.#lookWith(this.heartbeat, signal)
@@ -236,14 +243,17 @@ export class SqlSessions implements ServerSql {
 
   /** The kept sessions do not show whether a new one gets in. */
   async testLogin(): Promise<void> {
-    if (this.#isTestingLogin || this.#server.state !== 'running') return
-    this.#isTestingLogin = true
+    if (this.#loginCheck || this.#server.state !== 'running') return
+    const check = new AbortController()
+    this.#loginCheck = check
     const connection = this.connector.connection(this.#monitorKeywords('login check'))
     try {
-      await this.#open(connection, budgetOf(this.#context.clock, OPEN_LIMIT_MS, this.#server.life))
+      const failure = await this.#open(connection, budgetOf(this.#context.clock, OPEN_LIMIT_MS, this.#server.life))
+      if (failure === null) this.#own.sessions += 1
     } finally {
       connection.close()
-      this.#isTestingLogin = false
+      this.#loginCheck = null
+      check.abort()
     }
   }
 
@@ -267,7 +277,7 @@ export class SqlSessions implements ServerSql {
     const failure = await this.#open(connection, budget)
     const outcome = failure ?? (await connection.query(observationQuery(connection.serverVersion), [], budget))
     if (outcome.kind === 'rows') {
-      const observation = outcome.rows[0] ? readObservation(outcome.rows[0], startedAt) : null
+      const observation = outcome.rows[0] ? readObservation(outcome.rows[0], startedAt, this.#own) : null
       if (!observation) return hopeless('the answer of the server cannot be understood')
       return { kind: 'observed', observation: await this.#forks.correct(observation) }
     }
@@ -357,7 +367,9 @@ export class SqlSessions implements ServerSql {
   }
 
   async nudgeWal(signal: AbortSignal): Promise<void> {
-    this.#complain('Could not write WAL for the standbys to report', await this.query(WRITE_WAL, [], signal), signal)
+    const outcome = await this.query(WRITE_WAL, [], signal)
+    if (outcome.kind === 'rows') this.#own.transactions += 1
+    this.#complain('Could not write WAL for the standbys to report', outcome, signal)
   }
 
   /**
