@@ -25,7 +25,7 @@ export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
 /** Replaces the usual advice for a stopped postmaster; `null`: fast failover is off. */
 export function suspensionAdvice({ settings }: ClusterFacts): string | null {
   if (settings.peerLeaseMs === null) return null
-  return 'Fast failover suspends a primary that reaches neither a replica nor the DCS: check its network, its storage and the log of its agent. Do not resume it by hand: another member may be the primary by now.'
+  return 'Fast failover suspends a primary that reaches too few replicas and not the DCS: check its network, its storage and the log of its agent. Do not resume it by hand: another member may be the primary by now.'
 }
 
 /** How long the replicas would wait for a lost leader. */

@@ -6,7 +6,7 @@ import { did } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
 import { DCS_REPEAT_MS, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
-import { judgeRequest, newVote, type Vote } from './vote.ts'
+import { judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
 
 /** Consents are used for so long. A DCS that is restored later may show the old version of the leader key again. */
 const REVOKE_WITHIN_MS = RESTORE_MS
@@ -56,8 +56,15 @@ export class ReplicaSide {
   /** A race that began without the outcome of a running revocation would wait for the silent primary. */
   async awaitOutcome(): Promise<void> {
     const vote = this.#vote
-    if (vote?.state !== 'consented' || vote.ticket === this.#revoked) return
-    if (elapsedMs(this.#consentedAt, this.#c.clock.now()) < REVOKE_WITHIN_MS) await this.#notice.sleep(NOTICE_MS)
+    if (vote && vote.ticket !== this.#revoked && this.#mayBeRevokedNow(vote)) await this.#notice.sleep(NOTICE_MS)
+  }
+
+  #mayBeRevokedNow(vote: Vote): boolean {
+    const now = this.#c.clock.now()
+    if (vote.state === 'consented') return elapsedMs(this.#consentedAt, now) < REVOKE_WITHIN_MS
+    // The voter that heard the primary last is outvoted while its promise runs, and often has the most WAL.
+    const isSilent = elapsedMs(now, vote.promisedUntil) <= peerTiming(vote.timeoutMs).silenceMs
+    return vote.state === 'promised' && mayBeOutvoted(vote) && isSilent && this.#leftToRevokeMs(vote) > 0
   }
 
   /**

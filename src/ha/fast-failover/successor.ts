@@ -8,7 +8,7 @@ import { DCS_REPEAT_MS, RESTORE_MS } from './timing.ts'
 
 type Scope = Pick<
   PeerLeaseContext,
-  'name' | 'clock' | 'signal' | 'memory' | 'dcs' | 'peers' | 'guard' | 'postgres' | 'log'
+  'name' | 'clock' | 'signal' | 'memory' | 'dcs' | 'peers' | 'guard' | 'postgres' | 'log' | 'isDcsRestorable'
 >
 
 /**
@@ -18,7 +18,9 @@ type Scope = Pick<
  */
 export async function mayHaveSuccessor(c: Scope, epoch: Epoch): Promise<boolean> {
   const { guard, postgres, clock, signal, log } = c
-  const needsVoters = guard.expiredForMs() > RESTORE_MS && postgres.isAlive()
+  // An epoch without voters is that of an earlier agent, and between two agents every DCS can be restored.
+  const mayBeRestored = c.isDcsRestorable || epoch.voters.length === 0
+  const needsVoters = mayBeRestored && guard.expiredForMs() > RESTORE_MS && postgres.isAlive()
   for (let round = 0; ; round++) {
     const { hasSuccessor, heard } = await askMembers(c, epoch.timing.silenceMs)
     if (hasSuccessor) return true

@@ -18,6 +18,11 @@ export function newVote(ticket: string, leader: string, timeoutMs: number, now: 
   return { ticket, leader, timeoutMs, state: 'promised', promisedUntil: later(now, timeoutMs), heartbeat: null }
 }
 
+/** The other voters are enough for a revocation. */
+export function mayBeOutvoted({ heartbeat }: Vote): boolean {
+  return heartbeat?.consents !== undefined && heartbeat.consents < heartbeat.voters.length
+}
+
 const CONSENTED = 'this member has consented to revoke the lease'
 const RELEASED = 'this member has released the primary from this epoch'
 
@@ -39,10 +44,7 @@ export function judgeRequest(
       return { ...vote, state: 'consented' }
     case 'release':
       return vote.state === 'consented' ? CONSENTED : { ...vote, state: 'released' }
-    case 'revoked': {
-      const mayBeOutvoted =
-        (vote.heartbeat?.consents ?? Number.POSITIVE_INFINITY) < (vote.heartbeat?.voters.length ?? 0)
-      return vote.state === 'consented' || mayBeOutvoted ? vote : 'this member has not consented'
-    }
+    case 'revoked':
+      return vote.state === 'consented' || mayBeOutvoted(vote) ? vote : 'this member has not consented'
   }
 }

@@ -100,3 +100,44 @@ test('two partitions of five members and the DCS in a row, with a change of vote
     await assertClean({ config: { ...QUORUM, loop_wait: 2 }, play }, `partition ${seed}`)
   }
 })
+
+test('a successor that was outvoted does not wait for the revoked primary', async () => {
+  for (const mode of [false, 'quorum'])
+    await assertClean(
+      {
+        config: { synchronous_mode: mode },
+        options: { store },
+        async play(stage) {
+          const { leader: old, standbys, world } = stage
+          const [far = assert.fail(), ...near] = standbys
+          // The DCS tells it of the deleted key before a voter does.
+          for (const { name } of near) world.network.degrade(name, far.name, { delayMs: 80, loss: 0 })
+          await stage.run(30_000)
+          // It gets one more heartbeat, and the most WAL.
+          for (const { name } of near) world.network.cut(old.name, name)
+          await stage.run(300)
+          crashHost(world, old)
+          await stage.until('the leader key is revoked', () => stage.holder === undefined, 2000)
+          await stage.until('it has the leader key', () => stage.holder === far.name, 500)
+        },
+      },
+      `${mode}`,
+    )
+})
+
+test('embedded Raft with a witness: the primary of four members outlives the other site and a slow election', () =>
+  assertClean({
+    members: FIVE.slice(0, 4),
+    options: { store: { ...store, isEmbedded: true } },
+    async play(stage) {
+      const { leader, standbys, world } = stage
+      const { postmaster } = leader.server
+      for (const host of standbys.slice(1)) crashHost(world, host)
+      const endOutage = world.store.trouble('*', { kind: 'error', reason: 'no leader', applies: false })
+      await stage.run(7000)
+      endOutage()
+      await stage.until('it takes writes', () => world.singleWriter.writers()[0]?.postmaster === postmaster, 3000)
+      await stage.run(40_000)
+      stage.expect(stage.primary?.server.postmaster === postmaster, 'the same postmaster is the primary')
+    },
+  }))
