@@ -73,10 +73,10 @@ export function makeDebian(file, options) {
   }
 }
 
-/** @returns {string} a folder with what such a host may install later: PgBouncer, and a minor update of PostgreSQL */
+/** @returns {string} a folder with what such a host may install later: PgBouncer, pgBackRest, and a minor update of PostgreSQL */
 export function laterDebs() {
   const packages = ['pgbouncer', 'libevent-2.1-7', 'libc-ares2', 'postgresql-15', 'postgresql-client-15', 'libpq5']
-  return updatedDebs(`debs-${RELEASE}`, RELEASE, packages)
+  return updatedDebs(`later-debs-${RELEASE}`, RELEASE, [...packages, 'pgbackrest'])
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -2,6 +2,7 @@
 # Boots fresh hosts on a network of their own that leads nowhere else.
 #   unshare --pid --mount --net --kill-child --fork hosts.sh ARCHIVE FOLDER PREPARE FIRST NAME=ADDRESS...
 # PREPARE is a script that changes the tree `$1` before they start. FIRST is what the first process of each runs, such as systemd.
+# If the tree has `/srv`, all hosts share that directory, like a network file system.
 # Prints `NAME PID` for each, its first process, and `NAME ended STATUS`. All of it (files, network, processes) ends with this process.
 set -eu
 archive=$1 top=$2 prepare=$3 first=$4
@@ -11,7 +12,7 @@ mount --make-rprivate /
 mkdir -p /run/netns
 mount -t tmpfs -o mode=755 tmpfs /run/netns
 mount -t tmpfs -o size=8g,mode=755 tmpfs "$top"
-mkdir "$top/base" "$top/cgroup"
+mkdir "$top/base" "$top/cgroup" "$top/shared"
 # Programs that look for systemd's own tree of groups find this one, whatever this machine has.
 mount -t cgroup -o none,name=systemd cgroup "$top/cgroup"
 tar -xf "$archive" -C "$top/base" --exclude='./dev/*'
@@ -28,6 +29,7 @@ inside='
   read -r pid _ < /proc/self/stat
   mount --bind "$root" "$root"
   cd "$root"
+  [ ! -d srv ] || mount --bind "$root/../../shared" srv
   mount -t proc proc proc
   # systemd would set the kernel parameters of this machine.
   mount --bind proc/sys proc/sys
