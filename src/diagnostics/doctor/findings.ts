@@ -132,7 +132,8 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
           code: 'no_backup',
           severity: model.server.archives_wal ? 'unknown' : 'error',
           text: `no backups are scheduled${model.server.archives_wal ? ', and whether another tool takes any is unknown' : ', and WAL is not archived'}`,
-          remedy: 'Replicas are not backups. Set up archiving and the section backup (docs/backups.md).',
+          remedy:
+            'Replicas are not backups. Run matriarchctl backups --setup with a shared directory or s3://BUCKET/PATH (docs/backups.md).',
         }),
   ({ model: { server } }) =>
     server.unlogged_tables.length > 0 && {
