@@ -7,17 +7,15 @@ import { isSystemIdentifier, lockOwner } from '../cluster/view.ts'
 import { at } from '../config/document-path.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
-import type { Insight } from '../ports/insight.ts'
 import type { Log } from '../ports/log.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
+import { connectPeers } from './member-peers.ts'
 
 interface Parts {
   readonly ha: Pick<Ha, 'clock' | 'problems' | 'memory'>
   readonly config: () => Config
   readonly server: LocalPostgres
-  readonly ask: Insight['ask']
   readonly log: Log
-  readonly signal: AbortSignal
 }
 
 /** `setting` says `(disabled)` for `archive_command` while `archive_mode` is off. */
@@ -27,14 +25,17 @@ FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'a
 const DOES_NOTHING = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
 
 /** What keeps pgBackRest's file, with the eyes of this agent. */
-export function storageKeeper({ ha, config, server, ask, log, signal }: Parts): StorageKeeper {
+export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper {
   const { sql } = server.ports
   return new StorageKeeper({
     clock: ha.clock,
     problems: ha.problems,
     log,
-    signal,
-    ask,
+    ask: (apiUrl, request, budget) => {
+      // Seldom needed, and no connection that has carried secrets stays open.
+      const peers = connectPeers(config(), { clock: ha.clock, log })
+      return peers.ask(apiUrl, request, budget).finally(() => peers.close())
+    },
     facts: () => {
       const { name, scope, dynamic, postgresql, restapi } = config()
       const { view } = ha.memory.store

@@ -9,6 +9,7 @@ import type { Ha } from '../ha/world.ts'
 import type { Log } from '../ports/log.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 import { inPlaceRecordOf, otherSystem } from '../upgrade/core/in-place/record.ts'
+import { storageKeeper } from './backup-storage.ts'
 
 interface Parts {
   readonly ha: Ha
@@ -20,7 +21,10 @@ interface Parts {
 /** What looks after the backups of the cluster, with the eyes of this agent. */
 export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
   const { memory, clock, problems, postgres, sql } = ha
+  const storage = storageKeeper({ ha, config, server, log })
+  server.ports.copies.prepareMethods = () => storage.look()
   return new BackupKeeper({
+    storage,
     clock,
     log,
     problems,
@@ -33,7 +37,7 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
       return {
         scope,
         // A standby cluster is backed up where it is written to.
-        plan: memory.settings.standbyCluster ? null : memory.settings.backup,
+        plan: memory.settings.standbyCluster || !storage.serves(memory.settings.backup) ? null : memory.settings.backup,
         leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
         tests: testsRestores(ha),
         source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? 'postgres', password },

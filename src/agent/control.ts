@@ -37,7 +37,6 @@ export interface ControlParts {
   readonly routing: AgentControl['routing']
   readonly insight: AgentControl['insight']
   readonly backups: NonNullable<AgentControl['backups']>
-  readonly backupStorage?: AgentControl['backupStorage']
   readonly certificates?: AgentControl['certificates']
   readonly coordinator: CoordinatorDesk | null
   readonly followUpgrade: NonNullable<AgentControl['followUpgrade']>
@@ -67,7 +66,6 @@ export function createControl(parts: ControlParts): AgentControl {
     routing: parts.routing,
     insight: parts.insight,
     backups: parts.backups,
-    backupStorage: parts.backupStorage,
     certificates: parts.certificates,
     ...(parts.coordinator ? { coordinator: parts.coordinator } : {}),
     followUpgrade: parts.followUpgrade,

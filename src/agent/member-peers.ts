@@ -12,13 +12,13 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
 
   constructor(config: Config, deps: PeersDeps) {
     this.#deps = deps
-    this.#peers = connect(config, deps)
+    this.#peers = connectPeers(config, deps)
   }
 
   /** Calls that are under way end with the old ones. */
   reconnect(config: Config): void {
     const old = this.#peers
-    this.#peers = connect(config, this.#deps)
+    this.#peers = connectPeers(config, this.#deps)
     old.close()
   }
 
@@ -29,7 +29,7 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   readonly ask: Insight['ask'] = (apiUrl, request, budget) => this.#peers.ask(apiUrl, request, budget)
 }
 
-function connect({ ctl, restapi, document }: Config, deps: PeersDeps): ReturnType<typeof createPeers> {
+export function connectPeers({ ctl, restapi, document }: Config, deps: PeersDeps): ReturnType<typeof createPeers> {
   return createPeers(
     {
       credentials: ctl.authentication ?? restapi.authentication,

@@ -17,6 +17,7 @@ import { backupReport, type RequestedWork } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
 import { type ReplayGoal, replayGoal } from './core/window.ts'
+import type { StorageKeeper } from './storage/keeper.ts'
 import type { TestOutcome } from './test-restore.ts'
 import type { BackupSource, BackupTool } from './tools/port.ts'
 import { GAP_PATIENCE_MS, WindowWatch } from './window-watch.ts'
@@ -49,6 +50,8 @@ export interface KeeperParts {
   readonly log: Log
   readonly problems: MemberProblems
   readonly facts: () => BackupFacts
+  /** Keeps the tool's configuration file, on every member. */
+  readonly storage?: StorageKeeper
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
   readonly reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
   /** @returns why the WAL that was written until now is not in the archive; `null`: it is */
@@ -121,6 +124,10 @@ export class BackupKeeper implements BackupDesk {
     this.#watch = new WindowWatch(parts.clock, parts.reader)
   }
 
+  get storage(): StorageKeeper | undefined {
+    return this.#parts.storage
+  }
+
   get running(): RunningWork | null {
     const [work, progress] = [this.#task?.work ?? 'look', this.#meter.current]
     if (work === 'look' || !progress) return null
@@ -129,6 +136,7 @@ export class BackupKeeper implements BackupDesk {
 
   /** To be called in each cycle: begins what is due, and ends what is not this member's business any more. Never waits. */
   notice(): void {
+    this.storage?.notice()
     const { clock } = this.#parts
     const facts = this.#parts.facts()
     const isAtWork = facts.plan !== null && (facts.leads || facts.tests)
@@ -152,6 +160,7 @@ export class BackupKeeper implements BackupDesk {
   }
 
   end(): void {
+    this.storage?.end()
     this.#task?.abort.abort()
   }
 

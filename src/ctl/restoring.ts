@@ -40,6 +40,8 @@ export interface Given {
   readonly outsideWindow: boolean
   readonly tool: BackupToolName | null
   readonly stanza: string | null
+  /** Starts pgBackRest for a repository that the dynamic configuration does not lead to on this host. */
+  readonly command?: readonly string[] | null
   readonly binDir: string | null
 }
 
@@ -71,7 +73,11 @@ export async function findOrigin(
   const plan = group?.settings.backup ?? null
   const name = given.tool ?? (given.stanza === null ? plan?.tool : null) ?? 'pgbackrest'
   const tool = backupTool(
-    plan?.tool === name ? plan : { tool: name, command: [name] },
+    given.command
+      ? { tool: 'pgbackrest', command: given.command }
+      : plan?.tool === name
+        ? plan
+        : { tool: name, command: [name] },
     given.stanza ?? plan?.stanza ?? cluster,
   )
   const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))

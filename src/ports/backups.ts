@@ -1,5 +1,6 @@
 import type { JsonObject } from '../cluster/json.ts'
 import type { RecoveryWindow } from '../cluster/recovery-window.ts'
+import type { StorageDesk } from './backup-storage.ts'
 import type { Budget } from './clock.ts'
 import type { RequestAnswer } from './control.ts'
 
@@ -7,6 +8,7 @@ export type BackupWork = 'full' | 'incremental' | 'test'
 
 /** What the REST server tells of backups, and may ask for. */
 export interface BackupDesk {
+  readonly storage?: StorageDesk | undefined
   /** The document of `GET /backups`, as fresh as can be had within seconds; `null`: the cluster has no section `backup`. */
   report(budget: Budget): Promise<JsonObject | null>
   /** Begins it at once, beside everything else. */

@@ -15,7 +15,6 @@ import type { Timeline } from '../cluster/timeline.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import type { Voter } from '../cluster/vote.ts'
 import type { Amount } from '../cluster/work-progress.ts'
-import type { StorageDesk } from './backup-storage.ts'
 import type { BackupDesk, BackupFigures } from './backups.ts'
 import type { CertificateDesk } from './certificates.ts'
 import type { CoordinatorDesk } from './citus.ts'
@@ -135,7 +134,6 @@ export interface AgentControl {
   readonly routing: RoutingDesk
   readonly insight: Insight
   readonly backups?: BackupDesk
-  readonly backupStorage?: StorageDesk | undefined
   readonly certificates?: CertificateDesk | undefined
   /** Of a member of the coordinator of a Citus formation. */
   readonly coordinator?: CoordinatorDesk

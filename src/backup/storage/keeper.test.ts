@@ -45,7 +45,6 @@ function member(t: TestContext, script: string | null, shared: JsonObject = STOR
     clock: systemClock,
     log: { info() {}, error() {} } as unknown as Log,
     problems,
-    signal: t.signal,
     facts: () => facts,
     ask: async () => ({ kind: 'answered', status: 200, body: JSON.stringify(shared) }),
     archiveMode: async () => 'off',

@@ -42,7 +42,6 @@ export interface StorageParts {
   readonly clock: Clock
   readonly log: Log
   readonly problems: MemberProblems
-  readonly signal: AbortSignal
   readonly facts: () => StorageFacts
   readonly ask: Insight['ask']
   /** @returns `archive_mode` of the running server; `null`: it does not answer */
@@ -59,6 +58,7 @@ const EXPOSED = 'secrets are handed over only where restapi has authentication a
 /** Keeps pgBackRest's configuration file on this member, for a cluster that `matriarchctl backups --setup` has configured. */
 export class StorageKeeper implements StorageDesk {
   readonly #parts: StorageParts
+  readonly #end = new AbortController()
   #installed: Storage | null = null
   #offered: Storage | null = null
   #duty = ''
@@ -86,6 +86,10 @@ export class StorageKeeper implements StorageDesk {
   notice(): void {
     const { plan } = this.#parts.facts()
     if (JSON.stringify(plan) !== this.#duty || this.#parts.clock.now() >= this.#lookAt) void this.look()
+  }
+
+  end(): void {
+    this.#end.abort()
   }
 
   /** Resolves when the file is in place, or one attempt has failed. */
@@ -118,7 +122,7 @@ export class StorageKeeper implements StorageDesk {
     const trial = { storage, file, stanza, source, systemIdentifier }
     const obstacle = own
       ? await fileObstacle(file, source.dataDir)
-      : await this.#inTurn(() => tryRepository(trial, 'required', this.#parts.signal))
+      : await this.#inTurn(() => tryRepository(trial, 'required', this.#end.signal))
     if (obstacle !== null) return obstacle
     if (await writeStorage(file, storage, { stanza, dataDir: source.dataDir, retention: plan.retention }))
       this.#parts.log.info(`Wrote ${file}, for the backups in ${locationOf(storage)}`)
@@ -127,7 +131,8 @@ export class StorageKeeper implements StorageDesk {
   }
 
   async #fetch(id: string, { peers }: StorageFacts): Promise<Storage | string> {
-    const { clock, ask, signal } = this.#parts
+    const { clock, ask } = this.#parts
+    const { signal } = this.#end
     const request = { method: 'GET', endpoint: `backup-storage?id=${id}`, needsCredentials: true } as const
     const refusals: string[] = []
     for (const { name, apiUrl } of peers) {

@@ -6,9 +6,11 @@ import { parseWorkProgress, progressText } from '../../cluster/work-progress.ts'
 import { ago, byteText, shownMoment } from '../../terminal/backup-text.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import { awaitBackup } from '../backup-wait.ts'
+import { setUpBackups } from '../backups/setup.ts'
+import { readStorage, STORAGE_OPTIONS } from '../backups/storage-options.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, optional, withDefault } from '../cli/options.ts'
+import { choice, flag, optional, text as textOption, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
 import { leaderFirst } from '../roles.ts'
@@ -24,11 +26,29 @@ export default defineCommand({
     make: choice('--make', ['full', 'incremental'], 'Make a backup now'),
     test: flag('--test', 'Restore the newest backup beside the data of a replica, read it and throw it away'),
     wait: flag('--wait', 'With --make or --test: show the progress, and wait for the result'),
+    setup: textOption(
+      '--setup',
+      'Configure pgBackRest on all members for a shared directory or s3://BUCKET/PATH, restart them in turn, take a backup and test it. ' +
+        'It asks for secrets that are not in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and PGBACKREST_REPO1_CIPHER_PASS',
+      'LOCATION',
+    ),
+    ...STORAGE_OPTIONS,
+    replicasFromBackup: flag('--replicas-from-backup', 'With --setup: make new replicas from the newest backup'),
+    configDir: textOption(
+      '--config-dir',
+      "With --setup: where each member keeps pgBackRest's file (default /var/lib/matriarch)",
+      'DIRECTORY',
+    ),
+    force: flag('--force', 'With --setup: do not ask for confirmation'),
     format: withDefault(choice('-f, --format', ['pretty', 'json'], 'Output format'), 'pretty'),
   },
-  async run(session, args, { make, test, wait, format }) {
+  async run(session, args, { make, test, wait, format, setup, replicasFromBackup, configDir, force, ...choices }) {
     if (wait && make === null && !test) throw new UsageError('--wait needs --make or --test.')
+    if (setup === null ? replicasFromBackup || configDir !== null : make !== null || test)
+      throw new UsageError('--replicas-from-backup and --config-dir need --setup, which excludes --make and --test.')
     const cluster = clusterName(session, args.cluster)
+    const storage = await readStorage(session, '--setup', setup, choices)
+    if (storage) return setUpBackups(session, { cluster, storage, configDir, replicasFromBackup, force })
     const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
     if (make !== null || test) return begin(session, group, make ?? 'test', wait)
     const report = await readReport(session, group)

@@ -3,13 +3,20 @@ import { isAbsolute, join, resolve } from 'node:path'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
 import type { CopyPlace } from '../../pg-tools/copy.ts'
+import {
+  REPOSITORY_OPTION,
+  readStorage,
+  STORAGE_OPTIONS,
+  storageOfHost,
+  withStorage,
+} from '../backups/storage-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
-import { findOrigin, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
+import { findOrigin, type Origin, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
 import type { Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
 
@@ -30,64 +37,76 @@ export default defineCommand({
     port: withDefault(integer('--port', 'Port of the copy, on 127.0.0.1 (default 5499)'), 5499),
     stanza: text('--stanza', 'Name in the repository of pgBackRest: no DCS is needed then'),
     tool: choice('--tool', BACKUP_TOOLS, 'The tool that made the backups: no DCS is needed then'),
+    repository: REPOSITORY_OPTION,
+    ...STORAGE_OPTIONS,
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, args, { into, at, timeline, outsideWindow, port, stanza, tool, binDir }) {
-    const { terminal, clock, signal, config } = session
+  async run(session, args, { into, at, timeline, outsideWindow, port, stanza, tool, binDir, repository, ...choices }) {
+    const { config } = session
     if (into === null) throw new UsageError("Missing option '--into'.")
     if (!isAbsolute(into) || resolve(into) === '/')
       throw new CtlError(`--into ${into}: expected a path that begins with /`)
     if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
+    if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
     if (config.member && `${resolve(into)}/`.startsWith(`${resolve(config.member.dataDir)}/`))
       throw new CtlError(`--into ${into}: expected a path outside the data directory of ${config.member.name}`)
     if (port < 1 || port > 65535) throw new CtlError(`--port ${port}: expected a number from 1 to 65535`)
     const cluster = clusterName(session, args.cluster)
-    const origin = await findOrigin(
-      session,
-      cluster,
-      await groupOrNull(session, cluster, stanza === null && tool === null),
-      {
+    const named = await readStorage(session, '--repository', repository, choices)
+    const group = await groupOrNull(session, cluster, stanza === null && tool === null && named === null)
+    const storage =
+      named ?? (group?.settings.backup || tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
+    await withStorage(session, storage, async (command) => {
+      const origin = await findOrigin(session, cluster, group, {
         tool,
         at,
         timeline,
         outsideWindow,
         stanza,
+        command,
         binDir,
-      },
-    )
-    const dataDir = resolve(into)
-    const place: CopyPlace = {
-      dataDir,
-      binDir: origin.binDir,
-      port: String(port),
-      socketDir: dataDir,
-      listen: '127.0.0.1',
-      accessFile: null,
-      logFile: join(dataDir, 'copy.log'),
-    }
-    const obstacle = await copyPlaceObstacle(place, origin.backup)
-    if (obstacle !== null) throw new CtlError(obstacle)
-    const user = config.member?.superuser ?? 'postgres'
-    terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, ${sourceText(origin)}\n`)
-    const display = new ProgressDisplay(session)
-    const made = await display.during(() =>
-      makeCopy({ ...origin, place, member: config.member, onProgress: display.report }, clock, signal),
-    )
-    if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
-    if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-    const verdict = origin.shortfall === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
-    terminal.write(`${verdict}. psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
-    const rules = join(dataDir, 'pg_hba.conf')
-    if (/^\s*hostssl\s/m.test(await readFile(rules, 'utf8').catch(() => '')))
-      terminal.write(
-        `The copy has no TLS, so hostssl rules match no login. For 127.0.0.1:${port}, add a host rule to ${rules} and reload\n`,
-      )
-    terminal.write(
-      `When it is not needed any more: ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
-    )
-    if (origin.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${origin.shortfall}`)
+      })
+      await cloneFrom(session, origin, { cluster, into, port })
+    })
   },
 })
+
+async function cloneFrom(
+  session: Session,
+  origin: Origin,
+  { cluster, into, port }: { readonly cluster: string; readonly into: string; readonly port: number },
+): Promise<void> {
+  const { terminal, clock, signal, config } = session
+  const dataDir = resolve(into)
+  const place: CopyPlace = {
+    dataDir,
+    binDir: origin.binDir,
+    port: String(port),
+    socketDir: dataDir,
+    listen: '127.0.0.1',
+    accessFile: null,
+    logFile: join(dataDir, 'copy.log'),
+  }
+  const obstacle = await copyPlaceObstacle(place, origin.backup)
+  if (obstacle !== null) throw new CtlError(obstacle)
+  const user = config.member?.superuser ?? 'postgres'
+  terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, ${sourceText(origin)}\n`)
+  const display = new ProgressDisplay(session)
+  const made = await display.during(() =>
+    makeCopy({ ...origin, place, member: config.member, onProgress: display.report }, clock, signal),
+  )
+  if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
+  if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
+  const verdict = origin.shortfall === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
+  terminal.write(`${verdict}. psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
+  const rules = join(dataDir, 'pg_hba.conf')
+  if (/^\s*hostssl\s/m.test(await readFile(rules, 'utf8').catch(() => '')))
+    terminal.write(
+      `The copy has no TLS, so hostssl rules match no login. For 127.0.0.1:${port}, add a host rule to ${rules} and reload\n`,
+    )
+  terminal.write(`When it is not needed any more: ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`)
+  if (origin.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${origin.shortfall}`)
+}
 
 /** Copies are wanted most when the cluster is gone: with `--stanza` or `--tool` no store is needed. */
 async function groupOrNull(session: Session, cluster: string, isNeeded: boolean): Promise<Group | null> {

@@ -1,4 +1,11 @@
 import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
+import {
+  REPOSITORY_OPTION,
+  readStorage,
+  STORAGE_OPTIONS,
+  storageOfHost,
+  withStorage,
+} from '../backups/storage-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, text } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
@@ -21,19 +28,29 @@ export default defineCommand({
     outsideWindow: OUTSIDE_WINDOW_OPTION,
     tool: choice('--tool', BACKUP_TOOLS, 'With --from-backup: the tool that made the backups (default pgbackrest)'),
     stanza: text('--stanza', "With --from-backup: pgBackRest's stanza, if it is not the cluster's name"),
+    repository: REPOSITORY_OPTION,
+    ...STORAGE_OPTIONS,
     force: flag('--force', "Do not ask for the cluster's name"),
   },
-  async run(session, _args, { fromBackup, force, ...origin }) {
+  async run(session, _args, { fromBackup, force, at, timeline, outsideWindow, tool, stanza, repository, ...choices }) {
+    const origin = { at, timeline, outsideWindow, tool, stanza }
     const { member, citus } = session.config
-    if (!fromBackup && Object.values(origin).some((value) => value !== null && value !== false))
-      throw new UsageError('--at, --timeline, --outside-window, --tool and --stanza need --from-backup.')
+    if (!fromBackup && [...Object.values(origin), repository].some((value) => value !== null && value !== false))
+      throw new UsageError('--at, --timeline, --outside-window, --tool, --stanza and --repository need --from-backup.')
     if (origin.tool === 'wal-g' && origin.stanza !== null)
       throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
+    if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
     if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")
     const cluster = clusterName(session, null)
     if (citus !== null)
       throw new CtlError('This command does not recover a Citus formation. See "By hand" in docs/disaster-recovery.md')
-    if (fromBackup) return recoverFromBackup(session, { cluster, member, force, origin })
+    const named = await readStorage(session, '--repository', repository, choices)
+    if (fromBackup) {
+      const storage = named ?? (tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
+      return withStorage(session, storage, (command) =>
+        recoverFromBackup(session, { cluster, member, force, storage, origin: { ...origin, command } }),
+      )
+    }
     const { section, description } = session.stores
     if (section !== 'raft')
       throw new CtlError(`Nothing was changed: this cluster uses ${description}, which does not depend on the database hosts.

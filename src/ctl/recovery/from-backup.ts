@@ -1,5 +1,6 @@
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { managedFile, type Storage } from '../../backup/core/storage.ts'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import {
   emptyPlaceObstacle,
@@ -7,6 +8,8 @@ import {
   recoveredBeside,
   removeUnfinished,
 } from '../../backup/rebuild-member.ts'
+import { fileObstacle, installedStorage, storageId, writeStorage } from '../../backup/storage/file.ts'
+import { parseBackupPlan } from '../../cluster/backup-plan.ts'
 import { splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
@@ -15,11 +18,12 @@ import { type ClusterView, EMPTY_VIEW, isLocked } from '../../cluster/view.ts'
 import { loadCache, saveCache } from '../../config/cache.ts'
 import { hostTls } from '../../config/certificate-change.ts'
 import { at, textAt } from '../../config/document-path.ts'
+import { mergePatch } from '../../config/merge.ts'
 import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
 import { knownSecret, scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { syncDirectory } from '../../postgres/files.ts'
 import { foundOffline } from '../../raft/node/offline.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, messageOf } from '../errors.ts'
 import { withHosts } from '../hosts/member-plan.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { askStore, readSnapshot } from '../reading.ts'
@@ -42,13 +46,15 @@ interface Request {
   readonly cluster: string
   readonly member: LocalMember
   readonly force: boolean
+  /** What `origin.command` reads. */
+  readonly storage: Storage | null
   readonly origin: Omit<Given, 'binDir'>
 }
 
 /** Until the last rename the data directory stays empty, so a run that is killed starts over. */
 export async function recoverFromBackup(
   session: Session,
-  { cluster, member, force, origin: given }: Request,
+  { cluster, member, force, storage, origin: given }: Request,
 ): Promise<void> {
   const { terminal, clock } = session
   const obstacle = await emptyPlaceObstacle(member.dataDir)
@@ -72,7 +78,8 @@ All later commits are lost. Make sure that the old hosts are off: if they run, t
     await removeUnfinished(place)
     throw error
   }
-  const config = recoveredConfig(withOwnHosts(session, found.document), clock.wallMs())
+  const document = await withStorageOfHost(session, { cluster, member, storage }, found.document)
+  const config = recoveredConfig(withOwnHosts(session, document), clock.wallMs())
   const failed =
     (await saveCache(copyDir, config)) ?? (await prepareDcs(session, { cluster, member }, systemIdentifier, config))
   if (failed !== null) throw new CtlError(`${failed}. Run this command again`)
@@ -120,6 +127,32 @@ async function dynamicConfig(
   if (cached.kind === 'document') return { document: cached.document, source: 'the time of the backup' }
   const document = withSomeConfig(session, view).config?.document ?? {}
   return { document, source: 'bootstrap.dcs, because the backup has none' }
+}
+
+/**
+ * After `backups --setup` the settings of the repository were only on the lost hosts. This host gets those that the restore has used, and
+ * the other members take them from it.
+ */
+async function withStorageOfHost(
+  { log }: Session,
+  { cluster, member: { dataDir }, storage: used }: Pick<Request, 'cluster' | 'member' | 'storage'>,
+  document: JsonObject,
+): Promise<JsonObject> {
+  const plan = parseBackupPlan(document['backup'])
+  const file = managedFile(plan)
+  if (plan === null || file === null) return document
+  try {
+    const storage = used ?? (await installedStorage(file))
+    if (!storage) throw new Error(`${file} is missing`)
+    const obstacle = await fileObstacle(file, dataDir)
+    if (obstacle !== null) throw new Error(obstacle)
+    await writeStorage(file, storage, { stanza: plan.stanza ?? cluster, dataDir, retention: plan.retention })
+    return mergePatch(document, { backup: { storage_id: storageId(storage) } })
+  } catch (error) {
+    // The data may have taken hours, and are good without it.
+    log.warning(`WAL is not archived until you run matriarchctl backups --setup again: ${messageOf(error)}`)
+    return document
+  }
 }
 
 /** The new hosts may have other addresses than those that `pg_hba` admits. */
