@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
-import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { historyFiles } from '../pg-tools/history-files.ts'
 
 export function walFolder(dataDir: string): string {
   return join(dataDir, existsSync(join(dataDir, 'pg_xlog')) ? 'pg_xlog' : 'pg_wal')
@@ -8,6 +8,5 @@ export function walFolder(dataDir: string): string {
 
 /** @returns the name of the history file of the highest timeline that these data know; `null`: they know only the first */
 export async function newestHistoryFile(dataDir: string): Promise<string | null> {
-  const names = (await readdir(walFolder(dataDir))).filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
-  return names.sort().at(-1) ?? null
+  return (await historyFiles(walFolder(dataDir))).at(-1) ?? null
 }

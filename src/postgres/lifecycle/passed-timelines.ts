@@ -1,6 +1,7 @@
-import { readdir, readFile, rm } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { MOST_PASSED_OVER, parseTimeline, type Timeline, timelineHex } from '../../cluster/timeline.ts'
+import { MOST_PASSED_OVER, type Timeline, timelineHex } from '../../cluster/timeline.ts'
+import { historyFiles } from '../../pg-tools/history-files.ts'
 import { walDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'
 
@@ -40,18 +41,23 @@ export async function passTimelines(
   }
 }
 
+/** The files in `pg_wal` that mark a number as passed over. */
+export async function passedOverFiles(wal: string): Promise<readonly string[]> {
+  const names = await historyFiles(wal)
+  const texts = await Promise.all(names.map((name) => readFile(join(wal, name), 'utf8').catch(() => '')))
+  return names.filter((_, i) => texts[i] === MARK)
+}
+
 /**
  * Removes what a promotion that never happened has left: numbers passed over with no timeline begun behind them. A
  * standby would take the highest for its goal and could not start.
  */
 export async function forgetPassedTimelines(dataDir: string): Promise<void> {
   const directory = walDirectory(dataDir)
-  const names = (await readdir(directory).catch(() => [])).filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
-  const newestFirst = names.sort((a, b) => (a < b ? 1 : -1))
-  for (const name of newestFirst) {
+  const passed = await passedOverFiles(directory)
+  for (const name of (await historyFiles(directory)).toReversed()) {
+    if (!passed.includes(name)) return
     const path = join(directory, name)
-    if (parseTimeline(Number.parseInt(name, 16)) === null || (await readFile(path, 'utf8').catch(() => '')) !== MARK)
-      return
     await rm(path, { force: true })
   }
 }

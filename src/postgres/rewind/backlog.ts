@@ -21,6 +21,10 @@ export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
 
 /** The server stays down meanwhile, and the cluster may need it. */
 const BEFORE_START_MS = 5000
+/** Then a standby starts, and the copying goes on beside it. */
+const COPY_BEFORE_START_MS = 10_000
+/** For one attempt. The next goes on where this one ended. */
+const COPY_MS = 600_000
 /** For one file, while the server is down. */
 export const ARCHIVE_FILE_MS = 60_000
 const LOOK_MS = 1000
@@ -36,6 +40,7 @@ export class ArchiveBacklog {
   #unsaved: { readonly text: string } | null = null
   #ofCopies: string | null = null
   #inherited: string | null = null
+  #copying: { readonly abort: AbortController; readonly ended: Promise<unknown> } | null = null
 
   constructor(parts: BacklogParts) {
     this.#parts = parts
@@ -51,20 +56,36 @@ export class ArchiveBacklog {
 
   /** Before the server starts as a standby. The marks in a copy of the primary, or after a rewind, are another server's. */
   async beforeFollowing(signal: AbortSignal): Promise<void> {
-    const { dataDirectory } = this.#parts
+    const { dataDirectory, clock, server, log } = this.#parts
     const state = await peekClusterState(dataDirectory.path)
     if (state === null || state === 'in archive recovery' || state === 'shut down in recovery') return
-    if (!(await dataDirectory.hasBackupLabel())) await this.secure(signal)
+    if (await dataDirectory.hasBackupLabel()) return
+    const left = await this.#archiveFor(BEFORE_START_MS, signal)
+    if (left.length === 0 || signal.aborted) return
+    // A standby recycles WAL only at its restartpoints, so the copying usually stays ahead.
+    const abort = new AbortController()
+    const ended = this.#copy(left, AbortSignal.any([abort.signal, server.life]))
+    this.#copying = { abort, ended }
+    const isDone = await withBudget(clock, COPY_BEFORE_START_MS, signal, (budget) =>
+      Promise.race([ended.then(() => true), clock.sleep(COPY_BEFORE_START_MS, budget.signal).then(() => false)]),
+    )
+    if (!isDone) log.warning(`The server starts while its unarchived WAL is still being copied: ${rangeText(left)}`)
   }
 
   /** Archives the backlog of the stopped server, or copies it for later. @returns why some of it is still only in `pg_wal` */
   async secure(signal: AbortSignal): Promise<string | null> {
-    const wal = this.#wal
     const left = await this.#archiveFor(BEFORE_START_MS, signal)
     if (left.length === 0) return null
-    if (signal.aborted) return 'the archiving of its WAL was cancelled'
+    return signal.aborted ? 'the archiving of its WAL was cancelled' : this.#copy(left, signal)
+  }
+
+  /** Never throws. @returns why some of it is still only in `pg_wal` */
+  async #copy(names: readonly string[], signal: AbortSignal): Promise<string | null> {
+    const wal = this.#wal
     try {
-      await this.copies.save(left, signal, (name) => rename(markOf(wal, name, 'ready'), markOf(wal, name, 'done')))
+      await withBudget(this.#parts.clock, COPY_MS, signal, (budget) =>
+        this.copies.save(names, budget.signal, (name) => rename(markOf(wal, name, 'ready'), markOf(wal, name, 'done'))),
+      )
       this.#endUnsaved()
       return null
     } catch (error) {
@@ -120,6 +141,9 @@ export class ArchiveBacklog {
 
   /** @returns the segments that are left */
   async #archiveFor(limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
+    // Two must not work on the same marks, and a rewind must not change a segment that is being copied.
+    this.#copying?.abort.abort()
+    await this.#copying?.ended
     const ready = await this.#inWal()
     if (ready.length === 0 || ((await archiveCommand(this.#parts, signal)) === null && !signal.aborted)) return []
     this.#parts.log.info(`Archiving the WAL that the stopped server had not: ${rangeText(ready)}`)
