@@ -64,10 +64,12 @@ export async function reachOf(session: Session, wanted: Wanted): Promise<Reach> 
   const commitMs = await reader.lastCommit(files, repository, span, host, signal)
   const untilMs = commitMs === null ? null : lastMoment(commitMs)
   const why = `${whyItEnds(span)}${untilMs === null ? '' : `, so replay stops at ${printUtcSeconds(untilMs)}`}`
-  if (atMs === null) return { backups: span.backups, shortfall: why }
+  const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
+  const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))
+  if (atMs === null) return { backups, shortfall: why }
   // Where the last commit is unknown, PostgreSQL finds out, and fails if it does not reach the moment.
   if (atMs >= (commitMs ?? span.archivedMs)) throw refusal(why)
-  return { backups: span.backups, shortfall: null }
+  return { backups, shortfall: null }
 }
 
 function whyItEnds({ end, missing }: Span): string {

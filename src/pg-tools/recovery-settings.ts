@@ -26,11 +26,18 @@ export function printSettings(settings: Readonly<Record<string, string>>): strin
  * A `restore_command` that stops recovery when the repository fails. PostgreSQL takes every exit status up to 125 for the end of the
  * archive: it would open a copy that lacks the rest of the WAL.
  * @param command the words that start the tool
+ * @param stopBefore a segment that ends the recovery, on any timeline. PostgreSQL reads ahead, and would fail at a damaged one even with an earlier target
  */
-export function strictRestoreCommand(tool: BackupToolName, command: readonly string[], stanza: string): string {
+export function strictRestoreCommand(
+  tool: BackupToolName,
+  command: readonly string[],
+  stanza: string,
+  stopBefore?: string,
+): string {
   const words = tool === 'wal-g' ? [...command, 'wal-fetch'] : [...command, `--stanza=${stanza}`, 'archive-get']
   const quoted = words.map((word) =>
     /^[\w./=-]+$/.test(word) ? word : `"${word.replace(/["$`\\]/g, '\\$&').replaceAll('%', '%%')}"`,
   )
-  return `${quoted.join(' ')} %f "%p" || { [ $? -eq ${NO_SUCH_WAL[tool]} ] && exit 1; exit 128; }`
+  const stop = stopBefore === undefined ? '' : `case %f in ????????${stopBefore.slice(8, 24)}) exit 1;; esac; `
+  return `${stop}${quoted.join(' ')} %f "%p" || { [ $? -eq ${NO_SUCH_WAL[tool]} ] && exit 1; exit 128; }`
 }

@@ -15,6 +15,8 @@ export interface Backup {
   readonly isInOtherRepository?: true
   /** The number of its repository, while another one is broken: pgBackRest would wait for that one at every step. */
   readonly onlyRepository?: number
+  /** The first segment of the gap after it, where a check of the archive has found one. Recovery must not ask for it. */
+  readonly gapAt?: string
   readonly startMs: number
   /** What was committed until then is in it for certain. */
   readonly stopMs: number

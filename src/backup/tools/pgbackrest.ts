@@ -95,7 +95,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
           ...setOptions(backup),
           ...recoveryOptions(until),
           ...(timeline === undefined ? [] : [`--target-timeline=${timeline}`]),
-          `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`], stanza))}`,
+          `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`], stanza, backup.gapAt))}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',
           'restore',

@@ -27,7 +27,7 @@ export type RecoveryEnd =
   | { readonly kind: 'position'; readonly lsn: Lsn }
   | { readonly kind: 'newest' | 'consistent' }
 
-export type WhichBackup = Pick<Backup, 'label' | 'onlyRepository'>
+export type WhichBackup = Pick<Backup, 'label' | 'onlyRepository' | 'gapAt'>
 
 export interface RestoreRequest {
   readonly into: string

@@ -121,7 +121,7 @@ export class WalG implements BackupTool {
     const settings = {
       ...NO_REPLICA,
       archive_mode: 'off',
-      restore_command: strictRestoreCommand(this.name, this.#command, this.stanza),
+      restore_command: strictRestoreCommand(this.name, this.#command, this.stanza, backup.gapAt),
       ...target(until),
       ...(timeline === undefined ? {} : { recovery_target_timeline: String(timeline) }),
     }
