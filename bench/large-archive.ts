@@ -5,11 +5,16 @@
  */
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { isObject, parseJson } from '../src/cluster/json.ts'
+import { parseWindow, type RecoveryWindow } from '../src/cluster/recovery-window.ts'
 import { segmentName } from '../src/cluster/wal-segment.ts'
-import type { Member } from '../test/harness/member.ts'
-import { sleep } from '../test/harness/wait.ts'
-import { BackupSite, SCOPE } from '../test/support/backup-site.ts'
+import { Cluster } from '../test/harness/cluster.ts'
+import type { ConfigDocument, Member } from '../test/harness/member.ts'
+import { giveTo, serverUser } from '../test/harness/server-user.ts'
+import { sleep, until } from '../test/harness/wait.ts'
 
+const SCOPE = 'large'
+const LIMIT_MS = 600_000
 const SEGMENTS = Number(process.argv[2] ?? 100_000)
 const CHECKS = Number(process.argv[3] ?? 6)
 const SEGMENT_BYTES = 16 * 2 ** 20
@@ -58,26 +63,59 @@ function fill(repository: string): string {
   return paths[SEGMENTS >> 1] ?? ''
 }
 
-async function check(site: BackupSite, file: string): Promise<void> {
+function windowWhen(leader: Member, fits: (window: RecoveryWindow) => boolean): Promise<unknown> {
+  return until('the recovery window is as expected', LIMIT_MS, async () => {
+    const report = parseJson((await leader.rest('GET', '/backups', undefined, 30_000))?.text ?? '')
+    const window = isObject(report) ? parseWindow(report['recovery_window']) : null
+    return window?.unknown === null && fits(window)
+  })
+}
+
+async function check(leader: Member, file: string): Promise<void> {
   for (let i = 1; i <= CHECKS; i++) {
     const expected = i % 2
     if (expected === 1) renameSync(file, `${file}.away`)
     else renameSync(`${file}.away`, file)
-    await site.windowWhen(`check ${i}`, ({ gaps, unknown }) => unknown === null && gaps.length === expected)
+    await windowWhen(leader, ({ gaps }) => gaps.length === expected)
   }
 }
 
-const site = await BackupSite.start({ members: ['n1'], storage: 'directory', segmentMegabytes: 16 })
+/** Starts the member with a repository, and waits for its first backup. */
+async function start(cluster: Cluster, leader: Member, repository: string): Promise<void> {
+  mkdirSync(repository)
+  giveTo(serverUser(), repository)
+  const file = join(cluster.folder, 'pgbackrest.conf')
+  const options = `repo1-path=${repository}\nlock-path=${repository}/lock\nlog-level-file=off\ncompress-type=lz4`
+  writeFileSync(file, `[global]\n${options}\n[${SCOPE}]\npg1-path=${leader.dataDir}\n`)
+  leader.addEnvironment({ PGBACKREST_CONFIG: file })
+  const { parameters } = leader.config['postgresql'] as { parameters: ConfigDocument }
+  const push = `pgbackrest --config=${file} --stanza=${SCOPE} archive-push %p`
+  Object.assign(parameters, { archive_mode: 'on', archive_command: push })
+  leader.writeConfig()
+  await cluster.bootstrap(LIMIT_MS)
+  await windowWhen(leader, ({ intervals }) => intervals.length > 0)
+}
+
+const cluster = await Cluster.create({
+  checkout: process.cwd(),
+  store: 'etcd3',
+  scope: SCOPE,
+  members: ['n1'],
+  timing: { ttl: 20, loopWait: 1, retryTimeout: 8 },
+  purpose: 'large-archive',
+  dcs: { backup: { full: 'every 9999 weeks' } },
+})
 try {
-  const leader = site.cluster.member('n1')
+  const [leader, repository] = [cluster.member('n1'), join(cluster.folder, 'repository')]
+  await start(cluster, leader, repository)
   // No backup is taken for the gap.
   await leader.rest('PATCH', '/config', { backup: { external: true } })
-  const file = fill(site.repository)
   await sleep(5000)
   say('| loop_wait 1 s | Cycles | Longest cycle, ms | Longest time between two, ms | Slowest answer, ms |')
   say('|---|---|---|---|---|')
   say(`| no check | ${await watchCycles(leader, sleep(BASELINE_MS))} |`)
-  say(`| ${CHECKS} checks of ${SEGMENTS} segments | ${await watchCycles(leader, check(site, file))} |`)
+  const file = fill(repository)
+  say(`| ${CHECKS} checks of ${SEGMENTS} segments | ${await watchCycles(leader, check(leader, file))} |`)
 } finally {
-  await site.destroy()
+  await cluster.destroy()
 }
