@@ -88,3 +88,10 @@ test('10.5 queries of a Citus formation wait before its worker stops, and hear o
   await promoted.cycle()
   assert.deepEqual(order(promoted), ['announce the promotion', 'promote'])
 })
+
+test('a worker without a replica has the coordinator hold its queries when its agent ends, but no pooler', async () => {
+  const s = worker(new Scene().primary().member('b', { state: 'stopped' }).member('c', { state: 'stopped' }))
+  await s.cycle()
+  await letClientsWaitForShutdown(s.ha, NEVER)
+  assert.deepEqual([s.did('hold queries at the coordinator'), s.did('let clients wait: shutdown')], [true, false])
+})

@@ -47,9 +47,11 @@ export async function letClientsWaitForShutdown(
   signal: AbortSignal,
 ): Promise<void> {
   const { memory, postgres, sql, routers, coordinator, clock } = ha
-  if (routers.present.length === 0 && !coordinator.isThere) return
+  // A worker without a successor is often back within ttl, and until then the coordinator could only fail its queries.
+  const asksRouters = routers.present.length > 0 && hasSuccessor(ha)
+  if (!asksRouters && !coordinator.isThere) return
   if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
-  if (!hasSuccessor(ha)) return
+  if (!isLockInForce(ha)) return
   const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
   await whileLocked(ha, signal, async (locked) => {
     // A short shutdown checkpoint: clients wait for it.
@@ -59,7 +61,7 @@ export async function letClientsWaitForShutdown(
     if (locked.aborted) return
     const limitMs = leftMs() / 3
     await Promise.all([
-      letClientsWait(ha, 'shutdown', Math.min(memory.settings.routingHoldLimitMs, limitMs), locked),
+      asksRouters && letClientsWait(ha, 'shutdown', Math.min(memory.settings.routingHoldLimitMs, limitMs), locked),
       coordinator.hold(limitMs, locked),
     ])
   })
@@ -108,19 +110,22 @@ async function endWhenLockIsLost(
   }
 }
 
-/** Nobody else runs, or can lead: clients would wait for nothing. */
-function hasSuccessor({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
+/** Otherwise another member leads already, or none can. */
+function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
   const { view } = memory.store
   if (!view || (lockOwner(view) ?? self) !== self) return false
   // The agents of all members end on a foreign identifier.
   const { systemIdentifier } = memory.bootstrap
-  if (
-    isSystemIdentifier(view.initialize) &&
-    isSystemIdentifier(systemIdentifier) &&
-    view.initialize !== systemIdentifier
+  return (
+    !isSystemIdentifier(view.initialize) ||
+    !isSystemIdentifier(systemIdentifier) ||
+    view.initialize === systemIdentifier
   )
-    return false
-  return view.members.some(({ name, data }) => name !== self && data.state === 'running')
+}
+
+/** Without one, the clients of a pooler would wait for nothing. */
+function hasSuccessor({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
+  return memory.store.view?.members.some(({ name, data }) => name !== self && data.state === 'running') ?? false
 }
 
 /** Asks the routers for it. Whoever does so releases them at the end. */
