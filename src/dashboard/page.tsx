@@ -1,7 +1,7 @@
 import { spanText } from '../cluster/quantities.ts'
 import { storyText, storyTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
-import { lastThatMatters } from '../diagnostics/incidents/stories.ts'
+import { isOvertaken, lastThatMatters, overtakenWords } from '../diagnostics/incidents/stories.ts'
 import type { Story } from '../diagnostics/incidents/story.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import { VERDICTS } from '../diagnostics/status/verdict.ts'
@@ -125,6 +125,7 @@ function Last({ model: { stories, copied, state } }: { readonly model: Model }) 
         <br />
         {reasonWords(last)}
       </p>
+      {isOvertaken(last, state.lockOwner) && <p>{overtakenWords(state.lockOwner)}</p>}
       <Whole story={last} title="Details" />
       <button type="button" onClick={() => void copy(chatText(state, last))}>
         Copy summary

@@ -11,6 +11,7 @@ import { clusterName, groupOrConfigured } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { statusScreen } from '../status/screen.ts'
+import { workerProblems } from '../status/workers.ts'
 import { WATCH_OPTIONS, watched } from '../watch.ts'
 import { readJournals } from '../why/journals.ts'
 import { votersText } from '../without-store.ts'
@@ -35,6 +36,8 @@ export default defineCommand({
   async run(session, args, options) {
     const name = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
+    // Clients of a Citus formation connect to the coordinator, and need every worker.
+    const coversWorkers = options.group === null && session.config.citus?.group === 0
     let past: { readonly of: string; readonly stories: readonly Story[] } | null = null
     const render = async (): Promise<string> => {
       const { state: told, failed } = await askAgents(session, name, group)
@@ -47,10 +50,12 @@ export default defineCommand({
       // Read again when something has changed, not every two seconds.
       const of = `${told.verdict.code} ${told.lockOwner} ${told.problems.length}`
       if (past?.of !== of) past = { of, stories: await storiesOf(session, told) }
-      const state = { ...told, problems: withUnacknowledged(told.problems, past.stories) }
+      const ofWorkers = coversWorkers ? await workerProblems(session, name) : []
+      const state = { ...told, problems: [...withUnacknowledged(told.problems, past.stories), ...ofWorkers] }
       const last = lastThatMatters(past.stories.filter(({ until }) => until >= state.at - STORY_SINCE_MS))
       session.exitWith(exitCode(state))
-      if (!options.json) return statusScreen(state, last, session.terminal.width)
+      const extent = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`
+      if (!options.json) return statusScreen(state, last, session.terminal.width) + extent
       return `${JSON.stringify({ ...state, last: last && storyDocument(last) }, null, 2)}\n`
     }
     await watched(session, options, render, { clears: true })

@@ -2,7 +2,7 @@ import { printJson } from '../../cluster/json.ts'
 import type { MemberProblem } from '../../cluster/member-problem.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { storyDocument, storyText, storyTitle } from '../../diagnostics/incidents/print.ts'
-import { findStories, lastThatMatters } from '../../diagnostics/incidents/stories.ts'
+import { findStories, isOvertaken, lastThatMatters, overtakenWords } from '../../diagnostics/incidents/stories.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
@@ -69,6 +69,8 @@ export default defineCommand({
       )
     if (stories.length === 0) terminal.write(sinceMs === null ? NOTHING : `Nothing has happened since ${since}.\n`)
     terminal.write(stories.map(storyText).join('\n'))
+    if (main && stories.includes(main) && isOvertaken(main, now.leader))
+      terminal.write(`\n${overtakenWords(now.leader)}\n`)
     const rest = sinceMs === null ? found.filter((one) => one !== main) : []
     // Each reboot starts an agent: those lines must not push a failover out of the list.
     const others = (rest.length > OTHERS_MAX ? rest.filter(({ kind }) => kind !== 'start') : rest).slice(-OTHERS_MAX)

@@ -9,7 +9,7 @@ import type { Session } from '../session.ts'
 /** An agent answers within two seconds, whatever hangs; the rest is for the way, and for a busy machine. */
 const ASK_MS = 5_000
 /** The store only says where the other members are. Who is called because it is away does not wait for it. */
-const STORE_MS = 3_000
+export const STORE_MS = 3_000
 
 export interface Asked {
   /** As the member that knows most says it; `null`: nobody could say anything. */

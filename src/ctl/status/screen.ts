@@ -2,6 +2,7 @@ import { bytesText, spanText } from '../../cluster/quantities.ts'
 import { progressText } from '../../cluster/work-progress.ts'
 import { storyTitle } from '../../diagnostics/incidents/print.ts'
 import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
+import { isOvertaken, overtakenWords } from '../../diagnostics/incidents/stories.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
 import { withVerdict } from '../../diagnostics/status/problems.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
@@ -14,7 +15,7 @@ const SIGNS = { error: '!', warning: '!', note: '-' } as const
 
 /** The first screen for somebody who was paged: can clients write, what is to be done, who is left, what happened. */
 export function statusScreen(state: ClusterState, last: Story | null, width = WIDTH): string {
-  const { scope, verdict, members, ifLeaderIsLost, planned } = state
+  const { scope, verdict, members, ifLeaderIsLost, planned, lockOwner } = state
   // An older agent lists no problem beside a bad verdict.
   const problems = withVerdict(state.problems, verdict)
   const wrapped = (text: string, indent: string): string[] => wrap(text, Math.max(40, width) - indent.length, indent)
@@ -40,9 +41,17 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
     ...(last
       ? [
           '',
-          `LAST  ${storyTitle(last)}`,
-          ...wrapped(reasonWords(last), '      '),
-          '      (matriarchctl why explains it)',
+          ...(isOvertaken(last, lockOwner)
+            ? [
+                `LAST  ${wrapped(`${overtakenWords(lockOwner)} Before it: ${storyTitle(last)}`, '      ')
+                  .join('\n')
+                  .trim()}`,
+              ]
+            : [
+                `LAST  ${storyTitle(last)}`,
+                ...wrapped(reasonWords(last), '      '),
+                '      (matriarchctl why explains it)',
+              ]),
         ]
       : []),
     `Seen by ${state.teller}; last DCS contact ${spanText(state.storeHeardMsAgo)} ago.`,

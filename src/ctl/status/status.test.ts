@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
-import { answered, ORDERS, testWorld } from '../testing/world.ts'
+import { answered, memberKey, ORDERS, testWorld } from '../testing/world.ts'
 
 process.env['TZ'] = 'UTC'
 
@@ -99,4 +99,54 @@ test('the status of one group of a Citus formation is not asked of an agent of a
   assert.ok(isOwnAsked())
   assert.equal((await world.run('status', 'orders', '--group', '1')).code, 0)
   assert.ok(!isOwnAsked())
+})
+
+test('on a Citus coordinator it names the worker groups that take no writes', async () => {
+  const worker = (host: string, version: string) => ({
+    leader: 'w',
+    'members/w': memberKey(host, { role: 'primary', version }),
+  })
+  const world = testWorld({
+    'orders/0': ORDERS,
+    'orders/1': worker('10.20.1.1', '5.1.0'),
+    'orders/2': worker('10.20.2.1', '5.1.0'),
+    'orders/3': worker('10.20.3.1', '5.1.0'),
+    'orders/4': worker('10.20.3.2', '4.1.5'),
+  })
+  world.env = { ...world.env, PATRONI_CITUS_DATABASE: 'd', PATRONI_CITUS_GROUP: '0' }
+  const down = { verdict: { code: 'no-primary', sentence: 'No member leads.' } }
+  world.answer = ({ url }) =>
+    url.includes('10.20.3.')
+      ? { kind: 'not sent', reason: 'connect ECONNREFUSED' }
+      : answered(200, JSON.stringify(state(url.includes('10.20.2.') ? { ...down, members: [] } : {})))
+  const { code, out } = await world.run('status')
+  assert.deepEqual(out.match(/worker group .*/g), [
+    'worker group 2: NO PRIMARY. No member leads.',
+    'worker group 3: none of its agents answers',
+  ])
+  assert.match(out, /\$ matriarchctl status orders --group 2\n[^]*This is Citus group 0/)
+  assert.deepEqual([code, (await world.run('status', '--group', '0')).code], [1, 0])
+})
+
+test('a failover that only the journals know is not passed off as the last one', async () => {
+  const at = 1_900_000_000_000 - 60_000
+  const entries = [
+    { at, kind: 'saw', what: 'leader', detail: { from: 'db1', to: null } },
+    { at, kind: 'asked', what: 'acquire lock', detail: { answer: 'done' } },
+  ]
+  const records = [{ number: 1, at, until: at, times: 1, rule: 'promote-by-acquiring', text: 'x', tookMs: 1, entries }]
+  const last = async (lockOwner: string): Promise<string> => {
+    const world = testWorld({ orders: ORDERS })
+    world.answer = ({ url }) => {
+      if (url.endsWith('/dashboard/state')) return answered(200, JSON.stringify(state({ lockOwner })))
+      if (url.includes('10.20.0.12')) return answered(200, JSON.stringify({ scope: 'orders', name: 'db2', records }))
+      return { kind: 'not sent', reason: 'connect ECONNREFUSED' }
+    }
+    return (await world.run('status', 'orders')).out.replace(/\s+/g, ' ')
+  }
+  assert.match(await last('db2'), /LAST Failover at .*: db1 -> db2 /)
+  assert.match(
+    await last('db1'),
+    /LAST db1 took over later, .* matriarchctl history\. Before it: Failover at .*: db1 -> db2 /,
+  )
 })

@@ -56,6 +56,15 @@ export function lastThatMatters(stories: readonly Story[]): Story | null {
   return (last && isStoreSilent(last.anchor) ? grave : null) ?? last ?? stories.at(-1) ?? null
 }
 
+/** The leader changed again after this story, and no journal has that change. Patroni writes none. */
+export function isOvertaken({ leaders }: Story, leader: string | null): boolean {
+  return leaders !== null && leader !== null && leaders.after !== leader
+}
+
+export function overtakenWords(leader: string | null): string {
+  return `${leader} took over later, and no journal has that change: see matriarchctl history.`
+}
+
 type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
 /** What a smaller story can be named after. */
 const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; readonly did: Kinds<Done> } = {
