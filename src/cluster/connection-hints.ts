@@ -17,6 +17,11 @@ const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string
   ],
   [/socket hang up|ECONNRESET/, 'it ended the connection: was it stopped just now, or does it want https?'],
   [/ECONNREFUSED/, 'nothing listens there: does it run, and is this its address?'],
+  // Patroni's Raft takes the connection, and waits for a greeting of its own kind.
+  [
+    /:\d+: (not connected yet|it does not answer|it does not speak the protocol of Matriarch)/,
+    "check that the host is up. If Patroni runs there, use patronictl: Patroni's Raft has another protocol",
+  ],
   [/ENOTFOUND|EAI_AGAIN/, 'the name is not known here'],
   [/timed out|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH/, 'check that the host is up and the port is reachable'],
 ]

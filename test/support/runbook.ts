@@ -9,6 +9,8 @@ import { serverUser } from '../harness/server-user.ts'
 import { stepOf } from '../installation/documents.ts'
 
 const LIMIT_MS = 120_000
+const SERVICE = /^systemctl (start|stop) (matriarch|patroni)\n$/
+const FILE = /\/etc\/(matriarch\/)?patroni\.yml/g
 
 /**
  * Runs the commands of a page on a cluster of the harness. The page's cluster name and configuration file become the member's,
@@ -28,7 +30,7 @@ export class Runbook {
   /** Every command has to succeed. @param own pairs of an example in the page and what this cluster has instead */
   async do(step: string, on: Member, own: Readonly<Record<string, string>> = {}): Promise<string> {
     const script = this.#script(step, on, own)
-    const service = /^systemctl (start|stop) (matriarch|patroni)\n$/.exec(script)
+    const service = SERVICE.exec(script)
     if (service) return this.#systemctl(on, service[1] === 'start', service[2] as Kind).then(() => '')
     const { code, stdout, stderr } = await this.#bash(script, on)
     assert.equal(code, 0, `${on.name}: ${script}${stdout}${stderr}`)
@@ -49,22 +51,30 @@ export class Runbook {
   }
 
   #script(step: string, on: Member, own: Readonly<Record<string, string>> = {}): string {
-    let script = stepOf(this.#page, step).join('')
+    const written = stepOf(this.#page, step).join('').replaceAll('sudo -u postgres ', '')
+    let [script, rest] = [written, written.replace(SERVICE, '').replace(FILE, '')]
     for (const [example, instead] of Object.entries(own)) {
       assert.ok(script.includes(example), `${this.#page}: step ${step} has no ${example}`)
       script = script.replaceAll(example, () => instead)
+      rest = rest.replaceAll(example, '')
     }
+    assert.doesNotMatch(rest, /systemctl|sudo|\/etc\/|\/var\//, 'that would reach this machine, not the member')
     return script
-      .replaceAll('sudo -u postgres ', '')
       .replace(/ orders\b/g, ` ${this.#cluster.scope}`)
-      .replace(/\/etc\/(matriarch\/)?patroni\.yml/g, on.configFile)
+      .replace(FILE, on.configFile)
       .replace(/^patroni\w+/gm, (name) => this.#patroni?.command(name).join(' ') ?? assert.fail(`no ${name} here`))
   }
 
   #bash(script: string, on: Member): Promise<CtlResult> {
-    assert.doesNotMatch(script, /systemctl|sudo|\/etc\/|\/var\//, 'that would reach this machine, not the member')
-    const options = { env: this.#environment(on), limitMs: LIMIT_MS }
-    return run(this.#cluster, 'bash', ['-eo', 'pipefail', '-c', script], options)
+    assert.doesNotMatch(script, SERVICE)
+    const options = { env: this.#environment(on), limitMs: 2 * LIMIT_MS }
+    // `timeout` also ends the programs that bash has started.
+    return run(
+      this.#cluster,
+      'timeout',
+      ['-s', 'KILL', `${LIMIT_MS / 1000}`, 'bash', '-eo', 'pipefail', '-c', script],
+      options,
+    )
   }
 
   #environment({ configFile }: Member): Record<string, string> {

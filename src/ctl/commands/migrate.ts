@@ -33,6 +33,7 @@ export default defineCommand({
       ttl: adjustedTiming(view.config?.document ?? {}, MINIMUM_GUARDED_TIMING).timing.ttl,
       isMoving: pending(view.failover) !== null,
       isInPods: session.stores.section === 'kubernetes',
+      isOnRaft: session.stores.section === 'raft',
     }
     const next = nextStep(facts, to)
     terminal.write(membersText(cluster, facts.members))
@@ -42,6 +43,6 @@ export default defineCommand({
       return
     }
     terminal.write(stepText(session, { cluster, group }, next, to))
-    if (next.kind === 'mend') session.noteFailure()
+    if (next.kind === 'mend' || next.kind === 'all at once') session.noteFailure()
   },
 })

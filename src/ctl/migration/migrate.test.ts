@@ -167,3 +167,13 @@ test('every command that is named for a group of Citus names that group', async 
   assert.equal(commands.length, 4)
   for (const line of commands) assert.match(line, / orders --group 2\b/)
 })
+
+test('on the built-in Raft the way back names no member, and --step changes nothing', async () => {
+  const onRaft = world(keys([OURS, OURS, OURS]))
+  onRaft.storeSection = 'raft'
+  const { code, out } = await onRaft.run('--strict', 'migrate', '--to', 'patroni', '--step', '--force')
+  assert.match(out, /^Not member by member: .*Back to Patroni's Raft/m)
+  assert.doesNotMatch(out, /Next:/)
+  assert.deepEqual([code, onRaft.written, onRaft.sent.filter(({ method }) => method !== 'GET')], [3, [], []])
+  assert.equal((await onRaft.run('--strict', 'migrate')).code, 0)
+})

@@ -22,12 +22,16 @@ export interface MigrationFacts {
   readonly isMoving: boolean
   /** The lock belongs to one pod, and PostgreSQL ends with its pod: the agent of a primary cannot be exchanged in place. */
   readonly isInPods: boolean
+  /** The two agents cannot share a Raft group. */
+  readonly isOnRaft: boolean
 }
 
 export type NextStep =
   | { readonly kind: 'done' }
   /** These have to be mended first. */
   | { readonly kind: 'mend'; readonly faults: readonly string[] }
+  /** There is no way member by member. */
+  | { readonly kind: 'all at once' }
   /** A step was begun: every agent answers. */
   | { readonly kind: 'resume' }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string }
@@ -41,6 +45,7 @@ const OLDEST = [4]
  * ends it before a member of Patroni takes over. On the way back it comes last, for the same reason.
  */
 export function nextStep(facts: MigrationFacts, to: Destination): NextStep {
+  if (facts.isOnRaft && to === 'patroni') return { kind: 'all at once' }
   const step = stepInPlace(facts, to)
   if (!facts.isInPods || step.kind !== 'exchange' || !step.member.isLeader) return step
   const successor = facts.members.find(({ kind, isLeader, isNofailover }) => kind === to && !isLeader && !isNofailover)

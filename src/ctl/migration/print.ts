@@ -53,6 +53,8 @@ export function stepText({ program }: Session, place: Place, step: NextStep, to:
         : 'All members are run by Patroni.\n'
     case 'mend':
       return `Not now. First:\n${step.faults.map((fault) => `  - ${fault}\n`).join('')}`
+    case 'all at once':
+      return `Not member by member: Patroni cannot join this Raft group. All agents change in one pause; see "Back to Patroni's Raft" in docs/migration-from-patroni.md.\n`
     case 'resume':
       return `The cluster is paused, and every agent that the DCS knows answers. If none is missing above: ${program} resume --wait ${cluster}\n`
     case 'switchover':
