@@ -12,8 +12,9 @@ const standsAlone = (catalog: string, oid: string, kinds = `'e', 'i'`): string =
   `${oid} NOT IN (SELECT objid FROM pg_depend WHERE classid = '${catalog}'::regclass AND objsubid = 0 AND deptype IN (${kinds}))`
 const sorted = (array: string): string =>
   `(SELECT string_agg(item::text, ', ' ORDER BY item::text COLLATE "C") FROM unnest(${array}) AS item)`
-/** For what is long, or may be secret. */
-const digest = (text: string): string => `left(md5(${text}), 12)`
+/** For what is long, or may be secret. In FIPS mode md5() raises an error. */
+export const digest = (text: string, length = 12): string =>
+  `left(encode(sha256(convert_to(${text}, getdatabaseencoding())), 'hex'), ${length})`
 const roleName = (oid: string): string => `CASE ${oid} WHEN 0 THEN 'PUBLIC' ELSE ${oid}::regrole::text END`
 const collation = (oid: string): string => `(SELECT collname FROM pg_collation WHERE oid = ${oid})`
 const indexExpressions = (oid: string): string => `(SELECT pg_get_expr(indpred, indrelid) || ARRAY(
@@ -198,7 +199,7 @@ export function clusterDefinitions(agents: readonly string[], version: number): 
   return `SELECT format('role %I (%s, password %s)', rolname,
       (SELECT string_agg(concat_ws(' ', substr(key, 4), nullif(value, 'true')), ', ' ORDER BY key COLLATE "C")
         FROM jsonb_each_text(to_jsonb(own) - 'oid' - 'rolname' - 'rolpassword') WHERE value NOT IN ('false', '-1')),
-      CASE WHEN rolname IN (${agents.map(quoteLiteral).join(', ')}) THEN 'of agents' ELSE left(md5(coalesce(rolpassword, '')), 6) END)
+      CASE WHEN rolname IN (${agents.map(quoteLiteral).join(', ')}) THEN 'of agents' ELSE ${digest(`coalesce(rolpassword, '')`, 6)} END)
     FROM pg_authid AS own WHERE rolname !~ '^pg_' AND rolname <> '${UPGRADE_ROLE}'
   UNION ALL
   -- Before 16 a membership has no options of its own for INHERIT and SET.
@@ -209,7 +210,7 @@ export function clusterDefinitions(agents: readonly string[], version: number): 
   UNION ALL
   -- pg_upgrade quotes lists in its own way. Whether a database is read-only goes along with the clients.
   SELECT format('setting %s of %s (%s)', name, concat_ws(' in ', nullif(setrole, 0)::regrole, datname),
-      left(md5(translate(substr(setting, length(name) + 2), CASE WHEN name ~ '_(path|libraries|tablespaces)$' THEN '" ' ELSE '' END, '')), 6))
+      ${digest(`translate(substr(setting, length(name) + 2), CASE WHEN name ~ '_(path|libraries|tablespaces)$' THEN '" ' ELSE '' END, '')`, 6)})
     FROM pg_db_role_setting LEFT JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting, lower(split_part(setting, '=', 1)) AS name
     WHERE CASE setrole WHEN 0 THEN setdatabase <> 0 AND name <> 'default_transaction_read_only' ELSE pg_get_userbyid(setrole) <> '${UPGRADE_ROLE}' END
   UNION ALL

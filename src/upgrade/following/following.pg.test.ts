@@ -6,6 +6,7 @@ import { inspectSource } from '../check/inspect.ts'
 import { SESSION_OPTIONS, type Server } from '../server.ts'
 import { compareSides } from './compare.ts'
 import { prepareSource, setPassword } from './following.ts'
+import { defineTheSame } from './reprint.ts'
 import { readSequences, setSequences } from './sequences.ts'
 import { carryRights, lastPosition, setSide } from './side.ts'
 
@@ -252,4 +253,26 @@ test('a side opens with the rights to connect that the other one had', async () 
   await assert.rejects(serverOf(1, { user: 'reader' }).rows('shop', 'SELECT'), /permission denied/)
   await serverOf(1, { user: 'app' }).rows('shop', 'SELECT')
   assert.deepEqual(await serverOf(1, { user: 'app' }).rows('frozen', 'SHOW transaction_read_only'), [['off']])
+})
+
+test('the sides are compared without md5(), which raises an error in FIPS mode', async () => {
+  const rename = (from: string, to: string): string =>
+    `ALTER FUNCTION pg_catalog.${from}(text) RENAME TO ${to}; ALTER FUNCTION pg_catalog.${from}(bytea) RENAME TO ${to}`
+  for (const database of ['postgres', 'shop']) await onBoth(database, rename('md5', 'forbidden'))
+  try {
+    await old.rows('shop', 'CREATE VIEW public.fips AS SELECT 1 AS one')
+    await next.rows('shop', 'CREATE VIEW public.fips AS SELECT 2 AS one')
+    assert.match(
+      JSON.stringify(await compareSides(old, next, { databases: ['shop'], agents: ['postgres'] })),
+      /view public.fips/,
+    )
+    const probe = (body: string): string => `CREATE TEMP VIEW probe AS SELECT ${body} AS one`
+    const pairs = [
+      [probe('1'), probe('(1)')],
+      [probe('1'), probe('2')],
+    ] as const
+    assert.deepEqual(await defineTheSame(old, 'shop', pairs), [true, false])
+  } finally {
+    for (const database of ['postgres', 'shop']) await onBoth(database, rename('forbidden', 'md5'))
+  }
 })

@@ -1,5 +1,6 @@
 import { quoteLiteral } from '../../cluster/sql.ts'
 import { SAME_TEXT, type Server } from '../server.ts'
+import { digest } from './definitions.ts'
 
 /** Each statement is a subtransaction, and more than 64 of them in one transaction slow the standbys down. */
 const PAIRS_AT_ONCE = 25
@@ -27,7 +28,7 @@ export async function defineTheSame(
       printed := coalesce((SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class = to_regclass('pg_temp.probe')),
         (SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = pg_my_temp_schema()));
       RAISE 'roll back';
-    EXCEPTION WHEN OTHERS THEN digests := digests || md5(printed);
+    EXCEPTION WHEN OTHERS THEN digests := digests || ${digest('printed', 64)};
     END;
   END LOOP;
   PERFORM set_config('matriarch_upgrade.digests', digests::text, true);
@@ -37,7 +38,7 @@ END`
       `${SAME_TEXT}; SET LOCAL check_function_bodies = off; SET LOCAL synchronous_commit = off; DO ${quoteLiteral(body)};
       SELECT unnest(current_setting('matriarch_upgrade.digests')::text[])`,
     )
-    const digests = rows.map(([digest]) => digest)
+    const digests = rows.map(([one]) => one)
     for (let i = 0; i < statements.length; i += 2) verdicts.push(Boolean(digests[i]) && digests[i] === digests[i + 1])
   }
   return verdicts
