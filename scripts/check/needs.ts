@@ -56,6 +56,10 @@ const FINDS = {
     const major = String(Math.max(17, own + 1))
     return { variables: { MATRIARCH_NEWER_PG: postgresBin(major), MATRIARCH_NEWER_MAJOR: major } }
   },
+  'PostgreSQL with extensions'() {
+    const [old, next] = ['17', '18'].map((major) => postgresBin(major, ['cron', 'pgaudit']))
+    return { variables: { PGBIN: old, PG_BIN: old, MATRIARCH_NEWER_PG: next, MATRIARCH_NEWER_MAJOR: '18' } }
+  },
   promtool: () => ({ path: promtoolFolders() }),
   Consul: () => located('CONSUL', findConsul()),
   ZooKeeper: () => located('ZOOKEEPER', findZooKeeper()),

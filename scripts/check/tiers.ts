@@ -143,6 +143,13 @@ export const TABLE: readonly Row[] = [
     needs: [...UPGRADE, 'newest companions'],
     dcs: 'etcd3',
   },
+  {
+    suite: 'upgrade',
+    tier: 'long',
+    files: ['test/upgrade/long/extensions*'],
+    needs: [...MACHINE, 'PostgreSQL with extensions'],
+    dcs: 'etcd3',
+  },
   { suite: 'upgrade', tier: 'long', files: ['test/upgrade/long/**'], needs: UPGRADE, dcs: 'etcd3' },
   { suite: 'installation', tier: 'servers', files: ['test/installation/*'], needs: HOSTS },
   { suite: 'installation', tier: 'long', files: ['test/installation/long/**'], needs: [...HOSTS, 'Debian updates'] },

@@ -18,15 +18,19 @@ const RELEASES: Readonly<Record<string, Release>> = {
 
 export const MAJORS = Object.keys(RELEASES)
 
-/** @returns the folder of initdb, postgres, pg_rewind and the others; fetched on first use */
-export function postgresBin(major: string): string {
+/**
+ * @param extensions as the names of their packages end, such as `cron`; each choice is an installation of its own
+ * @returns the folder of initdb, postgres, pg_rewind and the others; fetched on first use
+ */
+export function postgresBin(major: string, extensions: readonly string[] = []): string {
   const release = RELEASES[major]
   if (!release) throw new Error(`PostgreSQL ${major}: known are ${MAJORS.join(', ')}`)
   const home = `usr/lib/postgresql/${major}`
-  const root = cached(`postgres-${major}`, (making, final) => {
+  const root = cached(['postgres', major, ...extensions].join('-'), (making, final) => {
     // Each program runs with the libpq of its own version, which only that suite has.
     const libpq = release.with?.includes('experimental') ? ['libpq5/experimental'] : []
-    const packages = [`postgresql-${major}`, `postgresql-client-${major}`, ...libpq]
+    const more = extensions.map((name) => `postgresql-${major}-${name}`)
+    const packages = [`postgresql-${major}`, `postgresql-client-${major}`, ...libpq, ...more]
     unpackPrograms({ release, packages, programs: [`${home}/bin`] }, making, final)
     rmSync(join(making, home, 'lib/llvmjit.so'), { force: true })
   })

@@ -47,7 +47,7 @@ import { VirtualAddress } from './routing/virtual-address.ts'
 import { StoreProbe } from './store-probe.ts'
 import { TornRecords } from './torn-record.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
-import { ownServer, upgradeKeeper } from './upgrade/side.ts'
+import { ownLogin, ownServer, upgradeKeeper } from './upgrade/side.ts'
 import { walWatch } from './wal-watch.ts'
 
 /** Requests under way get so long when the agent ends. */
@@ -150,6 +150,7 @@ export class Agent {
       ha: this.#ha,
       settings,
       server: ownServer({ ha: this.#ha, server }),
+      login: () => ownLogin(server),
       log: log.log('upgrade'),
       signal: this.#end.signal,
     })

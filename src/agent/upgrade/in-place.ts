@@ -1,3 +1,4 @@
+import { resolve } from 'node:path'
 import { longAction } from '../../cluster/long-action.ts'
 import type { Tags } from '../../cluster/tags.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -12,6 +13,9 @@ import { moveDataDirectoryAside } from '../../postgres/clone/remove-data-directo
 import { peekSystemIdentifier } from '../../postgres/control-data.ts'
 import { errorText } from '../../postgres/files.ts'
 import { UpgradeFolder } from '../../postgres/upgrade-folder.ts'
+import type { Login } from '../../upgrade/check/schema-trial.ts'
+import { lackedLibraries } from '../../upgrade/check/server-settings.ts'
+import { logFolderOf } from '../../upgrade/copy/logs.ts'
 import { type Duty, dutyOf } from '../../upgrade/core/in-place/duty.ts'
 import {
   canBeCalledOff,
@@ -19,6 +23,7 @@ import {
   type InPlaceRecord,
   inPlaceRecordOf,
 } from '../../upgrade/core/in-place/record.ts'
+import { checkCluster, checkSlots } from '../../upgrade/in-place/last-checks.ts'
 import { checkRunning, convertInPlace, type Prepared, prepareNewCluster } from '../../upgrade/in-place/pg-upgrade.ts'
 import type { Server } from '../../upgrade/server.ts'
 import type { SettingsSource } from '../settings-source.ts'
@@ -29,6 +34,8 @@ interface Parts {
   readonly ha: Ha
   readonly settings: SettingsSource
   readonly server: Server
+  /** How programs of PostgreSQL reach that server. */
+  readonly login: () => Login
   readonly log: Log
   /** Aborts when the agent ends. */
   readonly signal: AbortSignal
@@ -171,7 +178,11 @@ export class InPlaceUpgrade {
         return advance(c, record, { phase: 'called off', reason: duty.reason })
       case 'promise':
         return this.#attempt(record, c.signal, async () => {
-          await this.#programs.find(record.new, c.signal)
+          const target = await this.#programs.find(record.new, c.signal)
+          // This member gives up its data for a copy, which it has to be able to start. Its server need not run now.
+          const lacked = await lackedLibraries(this.#parts.server, target).catch(() => [])
+          if (lacked.length > 0)
+            throw new Error(`its PostgreSQL ${target.major} lacks preloaded libraries: ${lacked.join(', ')}`)
           return ({ ready }) => ({ ready: [...new Set([...ready, c.name])] })
         })
       case 'convert':
@@ -217,7 +228,7 @@ export class InPlaceUpgrade {
 
   /** Beside the cycle, which goes on looking after the primary. */
   async #prepare(record: InPlaceRecord): Promise<void> {
-    const { ha, server, signal } = this.#parts
+    const { ha, server, log, signal } = this.#parts
     this.#isPreparing = true
     await this.#attempt(record, signal, async () => {
       if ((await peekSystemIdentifier(this.#dataDir)) !== record.old.system)
@@ -228,9 +239,19 @@ export class InPlaceUpgrade {
       await place.settle(null, ha.clock, signal)
       await place.make()
       this.#meter.report('initdb and checks')
-      const prepared = await prepareNewCluster(server, { place, old, target }, signal)
-      const { dataDir, superuser } = this.#parts.settings.config.postgresql
-      if (record.unchecked) await checkRunning(server, prepared, { dataDir, password: superuser.password }, signal)
+      const { dataDir, parameters } = this.#parts.settings.config.postgresql
+      const logDir = logFolderOf(resolve(dataDir))
+      const prepared = await prepareNewCluster(server, dataDir, { place, old, target, logDir }, signal)
+      const login = this.#parts.login()
+      const untried = await checkCluster(
+        server,
+        prepared,
+        { login: record.unchecked ? login : null, parameters },
+        signal,
+      )
+      if (untried !== null) log.warning(`Upgrade in place: the schema restore was not tested: ${untried}`)
+      const unchecked = await checkRunning(prepared, { ...login, dataDir }, signal)
+      if (unchecked !== null) log.warning(`Upgrade in place: pg_upgrade --check cannot log in: ${unchecked}`)
       const system = await peekSystemIdentifier(place.newData)
       this.#prepared = { ...prepared, system, at: ha.clock.now() }
       return () => ({ phase: 'converting', old: { ...record.old, binDir: old.binDir }, new: { ...record.new, system } })
@@ -247,6 +268,7 @@ export class InPlaceUpgrade {
     await this.#attempt(record, c.signal, async () => {
       if (silent.length > 0) throw new Error(`these members are busy or do not answer: ${silent.join(', ')}`)
       if (c.postgres.role !== 'primary' || !c.postgres.isAlive()) throw new Error('its primary does not run')
+      await checkSlots(this.#parts.server)
       this.#meter.report('stopping PostgreSQL')
       await stopServer(c)
       this.#hasStopped = true

@@ -10,6 +10,7 @@ import type { Routers } from '../../ports/routers.ts'
 import { sqlConnector } from '../../postgres/connection.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
 import { failureText, nullableText, type SqlConnection } from '../../postgres/sql.ts'
+import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { UpgradeKeeper } from '../../upgrade/moving/keeper.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
 import { type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
@@ -84,6 +85,11 @@ function openTrees({ ha, config, log, userAgent }: Parts): (scope: string, budge
     known.catch(() => opened.delete(scope))
     return known
   }
+}
+
+export function ownLogin({ ports }: LocalPostgres): Login {
+  const { host = '', port = '', user = 'postgres', password = null, ...security } = ports.sql.superuserKeywords
+  return { host, port, user, password, security }
 }
 
 /** The server beside this agent: one connection to each database that is asked. */

@@ -159,7 +159,7 @@ async function check(session: Session, cluster: string, { isRehearsal, ...option
   const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
   const server = leaderServer(session, cluster, group)
   try {
-    const checked = await checkUpgrade(session, server, options)
+    const checked = await checkUpgrade(session, server, group, options)
     session.terminal.write(checkText(cluster, checked))
     if (standsInTheWay(checked)) session.exitWith(REFUSED)
     if (into !== null) await rehearse(session, server, { ...options, group, checked, into })

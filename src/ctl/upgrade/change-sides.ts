@@ -11,7 +11,7 @@ import { withProgress } from '../progress.ts'
 import type { Session } from '../session.ts'
 import { openTree, recordOf, withSides } from './sides.ts'
 import { agentRoles, obstaclesOf, upgradeStatus, type Waivers } from './status.ts'
-import { warnOfContents, warnOfSetup } from './warnings.ts'
+import { warnOfContents, warnOfJobs, warnOfSetup } from './warnings.ts'
 
 /** A subscription that has just begun to follow needs up to 5 s for it. */
 const READY_MS = 60_000
@@ -60,6 +60,7 @@ export async function changeSides(
       if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)
     if (to === 'new') await warnOfSetup(session, scope, record)
     await warnOfContents(session, left, record)
+    await warnOfJobs(session, left, sides[to].server)
     await carryRights(left, sides[to].server)
     const routers = await sides[record.clients].routers()
     const stored = await recordOf(session, scope)

@@ -1,14 +1,19 @@
+import type { JsonObject } from '../../cluster/json.ts'
 import { bytesText } from '../../cluster/quantities.ts'
 import { inspectSource } from '../../upgrade/check/inspect.ts'
-import { trySchema } from '../../upgrade/check/schema-trial.ts'
-import { availableExtensions, collationVersion, findInstallation } from '../../upgrade/check/target.ts'
+import { carriedSlots } from '../../upgrade/check/slots.ts'
+import { findInstallation } from '../../upgrade/check/target.ts'
+import { targetFacts } from '../../upgrade/check/target-facts.ts'
 import type { SourceFacts, TargetFacts } from '../../upgrade/core/facts.ts'
-import { type Finding, findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
+import type { Finding } from '../../upgrade/core/finding.ts'
+import { findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
+import { sectionOf } from '../../upgrade/core/settings.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
 import { CtlError } from '../errors.ts'
 import { withProgress } from '../progress.ts'
 import { printServerVersion } from '../server-version.ts'
 import type { Session } from '../session.ts'
+import type { Group } from '../snapshot.ts'
 import type { LeaderServer } from './leader-server.ts'
 
 const LIMIT_MS = 1_800_000
@@ -26,39 +31,35 @@ export interface Checked {
 export async function checkUpgrade(
   session: Session,
   server: LeaderServer,
+  { view }: Group,
   { to, binDir, inPlace }: { readonly to: number; readonly binDir: string | null; readonly inPlace?: boolean },
 ): Promise<Checked> {
-  const source = await inspectSource(server).catch((error: unknown) => {
+  const { signal } = session
+  try {
+    const source = await inspectSource(server)
+    session.terminal.writeError('Trying the schema on the new version ...\n')
+    const found = await findInstallation(to, binDir, signal)
+    const trial = Math.floor(source.version / 10_000) < to ? { login: server.login } : null
+    const target: TargetFacts =
+      'binDir' in found
+        ? await withProgress(session, 'Trying the definitions', LIMIT_MS, () =>
+            targetFacts(server, found, trial, signal),
+          )
+        : { kind: 'missing', major: to, searched: found }
+    if (!inPlace) return { source, target, findings: findingsOf(source, target) }
+    const parameters = { ...parametersOf(view.config?.document ?? {}), ...parametersOf(session.config.document) }
+    return {
+      source,
+      target,
+      findings: findingsInPlace(source, target, { slots: await carriedSlots(server), parameters }),
+    }
+  } catch (error) {
     throw error instanceof ServerRefused ? new CtlError(`The primary cannot be asked: ${error.message}`) : error
-  })
-  session.terminal.writeError('Trying the schema on the new version ...\n')
-  const target = await targetFacts(session, server, source, { to, binDir })
-  return { source, target, findings: (inPlace ? findingsInPlace : findingsOf)(source, target) }
+  }
 }
 
-async function targetFacts(
-  session: Session,
-  { login }: LeaderServer,
-  source: SourceFacts,
-  { to, binDir }: { readonly to: number; readonly binDir: string | null },
-): Promise<TargetFacts> {
-  const { signal } = session
-  const found = await findInstallation(to, binDir, signal)
-  if (!('binDir' in found)) return { kind: 'missing', major: to, searched: found }
-  const databases = source.databases.map(({ name }) => name)
-  const isNewer = Math.floor(source.version / 10_000) < to
-  return {
-    kind: 'installed',
-    major: to,
-    release: found.release,
-    extensions: await availableExtensions(found),
-    collationVersion: await collationVersion(signal),
-    trial: isNewer
-      ? await withProgress(session, 'Trying the definitions', LIMIT_MS, () =>
-          trySchema(login, databases, found, signal),
-        )
-      : null,
-  }
+function parametersOf(document: JsonObject): JsonObject {
+  return sectionOf(sectionOf(document, 'postgresql'), 'parameters')
 }
 
 export function standsInTheWay({ findings }: Checked): boolean {

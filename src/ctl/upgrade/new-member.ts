@@ -6,7 +6,9 @@ import { textForm } from '../../cluster/values.ts'
 import { printYaml } from '../../config/yaml-print.ts'
 import { inspectSource, MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
 import { type Login, trySchema } from '../../upgrade/check/schema-trial.ts'
+import { librarySettings } from '../../upgrade/check/server-settings.ts'
 import { collationVersion, findInstallation, type Installation } from '../../upgrade/check/target.ts'
+import { logFolderOf } from '../../upgrade/copy/logs.ts'
 import { copyAccessFiles, makeNewData } from '../../upgrade/copy/new-data.ts'
 import type { SourceFacts } from '../../upgrade/core/facts.ts'
 import { newMemberDocument } from '../../upgrade/core/member-file.ts'
@@ -46,16 +48,17 @@ export async function writeMemberFile(session: Session, scope: string, options: 
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const server = leaderServer(session, scope, group)
   const sql = `SELECT current_setting('server_version_num'), left(rolpassword, 3) FROM pg_catalog.pg_authid WHERE rolname = current_user`
-  const [[[version, hash] = []], parameters] = await Promise.all([
+  const [[[version, hash] = []], shared, libraries] = await Promise.all([
     server.rows(MAINTENANCE_DATABASE, sql),
     sharedParameters(server),
+    librarySettings(server),
   ]).finally(() => server.close())
   const { record, config: dynamic } = stored
   const document = newMemberDocument(config.document, {
     ...options,
     from: Math.floor(Number(version) / 10_000),
     hashesByMd5: hash === 'md5',
-    parameters,
+    parameters: { ...shared, ...libraries },
     old: scope,
     binDir: target.binDir,
     dynamic: dynamic.document,
@@ -111,6 +114,7 @@ export async function copyCluster(
         user: server.login.user,
         dataDir: fresh,
         workDir: join(folder, 'old'),
+        logDir: logFolderOf(dataDir),
         position: async () => {
           position = await alignSlots(server, record.slots)
           return { lsn: position, primary: { ...server.login, ...replicationUser(member) } }

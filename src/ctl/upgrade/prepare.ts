@@ -3,6 +3,8 @@ import { agentKind } from '../../cluster/agent-kind.ts'
 import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
+import { capacityOf } from '../../upgrade/check/inspect.ts'
+import { ofFollower } from '../../upgrade/core/capacity.ts'
 import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
 import { newScope } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer, type UpgradeRecord } from '../../upgrade/core/record.ts'
@@ -76,6 +78,11 @@ export async function prepare(session: Session, scope: string, options: PrepareO
       throw new CtlError(
         `${next.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${next.scope}`,
       )
+    const limits = ofFollower(await capacityOf(next.server), Object.keys(record.slots).length)
+    if (limits.length > 0)
+      throw new CtlError(
+        `${next.scope} cannot follow all databases. ${limits.flatMap(({ what, todo }) => [what, ...todo]).join('. ')}`,
+      )
     if ((await unsubscribed(next.server, record.slots)).length > 0) await connect(session, record, old, next)
     else if ((await unsubscribed(old.server, record.slots)).length > 0) await connect(session, record, old, next)
     for (const side of [old, next]) {
@@ -102,7 +109,7 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   if (inPlace && !isOver(inPlace))
     throw new CtlError(`An in-place upgrade is not finished: matriarchctl upgrade status ${scope}`)
   const server = leaderServer(session, scope, group)
-  const checked: Checked = await checkUpgrade(session, server, options).finally(() => server.close())
+  const checked: Checked = await checkUpgrade(session, server, group, options).finally(() => server.close())
   session.terminal.write(checkText(scope, checked))
   if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
   const databases = checked.source.databases.map(({ name }) => name)

@@ -10,6 +10,7 @@ import { runTool } from '../../pg-tools/tool.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
 import { isFree } from '../../upgrade/copy/base-copy.ts'
+import { logFolderOf } from '../../upgrade/copy/logs.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import { ProgressDisplay } from '../progress-display.ts'
@@ -104,6 +105,7 @@ export async function rehearse(
         user: server.login.user,
         dataDir: join(into, 'new'),
         workDir: join(into, 'old'),
+        logDir: logFolderOf(into),
         position: null,
         reindexes: false,
         onStep: (step) => {

@@ -10,6 +10,7 @@ const CLUSTER: JsonObject = {
   max_slots: 10,
   max_senders: 10,
   workers: 4,
+  processes: 8,
   consumers: NONE,
   prepared: NONE,
   superusers: NONE,

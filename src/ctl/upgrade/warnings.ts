@@ -7,7 +7,7 @@ import { CtlError } from '../errors.ts'
 import { readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
 import type { Group } from '../snapshot.ts'
-import { leaderServer } from './leader-server.ts'
+import { type LeaderServer, leaderServer } from './leader-server.ts'
 
 const NAMES_MAX = 10
 
@@ -40,6 +40,20 @@ async function serverSetup(session: Session, scope: string, group: Group): Promi
   } finally {
     server.close()
   }
+}
+
+/** A job of pg_cron connects to the port that it has stored. @param left the side that clients leave */
+export async function warnOfJobs({ log }: Pick<Session, 'log'>, left: LeaderServer, next: LeaderServer): Promise<void> {
+  const [from, to] = [Number(left.login.port), Number(next.login.port)]
+  const sql = `SELECT current_setting('cron.database_name', true) WHERE current_setting('cron.use_background_workers', true) = 'off'`
+  const database = (await left.rows(MAINTENANCE_DATABASE, sql))[0]?.[0]
+  if (!database || from === to) return
+  // The library can be loaded without the extension, or its database.
+  const jobs = await left.rows(database, `SELECT jobid FROM cron.job WHERE nodeport = ${from} LIMIT 1`).catch(() => [])
+  if (jobs.length > 0)
+    log.warning(
+      `${database}: pg_cron jobs connect to the cluster that clients leave. After the cutover: UPDATE cron.job SET nodeport = ${to} WHERE nodeport = ${from}`,
+    )
 }
 
 /** Warns of what no replication carries. @param left the side that clients leave */

@@ -100,7 +100,7 @@ test('definitions that a release does not know are found without copying a row',
   })
   // As a newer minor release may write it.
   await cluster.sql(
-    "UPDATE pg_attribute SET attoptions = '{later_option=1}' WHERE attrelid = 'good'::regclass AND attname = 't'",
+    "UPDATE pg_attribute SET attoptions = attoptions || '{later_option=1}' WHERE attrelid = 'good'::regclass AND attname = 't'",
   )
   const trial = await trySchema(source, ['postgres', ODD], installed, signal)
   const message = 'unrecognized parameter "later_option"'

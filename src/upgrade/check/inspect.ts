@@ -1,6 +1,7 @@
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
-import type { DatabaseFacts, Named, SourceFacts } from '../core/facts.ts'
+import { ORIGINS } from '../core/capacity.ts'
+import type { Capacity, DatabaseFacts, Named, SourceFacts } from '../core/facts.ts'
 import { type Server, ServerRefused } from '../server.ts'
 import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 
@@ -19,14 +20,23 @@ const named = (query: string): string =>
 /** By this version ICU sorts; `NULL` for a server without it. Two versions of PostgreSQL on one host may have different ones. */
 export const ICU_VERSION = `SELECT max(pg_catalog.pg_collation_actual_version(oid)) FROM pg_catalog.pg_collation WHERE collname = 'und-x-icu'`
 
-const CLUSTER = `SELECT json_build_object(
-  'version', current_setting('server_version_num')::int,
-  'wal_level', current_setting('wal_level'),
+/** Types of PostgreSQL's own processes; any other is a worker of an extension. */
+const OWN_PROCESSES =
+  '^(client backend|autovacuum|logical replication|parallel|background writer|checkpointer|archiver|startup|wal ?(s|w|r)|io worker|slotsync)'
+
+const CAPACITY = `SELECT json_build_object(
   'max_slots', current_setting('max_replication_slots')::int,
   'used_slots', (SELECT count(*) FROM pg_catalog.pg_replication_slots WHERE slot_name NOT LIKE '${OWN_PREFIX}%'),
   'max_senders', current_setting('max_wal_senders')::int,
   'used_senders', (SELECT count(*) FROM pg_catalog.pg_stat_replication),
   'workers', current_setting('max_logical_replication_workers')::int,
+  'processes', current_setting('max_worker_processes')::int,
+  'used_processes', (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type !~ '${OWN_PROCESSES}'),
+  'origins', current_setting('${ORIGINS}', true)::int)`
+
+const CLUSTER = `SELECT json_build_object(
+  'version', current_setting('server_version_num')::int,
+  'wal_level', current_setting('wal_level'),
   'tablespaces', ${named("SELECT spcname AS name FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'")},
   'consumers', ${named(`SELECT slot_name AS name FROM pg_catalog.pg_replication_slots
     WHERE slot_type = 'logical' AND slot_name NOT LIKE '${OWN_PREFIX}%'`)},
@@ -112,13 +122,9 @@ export async function inspectSource(server: Server): Promise<SourceFacts> {
     databases.push(databaseFacts(name, number(found['bytes']), await ask(server, name, DATABASE)))
   }
   return {
+    ...(await capacityOf(server)),
     version: number(cluster['version']),
     walLevel: text(cluster['wal_level']),
-    maxSlots: number(cluster['max_slots']),
-    usedSlots: number(cluster['used_slots']),
-    maxSenders: number(cluster['max_senders']),
-    usedSenders: number(cluster['used_senders']),
-    maxWorkers: number(cluster['workers']),
     tablespaces: namedOf(cluster['tablespaces']),
     consumers: namedOf(cluster['consumers']),
     preparedTransactions: namedOf(cluster['prepared']),
@@ -127,6 +133,21 @@ export async function inspectSource(server: Server): Promise<SourceFacts> {
     collationVersion: typeof cluster['collation_version'] === 'string' ? cluster['collation_version'] : null,
     icuVersion: typeof cluster['icu_version'] === 'string' ? cluster['icu_version'] : null,
     databases,
+  }
+}
+
+/** @throws {ServerRefused} */
+export async function capacityOf(server: Server): Promise<Capacity> {
+  const told = await ask(server, MAINTENANCE_DATABASE, CAPACITY)
+  return {
+    maxSlots: number(told['max_slots']),
+    usedSlots: number(told['used_slots']),
+    maxSenders: number(told['max_senders']),
+    usedSenders: number(told['used_senders']),
+    maxWorkers: number(told['workers']),
+    maxProcesses: number(told['processes']),
+    usedProcesses: number(told['used_processes']),
+    maxOrigins: typeof told['origins'] === 'number' ? told['origins'] : null,
   }
 }
 
@@ -164,7 +185,7 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
 const NO_JIT = `DO $$ BEGIN PERFORM set_config(name, 'off', true) FROM pg_catalog.pg_settings WHERE name = 'jit'; END $$`
 
 async function ask(server: Server, database: string, sql: string): Promise<JsonObject> {
-  const [row] = await server.rows(database, `${NO_JIT}; ${sql}`)
+  const [row] = await server.rows(database, `${NO_JIT}; SELECT (${sql})::text`)
   const answer = parseJson(row?.[0] ?? '')
   if (!isObject(answer)) throw new ServerRefused(`database ${database}: an answer that cannot be read`, null)
   return answer

@@ -3,9 +3,12 @@ import { join } from 'node:path'
 import { securityVariables } from '../../cluster/libpq-security.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
+import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
-import type { SchemaTrial, TrialError } from '../core/facts.ts'
-import { ICU_VERSION } from './inspect.ts'
+import { withPrivateServer } from '../copy/private-server.ts'
+import type { SchemaTrial } from '../core/facts.ts'
+import { ICU_VERSION, OWN_PREFIX } from './inspect.ts'
+import { forTemporaryServer, type Settings } from './server-settings.ts'
 import type { Installation } from './target.ts'
 
 /** How programs of PostgreSQL reach the running cluster. */
@@ -22,51 +25,80 @@ export interface Login {
 const STEP_LIMIT_MS = 600_000
 const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
+const PORT = '5432'
+const TRIAL_USER = `${OWN_PREFIX}_trial`
+const DUMP_OPTIONS = [
+  '--schema-only',
+  '--binary-upgrade',
+  '--quote-all-identifiers',
+  '--lock-wait-timeout=5000',
+  '--no-tablespaces',
+  '--no-publications',
+  '--no-subscriptions',
+]
+
+export interface TrialOptions {
+  /** What the cluster preloads: some extensions cannot be loaded later. */
+  readonly libraries?: Settings
+  /** For the data of the empty server; default: a temporary folder. */
+  readonly workDir?: string
+}
 
 /**
  * Gives the definitions of all databases, without any row, to an empty server of the new version. That finds what no list knows: functions
  * that are gone, options that the new release does not have yet. Needs no more disk than an empty server.
+ *
+ * Dump and server are in the mode that pg_upgrade uses. A plain dump would install the newest version of each extension in place of the
+ * objects that the cluster has, and so find errors that pg_upgrade does not meet, and miss others.
  */
 export async function trySchema(
   source: Login,
   databases: readonly string[],
   { binDir }: Installation,
   signal: AbortSignal,
+  { libraries = {}, workDir }: TrialOptions = {},
 ): Promise<SchemaTrial> {
   if (process.geteuid?.() === 0)
     return { kind: 'impossible', reason: 'PostgreSQL does not run as root. Run this as the user of the server' }
-  return withSocketFolder(async (folder) => {
-    const data = join(folder, 'data')
+  return withSocketFolder(async (socketDir) => {
+    const dataDir = join(workDir ?? socketDir, 'trial')
+    const place = { binDir, dataDir, socketDir, port: PORT, logFile: join(socketDir, 'log') }
+    const own = ['-h', socketDir, '-p', PORT, '-U', TRIAL_USER, '-w']
     const run = (program: string, ...args: readonly string[]): Promise<ToolOutcome> =>
       runTool([join(binDir, program), ...args], { limitMs: STEP_LIMIT_MS, signal, env: { LC_ALL: 'C' } })
-    const made = await run('initdb', '-D', data, '-U', 'trial', '-A', 'trust', '--no-sync', '-E', 'UTF8', '--locale=C')
+    const made = await run('initdb', '-D', dataDir, '-U', TRIAL_USER, '-A', 'trust', '-N', '-E', 'UTF8', '--locale=C')
     if (made.kind === 'failed') return impossible(made.reason)
-    const settings = `listen_addresses = ''\nunix_socket_directories = '${folder}'\nfsync = off\nshared_buffers = '32MB'\n`
-    await writeFile(join(data, 'postgresql.auto.conf'), settings)
-    const started = await run('pg_ctl', '-D', data, '-l', join(folder, 'log'), '-w', 'start')
-    if (started.kind === 'failed') return impossible(started.reason)
-    try {
-      const errors: TrialError[] = []
-      // Definitions name roles. What the roles themselves meet here says nothing about the upgrade.
-      await handOver(['pg_dumpall', '--roles-only', '--no-role-passwords'], 'postgres')
+    const settings = { ...(await forTemporaryServer(libraries, place, signal)), fsync: 'off', shared_buffers: '32MB' }
+    await writeFile(join(dataDir, 'postgresql.auto.conf'), printSettings(settings))
+    let trial = impossible('cancelled')
+    const refusal =
+      (await withPrivateServer(place, signal, async () => {
+        // Definitions name roles. What the roles themselves meet here says nothing about the upgrade.
+        const roles = await handOver(['pg_dumpall', '--roles-only', '--no-role-passwords'], 'postgres')
+        if (typeof roles !== 'string') trial = impossible(roles.reason)
+        else trial = { kind: 'tried', errors: [], icuVersion: await icuVersion() }
+      })) ?? (await withPrivateServer(place, signal, tryDatabases, '-b'))
+    await rm(dataDir, { recursive: true, force: true })
+    return refusal === null ? trial : impossible(refusal)
+
+    async function icuVersion(): Promise<string | null> {
+      const told = await run('psql', '-XAt', ...own, '-d', 'postgres', '-c', ICU_VERSION)
+      return (told.kind === 'done' && told.output.trim()) || null
+    }
+
+    async function tryDatabases(): Promise<void> {
       for (const database of databases) {
-        const own = `trial_${databases.indexOf(database)}`
-        await run('createdb', '-h', folder, '-U', 'trial', own)
+        if (trial.kind !== 'tried') return
+        await run('createdb', ...own, 'trial')
         // Owners stay: expressions of indexes run with their rights.
-        const kept = ['--no-privileges', '--no-tablespaces', '--no-publications', '--no-subscriptions']
-        const dump = ['pg_dump', '--schema-only', '--lock-wait-timeout=5000', ...kept, '-d', connection(database)]
-        const output = await handOver(dump, own)
-        if (typeof output !== 'string') return impossible(`${database}: ${output.reason}`)
-        for (const message of messagesIn(output)) errors.push({ database, message })
+        const output = await handOver(['pg_dump', ...DUMP_OPTIONS, '-d', connection(database)], 'trial')
+        trial =
+          typeof output === 'string'
+            ? { ...trial, errors: [...trial.errors, ...messagesIn(output).map((message) => ({ database, message }))] }
+            : impossible(`${database}: ${output.reason}`)
+        const dropped = await run('dropdb', ...own, 'trial')
+        if (dropped.kind === 'failed' && trial.kind === 'tried') trial = impossible(dropped.reason)
       }
-      const icu = await run('psql', '-XAtw', '-h', folder, '-U', 'trial', '-d', 'postgres', '-c', ICU_VERSION)
-      return { kind: 'tried', errors, icuVersion: (icu.kind === 'done' && icu.output.trim()) || null }
-    } finally {
-      const { signal: never } = new AbortController()
-      await runTool([join(binDir, 'pg_ctl'), '-D', data, '-m', 'immediate', 'stop'], {
-        limitMs: STEP_LIMIT_MS,
-        signal: never,
-      })
     }
 
     /** @returns what the new version said */
@@ -74,12 +106,12 @@ export async function trySchema(
       [program = '', ...args]: readonly string[],
       into: string,
     ): Promise<string | { readonly reason: string }> {
-      const file = join(folder, 'definitions.sql')
+      const file = join(socketDir, 'definitions.sql')
       const { host, port, user } = source
       const dump = [join(binDir, program), '-h', host, '-p', port, '-U', user, '-w', ...args, '-f', file]
       const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env: loginEnvironment(source) })
       if (dumped.kind === 'failed') return dumped
-      const psql = [join(binDir, 'psql'), '-Xqw', '-h', folder, '-U', 'trial', '-d', into, '-f', file]
+      const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...own, '-d', into, '-f', file]
       // What does not fit is told as it goes on, and by the one stream that is kept.
       const told = await runTool(['sh', '-c', 'exec "$0" "$@" 2>&1', ...psql], { limitMs: STEP_LIMIT_MS, signal })
       await rm(file, { force: true })

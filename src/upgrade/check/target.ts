@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -6,7 +7,7 @@ import { runTool } from '../../pg-tools/tool.ts'
 export interface Installation {
   readonly binDir: string
   readonly major: number
-  /** `17.12`. */
+  /** `17.12` or `19rc1`. */
   readonly release: string
 }
 
@@ -25,7 +26,7 @@ export async function findInstallation(
   const folders = given === null ? FOLDERS.map((folder) => folder(major)) : [given]
   for (const binDir of folders) {
     const told = await runTool([join(binDir, 'postgres'), '--version'], { limitMs: LIMIT_MS, signal })
-    const release = told.kind === 'done' ? /\(PostgreSQL\) (\d+\.\d+)/.exec(told.output)?.[1] : undefined
+    const release = told.kind === 'done' ? /\(PostgreSQL\) (\d+(?:\.\d+|[a-z]+\d*))/.exec(told.output)?.[1] : undefined
     if (release !== undefined && Number.parseInt(release, 10) === major) return { binDir, major, release }
   }
   return folders
@@ -42,6 +43,16 @@ export async function availableExtensions({ binDir, major }: Installation): Prom
     if (found.length > 0) return found
   }
   return null
+}
+
+/** @returns those that this installation certainly lacks. A name with a path is the server's to judge. */
+export function missingLibraries(
+  { binDir }: Pick<Installation, 'binDir'>,
+  names: readonly string[],
+): readonly string[] {
+  const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
+  // Every installation has plpgsql: without it the libraries are elsewhere.
+  return isInstalled('plpgsql') ? names.filter((name) => /^[\w-]+$/.test(name) && !isInstalled(name)) : []
 }
 
 /** The version of the C library of this host, by which text is sorted; `null`: it is another library. */

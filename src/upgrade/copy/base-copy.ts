@@ -48,11 +48,13 @@ export async function takeBaseCopy(
   }
   // A copy of a standby would go on following.
   for (const name of SIGNAL_FILES) await rm(join(dataDir, name), { force: true })
-  await writeFile(join(dataDir, 'postgresql.auto.conf'), FOLLOWS_NOBODY, { flag: 'a' })
+  await writeFile(join(dataDir, 'postgresql.auto.conf'), FOLLOWS_NOBODY + NO_WORKERS, { flag: 'a' })
   return null
 }
 
 const FOLLOWS_NOBODY = `primary_conninfo = ''\nprimary_slot_name = ''\nrestore_command = ''\nsynchronous_standby_names = ''\n`
+/** A worker of an extension would change rows that the cluster does not change. */
+const NO_WORKERS = 'max_worker_processes = 0\n'
 
 /**
  * Starts the copy and follows the primary exactly until a position: everything that was committed before it is in the copy, and nothing else.

@@ -1,13 +1,16 @@
-import { readdir, readFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { inOneLine, textForm } from '../../cluster/values.ts'
+import { textForm } from '../../cluster/values.ts'
 import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
 import { whileMeasuring } from '../../pg-tools/measuring.ts'
+import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { forTemporaryServer, parseSettings, SERVER_SETTINGS } from '../check/server-settings.ts'
 import type { Installation } from '../check/target.ts'
+import { firstError, logFiles, refusedObjects } from './logs.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
 export interface Watch {
@@ -30,7 +33,7 @@ export type Converted =
   | { readonly kind: 'failed'; readonly reason: string }
 
 const DAY_MS = 86_400_000
-const MESSAGE_MAX = 400
+const SETTINGS_FILE = 'postgresql.auto.conf'
 /** The first line of pg_upgrade that is neither a heading nor a step that went well. */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
@@ -43,7 +46,10 @@ export const LIKENESS = `SELECT json_build_object(
   'database', to_json(pg_database.*))
   FROM pg_catalog.pg_database WHERE datname = 'template0'`
 
-/** Turns the copy of a server into one of the new major version, by links to the same files. */
+/**
+ * Turns the copy of a server into one of the new major version, by links to the same files. It has the settings of a temporary server
+ * until `dropTemporarySettings`.
+ */
 export async function convert(
   { old, target, dataDir, watch }: Conversion,
   user: string,
@@ -53,12 +59,21 @@ export async function convert(
   const likeness = 'rows' in told ? parseJson(told.rows.join('')) : undefined
   if (!isObject(likeness)) return failed('problem' in told ? told.problem : 'the copy does not say how it was made')
   const superuser = textForm(likeness['owner'] ?? '')
+  const shown = await askCopy(old, user, SERVER_SETTINGS, signal)
+  const settings = 'rows' in shown ? parseSettings(shown.rows.join('')) : null
+  if (!settings) return failed('problem' in shown ? shown.problem : 'the copy does not show its settings')
   if (!(await stopCopy(old, 'fast'))) return failed(`the copy in ${old.dataDir} does not stop`)
   const { socketDir } = old
   const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
-  const problem =
-    (await initdbLike(likeness, target, dataDir, signal)) ?? (await runPgUpgrade({ ...run, watch }, signal))
+  const refusal = await initdbLike(likeness, target, dataDir, signal)
+  if (refusal !== null) return failed(refusal)
+  await writeFile(join(dataDir, SETTINGS_FILE), printSettings(await forTemporaryServer(settings, run.new, signal)))
+  const problem = await runPgUpgrade({ ...run, watch }, signal)
   return problem === null ? { kind: 'converted', superuser } : failed(problem)
+}
+
+export function dropTemporarySettings(dataDir: string): Promise<void> {
+  return writeFile(join(dataDir, SETTINGS_FILE), '')
 }
 
 /** @param likeness the answer to `LIKENESS`. @returns why there is no new cluster; `null`: there is one */
@@ -105,7 +120,9 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
     ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)
     : work())
   if (upgraded.kind === 'done') return null
-  return `pg_upgrade: ${(await firstError([join(next.dataDir, 'pg_upgrade_output.d'), socketDir])) ?? upgraded.reason}`
+  const logs = await logFiles([workDir], next.dataDir)
+  const objects = await refusedObjects(logs)
+  return `pg_upgrade: ${objects === null ? ((await firstError(logs)) ?? upgraded.reason) : `${upgraded.reason} ${objects}`}`
 }
 
 function initdbOptions(likeness: JsonObject, { major }: Installation): readonly string[] {
@@ -124,20 +141,6 @@ function initdbOptions(likeness: JsonObject, { major }: Installation): readonly 
     // From 18 on they are there unless one says otherwise.
     ...(hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : []),
   ]
-}
-
-/** pg_upgrade itself only says in which of many files the reason is. */
-async function firstError(folders: readonly string[]): Promise<string | null> {
-  for (const folder of folders) {
-    const names = await readdir(folder, { recursive: true }).catch(() => [])
-    for (const name of names.filter((one) => /\.(log|txt)$/.test(one)).sort()) {
-      const text = await readFile(join(folder, name), 'utf8').catch(() => '')
-      // By the lock file a check learns that the old server runs.
-      const line = text.split('\n').find((one) => /\b(ERROR|FATAL|error):(?! +lock file "postmaster.pid")/.test(one))
-      if (line !== undefined) return inOneLine(line.trim(), MESSAGE_MAX)
-    }
-  }
-  return null
 }
 
 function failed(reason: string): Converted {

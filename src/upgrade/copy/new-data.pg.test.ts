@@ -28,6 +28,7 @@ test('the copy writes nothing into the archive of the cluster, and lets in only 
       user: 'postgres',
       dataDir,
       workDir: join(root, 'work'),
+      logDir: join(root, 'logs'),
       position: async () => {
         const lsn = await cluster.sql('SELECT pg_current_wal_lsn()')
         await cluster.sql('CREATE TABLE later ()')

@@ -12,7 +12,8 @@ import type { Login } from '../check/schema-trial.ts'
 import type { Installation } from '../check/target.ts'
 import type { Server } from '../server.ts'
 import { recoverTo, takeBaseCopy } from './base-copy.ts'
-import { convert } from './convert.ts'
+import { convert, dropTemporarySettings } from './convert.ts'
+import { logFiles, withKeptLogs } from './logs.ts'
 import { withPrivateServer } from './private-server.ts'
 
 export interface NewDataRequest {
@@ -27,6 +28,8 @@ export interface NewDataRequest {
   readonly dataDir: string
   /** For the copy while it is turned into the new version; on the same disk as `dataDir`, and removed in the end. */
   readonly workDir: string
+  /** Gets the logs if a step fails. */
+  readonly logDir: string
   /** Asked when the copy is there; `null`: as far as the copy goes. */
   readonly position: (() => Promise<{ readonly lsn: string; readonly primary: Login }>) | null
   /** With the new server, which runs for nobody else: the first thing that is done to it, and the last. */
@@ -76,7 +79,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       socketDir,
       listen: '',
       accessFile,
-      logFile: join(workDir, 'log'),
+      logFile: join(workDir, 'old.log'),
     }
     const fresh = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
     let superuser = user
@@ -128,8 +131,11 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       for (const [name, work] of plan) {
         const problem = await take(name, work)
         if (signal.aborted) return { kind: 'failed', step: name, reason: 'cancelled' }
-        if (problem !== null) return { kind: 'failed', step: name, reason: problem }
+        if (problem === null) continue
+        const logs = await logFiles([workDir, socketDir], dataDir)
+        return { kind: 'failed', step: name, reason: await withKeptLogs(problem, logs, request.logDir) }
       }
+      await dropTemporarySettings(dataDir)
       return { kind: 'made', steps }
     } finally {
       await stopCopy(copy, 'immediate')

@@ -1,10 +1,15 @@
 import { join } from 'node:path'
 import { type CopyPlace, signalCopy } from '../../pg-tools/copy.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
+import { firstError } from './logs.ts'
 
 const START_MS = 600_000
 
-/** Runs the server of a data directory for a while, for nobody but this user. @returns why it does not start; `null`: it has run */
+/**
+ * Runs the server of a data directory for a while, for nobody but this user.
+ * @param flags of `postgres`
+ * @returns why it does not start; `null`: it has run
+ */
 export async function withPrivateServer(
   {
     dataDir,
@@ -15,12 +20,13 @@ export async function withPrivateServer(
   }: Pick<CopyPlace, 'dataDir' | 'binDir' | 'socketDir' | 'port' | 'logFile'>,
   signal: AbortSignal,
   work: () => Promise<void>,
+  flags = '',
 ): Promise<string | null> {
   const pgCtl = (...words: readonly string[]): Promise<ToolOutcome> =>
     runTool([join(binDir, 'pg_ctl'), '-D', dataDir, '-w', '-t', '3600', ...words], { limitMs: START_MS, signal })
-  const options = `-c listen_addresses='' -c unix_socket_directories='${socketDir}' -c port=${port} -c archive_mode=off -c max_logical_replication_workers=0`
+  const options = `-c listen_addresses='' -c unix_socket_directories='${socketDir}' -c port=${port} -c archive_mode=off -c max_logical_replication_workers=0 ${flags}`
   const started = await pgCtl('-l', logFile, '-o', options, 'start')
-  if (started.kind === 'failed') return started.reason
+  if (started.kind === 'failed') return (await firstError([logFile])) ?? started.reason
   const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
   process.prependOnceListener('exit', endToo)
   try {

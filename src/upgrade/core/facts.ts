@@ -1,3 +1,5 @@
+import type { JsonObject } from '../../cluster/json.ts'
+
 /** A table from which changed rows cannot be told apart: nothing says which row an `UPDATE` means. */
 export interface TableWithoutKey {
   /** Quoted as SQL wants it. */
@@ -51,17 +53,26 @@ export interface DatabaseFacts {
   readonly icuIndexes: Named
 }
 
-/** What the running cluster is, as its primary says. */
-export interface SourceFacts {
-  /** `150020` is 15.20. */
-  readonly version: number
-  readonly walLevel: string
+/** What limits the number of databases that a server can send and follow. */
+export interface Capacity {
   readonly maxSlots: number
   readonly usedSlots: number
   readonly maxSenders: number
   readonly usedSenders: number
   /** Processes that can apply what another server sends. */
   readonly maxWorkers: number
+  readonly maxProcesses: number
+  /** Background workers of extensions. */
+  readonly usedProcesses: number
+  /** `null`: before 18, where `maxSlots` limits the replication origins. */
+  readonly maxOrigins: number | null
+}
+
+/** What the running cluster is, as its primary says. */
+export interface SourceFacts extends Capacity {
+  /** `150020` is 15.20. */
+  readonly version: number
+  readonly walLevel: string
   readonly tablespaces: Named
   /** Logical slots that somebody else reads, such as Debezium. */
   readonly consumers: Named
@@ -76,6 +87,23 @@ export interface SourceFacts {
   readonly databases: readonly DatabaseFacts[]
 }
 
+/** A logical slot, as pg_upgrade would find it. */
+export interface SlotFacts {
+  readonly name: string
+  readonly database: string
+  /** `read`: a consumer is connected. Without one it is `caught up`, or has `unread` changes, or that is `unknown`. */
+  readonly state: 'read' | 'caught up' | 'unread' | 'unknown' | 'invalid'
+  /** What the server said, where the state is `unknown` or `invalid`. */
+  readonly reason: string | null
+}
+
+/** What matters only to an upgrade in place. */
+export interface InPlaceFacts {
+  readonly slots: readonly SlotFacts[]
+  /** Of the agent's configuration: they include those that only the new version knows. */
+  readonly parameters: JsonObject
+}
+
 /** The new version as this host has it. */
 export type TargetFacts =
   | { readonly kind: 'missing'; readonly major: number; readonly searched: readonly string[] }
@@ -86,6 +114,8 @@ export type TargetFacts =
       readonly release: string
       /** `null`: the folder of its extensions was not found. */
       readonly extensions: readonly string[] | null
+      /** Those that the cluster preloads, and this version lacks. */
+      readonly missingLibraries: readonly string[]
       readonly collationVersion: string | null
       /** What the new version said when it was given the tables without their rows; `null`: it was not tried. */
       readonly trial: SchemaTrial | null

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DatabaseFacts, Named, SourceFacts, TargetFacts } from './facts.ts'
-import { findingsOf } from './findings.ts'
+import type { DatabaseFacts, Named, SlotFacts, SourceFacts, TargetFacts } from './facts.ts'
+import { findingsInPlace, findingsOf } from './findings.ts'
 
 const NONE: Named = { count: 0, names: [] }
 const some = (...names: readonly string[]): Named => ({ count: names.length, names })
@@ -33,6 +33,9 @@ const SOURCE: SourceFacts = {
   maxSenders: 10,
   usedSenders: 2,
   maxWorkers: 4,
+  maxProcesses: 8,
+  usedProcesses: 1,
+  maxOrigins: null,
   tablespaces: NONE,
   consumers: NONE,
   preparedTransactions: NONE,
@@ -47,6 +50,7 @@ const TARGET = {
   major: 17,
   release: '17.12',
   extensions: ['plpgsql', 'amcheck'],
+  missingLibraries: [],
   collationVersion: '2.36',
   trial: { kind: 'tried', icuVersion: '153.120', errors: [] },
 } as const satisfies TargetFacts
@@ -88,6 +92,13 @@ const CASES: readonly Case[] = [
     within({ referredByPartitioned: some('shops') }),
   ],
   ['workers', { weight: 'stops', what: /workers is 0, .* needs 1$/ }, { maxWorkers: 0 }],
+  [
+    'processes',
+    { weight: 'stops', what: /^max_worker_processes is 2, .* needs 3$/, todo: /to 3 / },
+    { maxProcesses: 2 },
+  ],
+  ['origins for the way back', { weight: 'stops', what: /replication_origins is 0, .* needs 1$/ }, { maxOrigins: 0 }],
+  ['a library', { weight: 'differs', what: /preloaded libraries: pg_qs$/ }, {}, { missingLibraries: ['pg_qs'] }],
   ['tablespaces', { weight: 'stops', what: /cannot have tablespaces: fast/ }, { tablespaces: some('fast') }],
   ['the same version', { weight: 'stops', what: /has PostgreSQL 17 already/ }, { version: 170_002 }],
   ['a version without logical replication', { weight: 'stops', what: /PostgreSQL 9 cannot/ }, { version: 90_624 }],
@@ -194,4 +205,35 @@ test('an option that the new release lacks is one finding for all databases', ()
     findingsOf(SOURCE, { ...TARGET, trial: { ...TARGET.trial, errors } }).map(({ weight, what }) => [weight, what]),
     [['stops', 'PostgreSQL 17.12 is too old for the release that the cluster runs: unrecognized parameter "later"']],
   )
+})
+
+const NOTHING = { slots: [], parameters: {} }
+const NEXT = { ...TARGET, major: 18 }
+
+test('in place, from 17 on, a slot is kept unless pg_upgrade would refuse it; before, it is lost', () => {
+  const source = { ...SOURCE, version: 170_012, consumers: some('cdc') }
+  const verdicts: Readonly<Record<SlotFacts['state'], RegExp>> = {
+    read: /^differs .* cdc is kept/,
+    'caught up': /^differs .* cdc is kept, but .* any commit/,
+    unread: /^stops .* cdc has unread changes/,
+    unknown: /^stops .* may have unread changes: why$/,
+    invalid: /^stops .* cdc is invalid \(why\)/,
+  }
+  for (const [state, expected] of Object.entries(verdicts)) {
+    const slots = [{ name: 'cdc', database: 'app', state: state as SlotFacts['state'], reason: 'why' }]
+    const found = findingsInPlace(source, NEXT, { ...NOTHING, slots })
+    assert.equal(found.length, 1)
+    assert.match(`${found[0]?.weight} ${found[0]?.what}`, expected)
+  }
+  assert.match(findingsInPlace({ ...source, version: 160_004 }, NEXT, NOTHING)[0]?.todo[0] ?? '', /do not move/)
+})
+
+test('in place, the new version has to start with the libraries and the subscriptions of the cluster', () => {
+  const blockers = (...facts: Parameters<typeof findingsInPlace>): readonly string[] =>
+    findingsInPlace(...facts).flatMap(({ weight, what }) => (weight === 'stops' ? [what] : []))
+  assert.match(blockers(SOURCE, { ...TARGET, missingLibraries: ['pgaudit'] }, NOTHING).join(), /libraries: pgaudit$/)
+  const source = { ...SOURCE, ...within({ subscriptions: { count: 11, names: ['s'] } }) }
+  assert.match(blockers(source, NEXT, NOTHING).join(), /origins would be 10 .* has 11 subscriptions$/)
+  assert.deepEqual(blockers(source, NEXT, { slots: [], parameters: { max_active_replication_origins: '11' } }), [])
+  assert.deepEqual(blockers(source, TARGET, NOTHING), [])
 })

@@ -1,34 +1,22 @@
-import type { DatabaseFacts, Named, SourceFacts, TargetFacts, TrialError } from './facts.ts'
+import { ofCapacity, ofOriginsInPlace } from './capacity.ts'
+import type { DatabaseFacts, InPlaceFacts, SourceFacts, TargetFacts, TrialError } from './facts.ts'
+import { count, differs, type Finding, named, stops, type Weight } from './finding.ts'
+import { ofCarriedSlots, ofLostSlots, SLOTS_CARRIED_FROM } from './slots.ts'
 
-/** `stops`: it has to be mended first. `differs`: it works, and something will be different. */
-export type Weight = 'stops' | 'differs'
-
-export interface Finding {
-  readonly weight: Weight
-  /** `null`: it is about the whole cluster. */
-  readonly database: string | null
-  readonly what: string
-  /** What to do, as a sentence or as the commands themselves. */
-  readonly todo: readonly string[]
-}
-
-const NAMES_SHOWN = 5
-/** Slots that an upgrade needs beside those in use: one for each database. */
-const OWN_SENDERS = 2
 const OLD_TRANSACTION_S = 300
 /** With `REPLICA IDENTITY FULL` each changed row is searched for in the whole table. */
 const LARGE_BYTES = 1e9
 const MANY_CHANGES = 100_000
 
-/** Extensions that make or change tables by themselves, or run jobs. */
+/** Extensions that make or change tables by themselves. */
 const PARTITION_MANAGERS = ['pg_partman', 'timescaledb']
-const SCHEDULERS = ['pg_cron', 'pg_timetable']
 
 /** Judges whether clients can move to the new version and back. What stops it comes first. */
 export function findingsOf(source: SourceFacts, target: TargetFacts): readonly Finding[] {
   const found = [
     ...ofTarget(source, target),
     ...ofCollation(source, target, 'The new cluster rebuilds them before the cutover; that takes time'),
+    ...ofLibraries(target, 'differs', 'Install them, or take them out of the files of the new members'),
     ...ofServer(source),
     ...source.databases.flatMap((database) => [
       ...ofDatabase(database),
@@ -45,12 +33,15 @@ export function findingsOf(source: SourceFacts, target: TargetFacts): readonly F
 }
 
 /** The same for an upgrade in place: no rows are replicated, so keys, large objects and triggers do not matter. */
-export function findingsInPlace(source: SourceFacts, target: TargetFacts): readonly Finding[] {
+export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: InPlaceFacts): readonly Finding[] {
   const subscribers = source.databases.filter(({ subscriptions }) => subscriptions.count > 0)
   return [
     ...ofTarget(source, target),
     ...ofCollation(source, target, 'Rebuild them: reindexdb --all --concurrently'),
+    ...ofLibraries(target, 'stops', 'Install them on every host, or stop preloading them and restart the members'),
     ...ofAnyWay(source),
+    ...(source.version < SLOTS_CARRIED_FROM ? ofLostSlots(source) : ofCarriedSlots(more.slots)),
+    ...ofOriginsInPlace(source, target, more.parameters),
     ...source.databases.flatMap((database) => ofExtensions(database, target)),
     ...source.databases.flatMap(ofStoredResults),
     ...(target.major < 17 ? [] : source.databases).flatMap((database) =>
@@ -79,6 +70,12 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
   if (trial?.kind === 'tried') found.push(...ofTrial(trial.errors, target.release))
   if (trial?.kind === 'impossible') found.push(differs(null, `The schema restore was not tested: ${trial.reason}`, []))
   return found
+}
+
+function ofLibraries(target: TargetFacts, weight: Weight, todo: string): readonly Finding[] {
+  if (target.kind === 'missing' || target.missingLibraries.length === 0) return []
+  const what = `PostgreSQL ${target.major} on this host lacks preloaded libraries: ${target.missingLibraries.join(', ')}`
+  return [{ weight, database: null, what, todo: [todo] }]
 }
 
 /** A minor release can bring a storage option that an earlier release of the next major version does not have. */
@@ -158,28 +155,7 @@ function ofServer(source: SourceFacts): readonly Finding[] {
         'matriarchctl edit-config -s postgresql.parameters.wal_level=logical, then restart the members: matriarchctl restart CLUSTER_NAME --pending',
       ]),
     )
-  const free = source.maxSlots - source.usedSlots
-  const wanted = source.databases.length
-  if (free < wanted)
-    found.push(
-      stops(null, `${count(free, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`, [
-        `Set max_replication_slots to ${source.maxSlots + wanted - free} or more, then restart the members`,
-      ]),
-    )
-  const senders = source.maxSenders - source.usedSenders
-  if (senders < wanted + OWN_SENDERS)
-    found.push(
-      stops(null, `${count(senders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + 2}`, [
-        `Set max_wal_senders to ${source.maxSenders + wanted + OWN_SENDERS - senders} or more, then restart the members`,
-      ]),
-    )
-  if (source.maxWorkers < wanted)
-    found.push(
-      stops(null, `max_logical_replication_workers is ${source.maxWorkers}, the upgrade needs ${wanted}`, [
-        'Set it, and max_worker_processes to 4 more than that, then restart the members',
-      ]),
-    )
-  found.push(...ofAnyWay(source))
+  found.push(...ofCapacity(source), ...ofAnyWay(source), ...ofLostSlots(source))
   if (source.superusers.count > 0)
     found.push(
       differs(null, `Clients are connected as superusers: ${named(source.superusers)}`, [
@@ -207,12 +183,6 @@ function ofAnyWay(source: SourceFacts): readonly Finding[] {
     found.push(
       stops(null, `Prepared transactions wait for their end: ${named(source.preparedTransactions)}`, [
         'COMMIT PREPARED or ROLLBACK PREPARED',
-      ]),
-    )
-  if (source.consumers.count > 0)
-    found.push(
-      differs(null, `Other consumers use logical slots: ${named(source.consumers)}`, [
-        'They do not move. Recreate them on the new version after the switch, before clients write',
       ]),
     )
   return found
@@ -325,27 +295,14 @@ function ofJobs({ name, extensions }: DatabaseFacts): readonly Finding[] {
         'Make the partitions of the next days ahead: no table can be made between prepare and finish',
       ]),
     )
-  const schedulers = extensions.filter((extension) => SCHEDULERS.includes(extension))
-  if (schedulers.length > 0)
+  if (extensions.includes('pg_cron'))
     found.push(
-      differs(name, `${schedulers.join(', ')} runs jobs`, ['Switch the jobs off on the new version until the switch']),
+      differs(name, 'pg_cron runs jobs only on the cluster that has the clients, and each job stores its port', [
+        'If the clusters have different ports, after each cutover: UPDATE cron.job SET nodeport = PORT',
+        'Before pg_cron 1.6.1, restart the leader after a rollback or an aborted cutover, or no job runs',
+      ]),
     )
+  if (extensions.includes('pg_timetable'))
+    found.push(differs(name, 'pg_timetable runs jobs', ['Switch the jobs off on the new version until the switch']))
   return found
-}
-
-function stops(database: string | null, what: string, todo: readonly string[]): Finding {
-  return { weight: 'stops', database, what, todo }
-}
-
-function differs(database: string | null, what: string, todo: readonly string[]): Finding {
-  return { weight: 'differs', database, what, todo }
-}
-
-export function count(number: number, one: string, many: string): string {
-  return `${number} ${number === 1 ? one : many}`
-}
-
-export function named({ count: all, names }: Named): string {
-  const shown = names.slice(0, NAMES_SHOWN)
-  return all > shown.length ? `${shown.join(', ')} and ${all - shown.length} more` : shown.join(', ')
 }

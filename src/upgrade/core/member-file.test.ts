@@ -98,3 +98,10 @@ test('the leader of the closed side runs no callback of the old cluster', () => 
   })
   assert.doesNotMatch(JSON.stringify(made), /take-the-address/)
 })
+
+test('from 18 on the new cluster has a replication origin for each database', () => {
+  const slots = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`db${i}`, `matriarch_upgrade_${i}`]))
+  const file = (to: number): string => JSON.stringify(newMemberDocument(OLD, { ...MEMBER, to, slots }))
+  assert.match(file(18), /"max_active_replication_origins":16\b/)
+  assert.doesNotMatch(file(17), /origins/)
+})

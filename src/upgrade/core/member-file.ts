@@ -1,5 +1,6 @@
 import type { Json, JsonObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
+import { ORIGINS, ORIGINS_FROM, originsFor } from './capacity.ts'
 import { sectionOf, slotSection } from './settings.ts'
 
 export interface NewMember {
@@ -75,14 +76,15 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   }
 }
 
-function newDynamic({ dynamic, old, slots, parameters }: NewMember): JsonObject {
+function newDynamic({ dynamic, old, slots, parameters, to }: NewMember): JsonObject {
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
   const { callbacks: _callbacks, ...postgresql } = sectionOf(dynamic, 'postgresql')
+  const origins = to < ORIGINS_FROM ? {} : { [ORIGINS]: originsFor(Object.keys(slots).length) }
   return {
     ...others,
     postgresql: {
       ...postgresql,
-      parameters: { ...parameters, ...withoutArchive(sectionOf(postgresql, 'parameters')) },
+      parameters: { ...origins, ...parameters, ...withoutArchive(sectionOf(postgresql, 'parameters')) },
     },
     slots: slotSection(slots),
     upgrade: { of: old },

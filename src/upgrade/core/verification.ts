@@ -1,7 +1,7 @@
 import { isObject, type Json } from '../../cluster/json.ts'
 import { printUtcSeconds } from '../../cluster/timestamp.ts'
 import type { Named } from './facts.ts'
-import { count, named } from './findings.ts'
+import { count, named } from './finding.ts'
 
 /** What `upgrade verify` found. Both sides keep it, where any role can read it: it has names of tables and indexes, and no values. */
 export interface Verification {

@@ -91,8 +91,12 @@ const READS_FILES = `pg_catalog.has_function_privilege(oid, 'pg_catalog.pg_read_
 const AGENTS = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CONNECT', false)) FROM pg_catalog.pg_roles
   WHERE NOT rolsuper AND ${READS_FILES}`
 
-/** All sessions but those of the upgrade and of agents. Any client can choose its name, so its role counts too. */
-const CLIENTS = `backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()
+/**
+ * All sessions but those of the upgrade and of agents. Any client can choose its name, so its role counts too.
+ * The launcher of pg_cron is one: it would go on writing cron.job_run_details, where the rows of the other side arrive. It is started again
+ * each second, and fails at its first write until the side opens.
+ */
+const CLIENTS = `backend_type ~ '^(client backend|pg_cron)' AND pid <> pg_catalog.pg_backend_pid()
   AND NOT (application_name ~ '^(Patroni |matriarch)' AND usesysid IN (SELECT oid FROM pg_catalog.pg_roles WHERE ${READS_FILES}))`
 
 /** Databases that their owners have made read-only. */

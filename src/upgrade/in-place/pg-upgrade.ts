@@ -1,13 +1,16 @@
-import { copyFile, writeFile } from 'node:fs/promises'
+import { copyFile, rm, writeFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
+import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
+import { forTemporaryServer, serverSettings } from '../check/server-settings.ts'
 import type { Installation } from '../check/target.ts'
 import { initdbLike, LIKENESS, type PgUpgradeRun, runPgUpgrade, type Watch } from '../copy/convert.ts'
+import { logFiles, withKeptLogs } from '../copy/logs.ts'
 import type { Server } from '../server.ts'
 
 /** Where the data of a leader are converted. */
@@ -23,17 +26,15 @@ export interface Prepared {
   readonly old: Installation
   readonly target: Installation
   readonly superuser: string
+  /** Gets the logs if pg_upgrade fails: the work place is removed then. */
+  readonly logDir: string
 }
 
 const LIMIT_MS = 60_000
-/** The servers of pg_upgrade need these as the cluster has them; standbys too, if the old version goes on after all. */
-const SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_settings WHERE name IN (
-  'shared_preload_libraries', 'max_connections', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_worker_processes',
-  'max_replication_slots', 'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type')`
 /** What operators wrote themselves. From its own file the agent leaves out what a version does not know. */
 const FOREIGN_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
   WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file|hosts_file)$' ORDER BY seqno`
-const PORT_AND_TABLESPACES = `SELECT current_setting('port'), string_agg(spcname, ', ') FROM pg_catalog.pg_tablespace WHERE spcname !~ '^pg_'`
+const NO_LOGIN = /^pg_upgrade: (?:connection to (?:server|database)|could not connect)/
 
 /**
  * Does all that can be done while clients work.
@@ -41,7 +42,8 @@ const PORT_AND_TABLESPACES = `SELECT current_setting('port'), string_agg(spcname
  */
 export async function prepareNewCluster(
   server: Server,
-  { place, old, target }: Omit<Prepared, 'superuser'>,
+  dataDir: string,
+  { place, old, target, logDir }: Omit<Prepared, 'superuser'>,
   signal: AbortSignal,
 ): Promise<Prepared> {
   const ask = async (sql: string): Promise<string> => (await server.rows(MAINTENANCE_DATABASE, sql)).flat().join('\n')
@@ -57,35 +59,46 @@ export async function prepareNewCluster(
     throw new Error(
       `PostgreSQL ${target.major} refuses a setting; SELECT * FROM pg_file_settings says where it is: ${tried.reason}`,
     )
-  await writeFile(join(place.path, 'postgresql.conf'), await ask(SETTINGS))
+  const settings = await serverSettings(server)
+  const servers = { old: { ...old, dataDir }, new: { ...target, dataDir: place.newData } }
+  for (const [name, one] of Object.entries(servers))
+    await writeFile(join(place.path, `${name}.conf`), printSettings(await forTemporaryServer(settings, one, signal)))
   for (const name of ['pg_hba.conf', 'pg_ident.conf']) await copyFile(join(place.newData, name), join(place.path, name))
-  return { place, old, target, superuser: textForm(likeness['owner'] ?? '') }
+  return { place, old, target, logDir, superuser: textForm(likeness['owner'] ?? '') }
 }
 
 /**
- * Finds most reasons for which the upgrade would fail, while clients work.
- * @throws {Error} with the first of them
+ * Runs the checks of pg_upgrade while clients work.
+ * @returns why it could not: it logs in by the socket only, which pg_hba.conf need not allow. `null`: they have passed
+ * @throws {Error} with the first reason for which the upgrade would fail
  */
 export async function checkRunning(
-  server: Server,
   prepared: Prepared,
-  { dataDir, password }: { readonly dataDir: string; readonly password: string | null },
+  { dataDir, port, password }: { readonly dataDir: string; readonly port: string; readonly password: string | null },
   signal: AbortSignal,
-): Promise<void> {
-  const [[port, tablespaces] = []] = await server.rows(MAINTENANCE_DATABASE, PORT_AND_TABLESPACES)
-  if (tablespaces) throw new Error(`the cluster has tablespaces: ${tablespaces}`)
+): Promise<string | null> {
   const running = { ...prepared, place: { ...prepared.place, oldData: dataDir } }
   const env = password === null ? {} : { PGPASSWORD: password }
-  const problem = await pgUpgrade(running, { options: ['--check', '-p', port ?? ''], env }, signal)
-  if (problem !== null) throw new Error(problem)
+  const problem = await pgUpgrade(running, { options: ['--check', '-p', port], env }, signal)
+  if (problem === null) return null
+  const logs = await logsOf(prepared)
+  if (!NO_LOGIN.test(problem)) throw new Error(await withKeptLogs(problem, logs, prepared.logDir))
+  // They would be taken for the cause of a later failure.
+  for (const file of logs) await rm(file)
+  return problem
 }
 
 /**
  * Links the files of the stopped server into the new cluster. The old data stay usable until the new server has run.
  * @returns why it failed; `null`: it is done, and on disk
  */
-export function convertInPlace(prepared: Prepared, signal: AbortSignal, watch?: Watch): Promise<string | null> {
-  return pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], watch }, signal)
+export async function convertInPlace(prepared: Prepared, signal: AbortSignal, watch?: Watch): Promise<string | null> {
+  const problem = await pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], watch }, signal)
+  return problem === null ? null : withKeptLogs(problem, await logsOf(prepared), prepared.logDir)
+}
+
+function logsOf({ place }: Prepared): Promise<readonly string[]> {
+  return logFiles([place.path], place.newData)
 }
 
 function pgUpgrade(
@@ -93,14 +106,16 @@ function pgUpgrade(
   more: Pick<PgUpgradeRun, 'options' | 'env' | 'watch'>,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const files = { config_file: 'postgresql.conf', hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }
+  const files = { hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }
   const settings = [
     ...Object.entries(files).map(([name, file]) => `${name}=${join(place.path, file)}`),
     // ALTER SYSTEM may have set these.
     'synchronous_standby_names=',
     'ssl=off',
+    'max_worker_processes=0',
   ]
-  const options = settings.map((setting) => `-c "${setting}"`).join(' ')
+  const options = (file: string): string =>
+    [`config_file=${join(place.path, file)}`, ...settings].map((setting) => `-c "${setting}"`).join(' ')
   return withSocketFolder((socketDir) =>
     runPgUpgrade(
       {
@@ -110,7 +125,7 @@ function pgUpgrade(
         socketDir,
         workDir: place.path,
         ...more,
-        options: ['-o', options, '-O', options, ...more.options],
+        options: ['-o', options('old.conf'), '-O', options('new.conf'), ...more.options],
       },
       signal,
     ),

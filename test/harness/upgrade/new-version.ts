@@ -103,10 +103,11 @@ export class NewVersion {
   }
 
   async #leads(member: Member): Promise<void> {
+    const hasFailed = (): boolean => member.logSince().includes('Failed to bootstrap cluster')
     await until('the new cluster is made', STEP_LIMIT_MS, async () => {
-      if (member.logSince().includes('Failed to bootstrap cluster')) throw new Error(`it is not\n${member.logSince()}`)
-      return (await member.rest('GET', '/leader'))?.status === 200
+      return hasFailed() || (await member.rest('GET', '/leader'))?.status === 200
     })
+    if (hasFailed()) throw new Error(`the new cluster is not made\n${member.logSince()}`)
   }
 
   #onHostOf(member: Member | undefined, action: string, ...options: readonly string[]): Promise<CtlResult> {

@@ -15,10 +15,12 @@ async function converts({ dataDir }: Member, command: Promise<CtlResult>): Promi
   ).catch(async () => assert.fail(`pg_upgrade was not seen: ${JSON.stringify(await command)}`))
 }
 
-told('pg_upgrade refuses the data: the old version goes on, and clients see no error', async (scene) => {
+told('pg_upgrade refuses the data: the primary does not stop, and clients see no error', async (scene) => {
   const leader = await readyForUpgrade(scene.cluster)
   await leader.sql('CREATE TABLE handlers (handler regproc)')
-  await ends(scene.newer.inPlace(), 1, /was aborted.*reg\* data types/)
+  const postmaster = leader.postmasterPid()
+  await ends(scene.newer.inPlace(), 1, /was aborted.*reg\* data types.*public\.handlers\.handler.*\(logs: /)
+  assert.equal(leader.postmasterPid(), postmaster)
   await nothingIsLost(scene)
   assert.deepEqual(scene.clients.errors, [])
   assert.equal(await scene.cluster.healthy(LIMIT_MS), leader)

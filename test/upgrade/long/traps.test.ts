@@ -60,6 +60,7 @@ async function copy(cluster: TestCluster, name: string, options: Partial<NewData
     user: 'postgres',
     dataDir: join(cluster.root, name),
     workDir: join(cluster.root, 'work'),
+    logDir: join(cluster.root, 'logs'),
     position: null,
     finish: async () => null,
     reindexes: false,

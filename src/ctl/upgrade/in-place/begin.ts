@@ -52,7 +52,9 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   const plan = planInPlace(view, group.settings, options.keep)
   if (plan.kind === 'refused') throw new CtlError(plan.reason)
   const server = leaderServer(session, scope, group)
-  const checked = await checkUpgrade(session, server, { ...options, inPlace: true }).finally(() => server.close())
+  const checked = await checkUpgrade(session, server, group, { ...options, inPlace: true }).finally(() =>
+    server.close(),
+  )
   terminal.write(checkText(scope, checked))
   if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
   const { leader, kept, copied } = plan

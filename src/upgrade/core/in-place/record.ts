@@ -44,7 +44,7 @@ export interface InPlaceRecord {
   readonly ready: readonly string[]
   /** Why it was called off. */
   readonly reason: string | null
-  /** It was begun without `upgrade check`, so the leader checks the running server while it prepares. */
+  /** It was begun without `upgrade check`, so the leader also tries the schema while it prepares. */
   readonly unchecked?: true
 }
 

@@ -1,0 +1,92 @@
+// Temporary servers work on the data of the cluster: those of the schema trial, of pg_upgrade and of the copy. They need its libraries and
+// its limits, and must not do its work.
+import { join } from 'node:path'
+import { isObject, parseJson } from '../../cluster/json.ts'
+import { textForm } from '../../cluster/values.ts'
+import { runTool } from '../../pg-tools/tool.ts'
+import { ORIGINS } from '../core/capacity.ts'
+import { DDL_SETTING } from '../following/guard.ts'
+import type { Server } from '../server.ts'
+import { MAINTENANCE_DATABASE } from './inspect.ts'
+import { type Installation, missingLibraries } from './target.ts'
+
+export type Settings = Readonly<Record<string, string>>
+
+const SHARED = 'shared_preload_libraries'
+const PLUGINS = 'output_plugin_libraries'
+const LIMIT_MS = 60_000
+
+/** Of extensions, only what they read when they are loaded, such as cron.database_name. Other settings can hold secrets. */
+const OF_LIBRARIES = `name = '${SHARED}' OR name ~ '[.]' AND context = 'postmaster' AND source <> 'default'`
+/** pg_upgrade's servers need these as the cluster has them; standbys too, if the old version goes on after all. */
+const LIMITS = `name IN ('max_connections', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_replication_slots',
+  'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type', '${ORIGINS}')`
+const where = (condition: string): string => `SELECT name, setting FROM pg_catalog.pg_settings WHERE ${condition}`
+const asObject = (pairs: string): string => `SELECT json_object_agg(name, setting)::text FROM (${pairs}) AS pairs`
+
+/** For `parseSettings`. pg_upgrade makes the logical slots again, so their plugins have to be permitted. */
+export const SERVER_SETTINGS = asObject(`${where(`${OF_LIBRARIES} OR ${LIMITS}`)}
+  UNION ALL SELECT '${PLUGINS}', string_agg(DISTINCT quote_ident(plugin), ',') FROM pg_catalog.pg_replication_slots HAVING count(plugin) > 0`)
+
+/** @returns `null`: it is no answer to `SERVER_SETTINGS` */
+export function parseSettings(answer: string): Settings | null {
+  const found = parseJson(answer)
+  return isObject(found)
+    ? Object.fromEntries(Object.entries(found).map(([name, value]) => [name, textForm(value)]))
+    : null
+}
+
+/** @throws {ServerRefused} */
+export function serverSettings(server: Server): Promise<Settings> {
+  return ask(server, SERVER_SETTINGS)
+}
+
+/** What the cluster preloads, and how these libraries are set up. @throws {ServerRefused} */
+export function librarySettings(server: Server): Promise<Settings> {
+  return ask(server, asObject(where(`(${OF_LIBRARIES}) AND source <> 'default'`)))
+}
+
+/** Without one of these the new version would not start, or would refuse every session. @throws {ServerRefused} */
+export async function lackedLibraries(server: Server, target: Installation): Promise<readonly string[]> {
+  const lists = await ask(
+    server,
+    asObject(where(`name IN ('${SHARED}', 'session_preload_libraries', 'dynamic_library_path')`)),
+  )
+  const { dynamic_library_path: path, ...preloaded } = lists
+  return path === '$libdir' ? missingLibraries(target, [...new Set(Object.values(preloaded).flatMap(namesIn))]) : []
+}
+
+/**
+ * The settings of the cluster, for a temporary server of any version. It has no background workers, so no scheduler runs a job. It does
+ * without a library that is not installed: pg_upgrade names those that the data need.
+ * @param dataDir any of that version
+ */
+export async function forTemporaryServer(
+  settings: Settings,
+  { binDir, dataDir }: { readonly binDir: string; readonly dataDir: string },
+  signal: AbortSignal,
+): Promise<Settings> {
+  const { [ORIGINS]: origins = settings['max_replication_slots'], [PLUGINS]: plugins, ...others } = settings
+  const newer: Record<string, string> = {}
+  for (const [name, value] of Object.entries({ [ORIGINS]: origins, [PLUGINS]: plugins })) {
+    if (value === undefined) continue
+    const argv = [join(binDir, 'postgres'), '-C', name, '-D', dataDir]
+    if ((await runTool(argv, { limitMs: LIMIT_MS, signal })).kind === 'done') newer[name] = value
+  }
+  const wanted = namesIn(settings[SHARED] ?? '')
+  const missing = missingLibraries({ binDir }, wanted)
+  const libraries = wanted.filter((name) => !missing.includes(name)).join()
+  // The guard against DDL is restored too, and would refuse what follows it: the event triggers of an extension.
+  return { ...others, ...newer, [SHARED]: libraries, max_worker_processes: '0', [DDL_SETTING]: 'on' }
+}
+
+async function ask(server: Server, sql: string): Promise<Settings> {
+  return parseSettings((await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? '') ?? {}
+}
+
+function namesIn(list: string): readonly string[] {
+  const names = list
+    .split(',')
+    .map((name) => name.trim().replace(/^"(?:\$libdir\/)?([\w-]+)"$|^\$libdir\/([\w-]+)$/, '$1$2'))
+  return names.filter((name) => name !== '')
+}

@@ -1,0 +1,33 @@
+import type { TargetFacts } from '../core/facts.ts'
+import type { Server } from '../server.ts'
+import { MAINTENANCE_DATABASE } from './inspect.ts'
+import { type Login, trySchema } from './schema-trial.ts'
+import { lackedLibraries, librarySettings } from './server-settings.ts'
+import { availableExtensions, collationVersion, type Installation } from './target.ts'
+
+/** pg_upgrade restores templates too. -2 marks a database whose DROP was interrupted. */
+const DATABASES = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1'
+
+/**
+ * What the new version on this host makes of the cluster.
+ * @param trial `null`: the schema is not tried
+ * @throws {ServerRefused}
+ */
+export async function targetFacts(
+  server: Server,
+  target: Installation,
+  trial: { readonly login: Login; readonly workDir?: string } | null,
+  signal: AbortSignal,
+): Promise<TargetFacts> {
+  const databases = (await server.rows(MAINTENANCE_DATABASE, DATABASES)).map(([name]) => String(name))
+  const libraries = await librarySettings(server)
+  return {
+    kind: 'installed',
+    major: target.major,
+    release: target.release,
+    extensions: await availableExtensions(target),
+    missingLibraries: await lackedLibraries(server, target),
+    collationVersion: await collationVersion(signal),
+    trial: trial && (await trySchema(trial.login, databases, target, signal, { ...trial, libraries })),
+  }
+}

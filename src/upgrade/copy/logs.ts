@@ -1,0 +1,71 @@
+import { copyFile, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { inOneLine } from '../../cluster/values.ts'
+
+const MESSAGE_MAX = 400
+/** Not the dumps beside them, which hold the hashes of passwords. */
+const LOG = /\.(?:log|txt)$/
+/** From 15 on pg_upgrade writes below the new data directory; before, into the folder in which it runs. */
+const OUTPUT_FOLDER = 'pg_upgrade_output.d'
+/** When one job fails, pg_upgrade stops the server under the others. By the lock file a check learns that the old server runs. */
+const SIDE_EFFECT =
+  /terminating connection|canceling statement|database system is (?:shutting down|starting up)|lock file "postmaster.pid"|connection to client lost|server closed the connection|no connection to the server/
+/** The likeliest cause first. */
+const KINDS = [/\bERROR: /, /\b(?:FATAL|PANIC): /, /\berror: /]
+
+/** The logs of pg_upgrade and of temporary servers. Folders inside these are not searched: they may hold the logs of the cluster. */
+export async function logFiles(folders: readonly string[], newData: string): Promise<readonly string[]> {
+  const within = async (folder: string, recursive: boolean): Promise<readonly string[]> =>
+    (await readdir(folder, { recursive }).catch((): string[] => [])).sort().map((name) => join(folder, name))
+  const found = await Promise.all([
+    within(join(newData, OUTPUT_FOLDER), true),
+    ...folders.map((one) => within(one, false)),
+  ])
+  return found.flat().filter((path) => LOG.test(path))
+}
+
+/** pg_upgrade itself only says in which of many files the reason is. @returns `null`: they name none */
+export async function firstError(files: readonly string[]): Promise<string | null> {
+  const errors: string[] = []
+  for (const file of files)
+    for (const line of (await textOf(file)).split('\n'))
+      if (KINDS.some((kind) => kind.test(line)) && !SIDE_EFFECT.test(line)) errors.push(line)
+  const first = KINDS.map((kind) => errors.find((line) => kind.test(line))).find((line) => line !== undefined)
+  return first === undefined ? null : inOneLine(first.trim(), MESSAGE_MAX)
+}
+
+/** A check of pg_upgrade that fails lists the objects in a file of its own. @returns `null`: there is none */
+export async function refusedObjects(files: readonly string[]): Promise<string | null> {
+  const list = files.find((file) => file.endsWith('.txt'))
+  return list === undefined ? null : inOneLine((await textOf(list)).trim().replaceAll(/\s+/g, ' '), MESSAGE_MAX)
+}
+
+/** Where the logs of a failure stay, until the next failure replaces them. */
+export function logFolderOf(dataDir: string): string {
+  return `${dataDir}.upgrade-logs`
+}
+
+/**
+ * Copies logs out of folders that are about to be removed; into a temporary folder if that one cannot be made. Never rejects.
+ * @returns the reason, with the place of its logs
+ */
+export async function withKeptLogs(reason: string, files: readonly string[], folder: string): Promise<string> {
+  if (files.length === 0) return reason
+  try {
+    const place = await rm(folder, { recursive: true, force: true })
+      .then(() => mkdir(folder, { mode: 0o700 }))
+      .then(
+        () => folder,
+        () => mkdtemp(join(tmpdir(), 'matriarch-upgrade-logs-')),
+      )
+    for (const file of files) await copyFile(file, join(place, basename(file)))
+    return `${reason} (logs: ${place})`
+  } catch (error) {
+    return `${reason} (its logs were not kept: ${String(error)})`
+  }
+}
+
+function textOf(file: string): Promise<string> {
+  return readFile(file, 'utf8').catch(() => '')
+}

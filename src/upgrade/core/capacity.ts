@@ -1,0 +1,75 @@
+import type { JsonObject } from '../../cluster/json.ts'
+import { parseInteger } from '../../cluster/values.ts'
+import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
+import { count, type Finding, stops } from './finding.ts'
+
+// Each database takes a slot and a WAL sender on the side that sends, and a worker and a replication origin on the side that follows.
+
+/** From 18 on this limits the origins. Before, max_replication_slots did. */
+export const ORIGINS = 'max_active_replication_origins'
+export const ORIGINS_FROM = 18
+const DEFAULT_ORIGINS = 10
+/** For the copy. */
+const OWN_SENDERS = 2
+/** Tables that are copied later take one each. */
+const SPARE_ORIGINS = 4
+
+/** The old cluster sends, and follows after the cutover. */
+export function ofCapacity(source: SourceFacts): readonly Finding[] {
+  const wanted = source.databases.length
+  const slots = source.maxSlots - source.usedSlots
+  const senders = source.maxSenders - source.usedSenders
+  const found: Finding[] = []
+  if (slots < wanted)
+    found.push(
+      stops(null, `${count(slots, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`, [
+        raise('max_replication_slots', source.usedSlots + wanted),
+      ]),
+    )
+  if (senders < wanted + OWN_SENDERS)
+    found.push(
+      stops(
+        null,
+        `${count(senders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + OWN_SENDERS}`,
+        [raise('max_wal_senders', source.usedSenders + wanted + OWN_SENDERS)],
+      ),
+    )
+  return [...found, ...ofFollower(source, wanted)]
+}
+
+/** A subscription beyond these limits never starts, and only the server's log says so. */
+export function ofFollower(server: Capacity, databases: number): readonly Finding[] {
+  const limits = [
+    ['max_logical_replication_workers', server.maxWorkers, databases],
+    // One more is the launcher of the workers.
+    ['max_worker_processes', server.maxProcesses, databases + server.usedProcesses + 1],
+    [ORIGINS, server.maxOrigins ?? databases, databases],
+  ] as const
+  return limits
+    .filter(([, is, needed]) => is < needed)
+    .map(([name, is, needed]) => stops(null, `${name} is ${is}, the upgrade needs ${needed}`, [raise(name, needed)]))
+}
+
+/** The value for a server with so many subscriptions. */
+export function originsFor(subscriptions: number): number {
+  return Math.max(DEFAULT_ORIGINS, subscriptions + SPARE_ORIGINS)
+}
+
+/** pg_upgrade carries the origins along, and a server with more of them than it may have does not start. */
+export function ofOriginsInPlace(source: SourceFacts, target: TargetFacts, parameters: JsonObject): readonly Finding[] {
+  if (source.maxOrigins !== null || target.major < ORIGINS_FROM) return []
+  const needed = source.databases.reduce((sum, { subscriptions }) => sum + subscriptions.count, 0)
+  const then = parseInteger(parameters[ORIGINS]) ?? DEFAULT_ORIGINS
+  if (then >= needed) return []
+  return [
+    stops(
+      null,
+      `${ORIGINS} would be ${then} on PostgreSQL ${target.major}, and the cluster has ${needed} subscriptions`,
+      [`Set postgresql.parameters.${ORIGINS} to ${originsFor(needed)}. The agents apply it only to the new version`],
+    ),
+  ]
+}
+
+function raise(name: string, value: number): string {
+  return `Set ${name} to ${value} or more, then restart the members`
+}

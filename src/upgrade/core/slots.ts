@@ -1,0 +1,42 @@
+import type { SlotFacts, SourceFacts } from './facts.ts'
+import { differs, type Finding, named, stops } from './finding.ts'
+
+/** From a cluster of this version on, pg_upgrade carries logical slots along. It refuses any that is not read to its end. */
+export const SLOTS_CARRIED_FROM = 170_000
+
+export function ofLostSlots({ consumers }: SourceFacts): readonly Finding[] {
+  if (consumers.count === 0) return []
+  return [
+    differs(null, `Other consumers use logical slots: ${named(consumers)}`, [
+      'They do not move. Recreate them on the new version after the switch, before clients write',
+    ]),
+  ]
+}
+
+/** pg_upgrade itself finds unread changes only when the primary has stopped. */
+export function ofCarriedSlots(slots: readonly SlotFacts[]): readonly Finding[] {
+  return slots.map(({ name, database, state, reason }) => {
+    const slot = `The logical slot ${name}`
+    const todo = 'Start its consumer, and leave it connected. Dropping the slot loses the changes that it holds'
+    switch (state) {
+      case 'read':
+        return differs(database, `${slot} is kept. The primary stops only when its consumer has read everything`, [
+          'Leave the consumer connected, and let it catch up first',
+        ])
+      case 'caught up':
+        return differs(
+          database,
+          `${slot} is kept, but has no consumer: any commit in this database aborts the upgrade`,
+          ['Start its consumer, or stop all writes to this database'],
+        )
+      case 'unread':
+        return stops(database, `${slot} has unread changes and no consumer, so pg_upgrade would refuse it`, [todo])
+      case 'unknown':
+        return stops(database, `${slot} has no consumer, and may have unread changes: ${reason}`, [todo])
+      case 'invalid':
+        return stops(database, `${slot} is invalid (${reason}), so pg_upgrade would refuse it`, [
+          `No consumer can read it any more: SELECT pg_drop_replication_slot('${name}')`,
+        ])
+    }
+  })
+}
