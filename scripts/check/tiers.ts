@@ -103,6 +103,13 @@ export const TABLE: readonly Row[] = [
     dcs: 'chosen',
   },
   { suite: 'acceptance', tier: 'servers', files: ['test/acceptance/*'], needs: STACK, dcs: 'chosen' },
+  {
+    suite: 'acceptance',
+    tier: 'long',
+    files: ['test/acceptance/long/recovery-window'],
+    needs: [...STACK, 'SeaweedFS'],
+    dcs: 'chosen',
+  },
   { suite: 'acceptance', tier: 'long', files: ['test/acceptance/long/**'], needs: STACK, dcs: 'chosen' },
   {
     // One file for each program whose version matters.
