@@ -182,7 +182,9 @@ export class StorageKeeper implements StorageDesk {
       return `pgBackRest needs a name of letters, digits and . _ -, not ${stanza}: set backup.stanza`
     const trial = { storage, file: configFileIn(folder, stanza), stanza, source, systemIdentifier }
     const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch((error: Error) => error.message)
-    return refusal ?? {}
+    // The caller has shown that it knows every secret. With the same salt a repeated run keeps the ID, and cancels no backup.
+    const salt = this.#installed?.salt ?? ''
+    return refusal ?? (storageId({ ...storage, salt }) === this.#installedId ? { salt } : {})
   }
 
   async #step({ step, members }: JsonObject, trial: Trial, signal: AbortSignal): Promise<string | null> {

@@ -75,12 +75,13 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
   for (const line of consequences(before, storage)) terminal.write(`${line}\n`)
   if (!force && !(await confirm(terminal, `Set up the backups of ${cluster}?`)))
     throw new CtlError('Nothing was changed')
-  await take('create', [leader]).catch(unchanged)
-  await take('offer', members).catch(unchanged)
+  const { salt } = await take('create', [leader]).catch(unchanged)
+  const kept = typeof salt === 'string' ? { ...storage, salt } : storage
+  await stepsOf(session, kept, folder, members)('offer', members).catch(unchanged)
 
   const { config } = (await groupToSetUp(session, cluster)).view
   const stanza = settings.backup?.stanza ?? cluster
-  const wanted = { storageId: storageId(storage), file: configFileIn(folder, stanza), stanza, replicasFromBackup }
+  const wanted = { storageId: storageId(kept), file: configFileIn(folder, stanza), stanza, replicasFromBackup }
   const document = withBackups(config?.document ?? {}, wanted)
   await storeConfig(session, { cluster, group: null }, document, config?.version ?? null)
   terminal.write('The dynamic configuration has the WAL archiving and the schedule\n')
@@ -152,20 +153,23 @@ function reasonOf(answer: MemberAnswer): string {
   return `${answerText(answer.body)}${answer.status === 409 ? '' : ` (status ${answer.status})`}`
 }
 
-/** Has these members take a step. @throws {CtlError} with every refusal */
-type Steps = (step: string, on: readonly Target[]) => Promise<void>
+/** Has these members take a step. @returns the last answer @throws {CtlError} with every refusal */
+type Steps = (step: string, on: readonly Target[]) => Promise<JsonObject>
 
 function stepsOf(session: Session, storage: Storage, folder: string, members: readonly Target[]): Steps {
   const shared: Record<string, Json> = { storage, config_dir: folder, members: members.map(({ name }) => name) }
   return async (step, on) => {
     const call = { method: 'POST', endpoint, body: { ...shared, step }, limitMs: STEP_MS } as const
     const refusals = new Map<string, Target[]>()
+    let last: Json | undefined
     for (const target of on) {
       const answer = await callMember(session, target, call)
+      last = answer.kind === 'answered' ? parseJson(answer.body) : undefined
       if (!isAnswer(answer, 200)) refusals.set(reasonOf(answer), [...(refusals.get(reasonOf(answer)) ?? []), target])
     }
     const texts = [...refusals].map(([reason, refusing]) => `${nameList(refusing)}: ${reason}`)
     if (texts.length > 0) throw new CtlError(texts.join('; '))
+    return isObject(last) ? last : {}
   }
 }
 

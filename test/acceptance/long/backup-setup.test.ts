@@ -45,11 +45,11 @@ function folder(...names: readonly string[]): string {
 const diskOf = (name: string): string => folder(name === 'n1' ? 'host' : `host-${name}`)
 
 /** n1 and n2 run, with a table. n3 is a host that comes later. */
-async function startCluster(): Promise<void> {
+async function startCluster(members = ['n1', 'n2', 'n3']): Promise<void> {
   cluster = await Cluster.create({
     checkout: process.cwd(),
     scope: 'orders',
-    members: ['n1', 'n2', 'n3'],
+    members,
     timing: { ttl: 30, loopWait: 1, retryTimeout: 10 },
     store: 'raft',
     purpose: 'backup-setup',
@@ -77,7 +77,7 @@ async function startCluster(): Promise<void> {
     cluster.members[i] = new Member({ ...place, agentCommand, env }, config)
   }
   try {
-    for (const name of ['n1', 'n2']) await cluster.member(name).start()
+    for (const name of members.slice(0, 2)) await cluster.member(name).start()
     await (await cluster.healthy(LIMIT_MS)).sql('CREATE TABLE kept AS SELECT 1 AS id')
   } catch (error) {
     throw withLogs(error, cluster)
@@ -140,7 +140,7 @@ async function assertLaterHostArchives(): Promise<Member> {
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell, STORY_MS)
 
 describe('backups --setup for a directory', { skip }, () => {
-  before(startCluster)
+  before(() => startCluster())
   after(() => cluster?.destroy())
 
   told('what cannot work is refused with the reason, and nothing is changed', async () => {
@@ -172,6 +172,9 @@ describe('backups --setup for a directory', { skip }, () => {
     for (const killAt of [/can use/, /has the WAL archiving/, /Restarting/, /Switching over/])
       assert.match(await setUp(folder('shared'), { killAt }), /exit null$/)
     assert.match(await setUp(folder('shared')), SUCCESS)
+    const config = await ctl('show-config')
+    assert.match(await setUp(folder('shared')), SUCCESS)
+    assert.equal(await ctl('show-config'), config)
     assert.match(await ctl('backups'), /\| full .*\| good, /)
     assert.deepEqual(readdirSync(folder('shared')).sort(), ['archive', 'backup'])
   })
@@ -186,7 +189,28 @@ describe('backups --setup for a directory', { skip }, () => {
     await until('it has the file', LIMIT_MS, async () => readFileSync(path, 'utf8').includes(`pg1-path=${n3.dataDir}`))
     await cluster.healthy(LIMIT_MS)
     await assertLaterHostArchives()
+  })
+
+  told('another location gets a backup of its own without a restart, and the old one stays', async () => {
+    const old = contentOf(folder('shared', 'backup'))
+    const said = await setUp(folder('second'))
+    assert.match(said, /The backups in \S+shared stay there/)
+    assert.match(said, SUCCESS)
+    assert.doesNotMatch(said, /restart/i)
+    assert.ok(readdirSync(join(folder('second'), 'backup/orders')).includes('latest'))
+    assert.deepEqual(Object.keys(contentOf(folder('shared', 'backup'))), Object.keys(old))
     assertNoBug(cluster)
+  })
+})
+
+describe('backups --setup for a single server', { skip }, () => {
+  before(() => startCluster(['n1']))
+  after(() => cluster?.destroy())
+
+  told('it announces that writes stop, and restarts the leader in place', async () => {
+    const said = await setUp(folder('shared'))
+    assert.match(said, /No member can take over from n1, so writes stop while it restarts/)
+    assert.match(said, SUCCESS)
   })
 })
 
