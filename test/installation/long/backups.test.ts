@@ -64,7 +64,7 @@ async function tell(hosts: Hosts): Promise<void> {
   const recover = `cd /; ${stepOf(RECOVERY, '7. Restore')[1]?.trim()} --encrypted --at '${at}'`
   assert.match(await host(5).do(recover, `${PASSPHRASE}\norders\n`), /Success/)
   await host(5).do(stepOf(RECOVERY, '8. Start')[0] ?? '')
-  await settled(host(5), 1)
+  await until('db5 leads', HEAL_MS, async () => /Leader +\| running/.test(await host(5).do('matriarchctl list')))
   for (const n of [6, 7]) await start(host(5), host(n), `orders/db${n}`)
   await settled(host(5), 3)
   assert.equal(await sql(host(7), 'TABLE kept ORDER BY id'), '1\n2')
