@@ -103,7 +103,6 @@ export const TABLE: readonly Row[] = [
     dcs: 'chosen',
   },
   { suite: 'acceptance', tier: 'servers', files: ['test/acceptance/*'], needs: STACK, dcs: 'chosen' },
-<<<<<<< ours
   {
     suite: 'acceptance',
     tier: 'long',
@@ -111,9 +110,7 @@ export const TABLE: readonly Row[] = [
     needs: [...STACK, 'SeaweedFS'],
     dcs: 'chosen',
   },
-=======
   { suite: 'acceptance', tier: 'long', files: ['test/acceptance/long/backup-setup'], needs: [...STACK, 'SeaweedFS'] },
->>>>>>> theirs
   { suite: 'acceptance', tier: 'long', files: ['test/acceptance/long/**'], needs: STACK, dcs: 'chosen' },
   {
     // One file for each program whose version matters.
