@@ -105,3 +105,10 @@ test('from 18 on the new cluster has a replication origin for each database', ()
   assert.match(file(18), /"max_active_replication_origins":16\b/)
   assert.doesNotMatch(file(17), /origins/)
 })
+
+test("the new cluster neither replays nor restores from the old one's archive", () => {
+  const archive = { recovery_conf: { restore_command: 'x' }, create_replica_methods: ['pgbackrest'], pgbackrest: {} }
+  const made = newMemberDocument({}, { ...MEMBER, dynamic: { postgresql: { ...archive, use_slots: true } } })
+  assert.doesNotMatch(JSON.stringify(made), /restore_command|pgbackrest/)
+  assert.match(JSON.stringify(made), /use_slots/)
+})

@@ -56,7 +56,7 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   const parameters = { ...hashing, ...withoutArchive(sectionOf(postgresql, 'parameters')) }
   const dataDir = member.dataDir ?? besides(textForm(postgresql['data_dir'] ?? ''), from, to)
   const { virtual_ip: _address, watchdog: _watchdog, bootstrap: _bootstrap, ...others } = document
-  const kept = Object.fromEntries(Object.entries(postgresql).filter(([key]) => !LEFT_OUT.includes(key)))
+  const kept = withoutOld(postgresql)
   const pgpass = postgresql['pgpass']
   return {
     ...others,
@@ -78,7 +78,7 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
 
 function newDynamic({ dynamic, old, slots, parameters, to }: NewMember): JsonObject {
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
-  const { callbacks: _callbacks, ...postgresql } = sectionOf(dynamic, 'postgresql')
+  const postgresql = withoutOld(sectionOf(dynamic, 'postgresql'))
   const origins = to < ORIGINS_FROM ? {} : { [ORIGINS]: originsFor(Object.keys(slots).length) }
   return {
     ...others,
@@ -89,6 +89,10 @@ function newDynamic({ dynamic, old, slots, parameters, to }: NewMember): JsonObj
     slots: slotSection(slots),
     upgrade: { of: old },
   }
+}
+
+function withoutOld(postgresql: JsonObject): JsonObject {
+  return Object.fromEntries(Object.entries(postgresql).filter(([key]) => !LEFT_OUT.includes(key)))
 }
 
 function withoutArchive(parameters: JsonObject): JsonObject {
