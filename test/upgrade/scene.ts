@@ -46,7 +46,7 @@ export async function ends(command: Promise<CtlResult>, expected: number, says: 
 
 export async function majorOf(member: Member): Promise<string> {
   const [row] = await member.sql('SHOW server_version')
-  return String(row?.['server_version']).split('.')[0] ?? ''
+  return String(Number.parseInt(String(row?.['server_version']), 10))
 }
 
 /** Clients go on, and every row that was acknowledged is where they are. */
