@@ -112,7 +112,7 @@ export class BackupSite {
       'repo1-s3-uri-style': 'path',
       'repo1-s3-key': S3_KEYS.id,
       'repo1-s3-key-secret': S3_KEYS.secret,
-      'repo1-s3-endpoint': '127.0.0.1',
+      'repo1-s3-endpoint': 'localhost',
       'repo1-storage-port': s3.httpsPort,
       'repo1-storage-ca-file': caFile,
     }
