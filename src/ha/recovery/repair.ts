@@ -87,7 +87,8 @@ async function repairMeans({
   signal,
 }: Pick<Cycle, 'memory' | 'signal' | 'dataDirectory' | 'postgres' | 'recovery'>): Promise<RepairMeans> {
   const rewindObstacle = await recovery.rewindObstacle(signal)
-  const mayAsk = rewindObstacle === null && !postgres.isAlive() && !memory.start.crashRecoveryDone
+  const { crashRecoveryDone, crashRecoveryDeclined } = memory.start
+  const mayAsk = rewindObstacle === null && !postgres.isAlive() && (!crashRecoveryDone || crashRecoveryDeclined)
   const control = mayAsk ? await dataDirectory.controlData(signal) : null
   const needsCrashRecovery = control?.clusterState === 'in archive recovery'
   return { rewindObstacle, needsCrashRecovery, removesDivergedData: recovery.removeOnDivergedTimelines }
@@ -255,9 +256,11 @@ export function startSingleUserRecovery(
   c: Pick<Ha, 'memory' | 'actions' | 'recovery'>,
   mayAddWal?: (signal: AbortSignal) => Promise<boolean>,
 ): CycleResult {
-  noteCrashRecovery(c.memory)
+  noteCrashRecovery(c.memory, 'begun')
   const action = longAction('single-user-recovery')
-  return beginOrBusy(c, action, result('single-user-recovery'), async (signal) =>
-    !mayAddWal || (await mayAddWal(signal)) ? c.recovery.recoverAlone(signal) : 'done',
-  )
+  return beginOrBusy(c, action, result('single-user-recovery'), async (signal) => {
+    if (!mayAddWal || (await mayAddWal(signal))) return c.recovery.recoverAlone(signal)
+    noteCrashRecovery(c.memory, 'declined')
+    return 'done'
+  })
 }

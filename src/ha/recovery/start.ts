@@ -14,6 +14,7 @@ export const NO_START: ServerStart = {
   failed: false,
   againAt: LONG_AGO,
   crashRecoveryDone: false,
+  crashRecoveryDeclined: false,
   walOnDisk: 'unread',
 }
 
@@ -44,8 +45,8 @@ export function noteStandbyStart(memory: Known, failed: boolean, againAt: Instan
   change(memory, { failed, againAt })
 }
 
-export function noteCrashRecovery(memory: Known, crashRecoveryDone = true): void {
-  change(memory, { crashRecoveryDone })
+export function noteCrashRecovery(memory: Known, state: 'begun' | 'declined' | 'forgotten'): void {
+  change(memory, { crashRecoveryDone: state !== 'forgotten', crashRecoveryDeclined: state === 'declined' })
 }
 
 /**

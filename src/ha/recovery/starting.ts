@@ -66,7 +66,7 @@ export async function verifyStart(
   const isRepairing = memory.divergence.state === 'check' || memory.divergence.state === 'needed'
   if (isRepairing || postgres.isAlive()) {
     // Not while it is down: what did not help is not tried again and again.
-    if (postgres.isAlive()) noteCrashRecovery(memory, false)
+    if (postgres.isAlive()) noteCrashRecovery(memory, 'forgotten')
     noteStartAfterRepair(memory)
     return null
   }

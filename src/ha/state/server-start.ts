@@ -11,8 +11,10 @@ export interface ServerStart {
   readonly failed: boolean
   /** A standby that could not start is not started again before that moment. */
   readonly againAt: Instant
-  /** Single-user crash recovery was done since the last good start. */
+  /** Single-user crash recovery was done, or declined, since the last good start. */
   readonly crashRecoveryDone: boolean
+  /** The check of the WAL forbade that recovery. A rewind may still need it. */
+  readonly crashRecoveryDeclined: boolean
   /** How far the WAL of a server goes that is about to be started; `null`: none is, or nobody knows. */
   readonly walOnDisk: WalOnDisk | 'unread' | null
 }
