@@ -8,7 +8,7 @@ import type { Memory } from './memory.ts'
 import type { OwnPosition } from './state/own-position.ts'
 import type { Cycle, Ha } from './world.ts'
 
-export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null, proof: null }
+export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline: null, proof: null, measuring: null }
 
 type Known = Pick<Memory, 'position'>
 
@@ -88,7 +88,12 @@ export function correctTimeline(memory: Known, seen: Observation): void {
 /** One proof lasts for a run of the server: from then on its received and replayed positions tell the rest. */
 export function noteWalEnd(memory: Known, seen: Observation, end: WalEnd | null): void {
   const run = runOf(seen)
-  if (end !== null && memory.position.proof?.run !== run) change(memory, { proof: { run, end } })
+  // A measurement that ends after this must not replace the proof of a later run.
+  if (end !== null && memory.position.proof?.run !== run) change(memory, { proof: { run, end }, measuring: null })
+}
+
+export function noteMeasuring(memory: Known, run: string | null): void {
+  change(memory, { measuring: run })
 }
 
 /** A WAL receiver that does not stream may name the timeline that it was started for, and cannot have. */

@@ -51,3 +51,11 @@ export function withBudget<T>(
   const budget = budgetOf(clock, limitMs, signal)
   return within(clock, budget, (limited) => work({ ...budget, signal: limited }))
 }
+
+/** To race with work that goes on when the signal aborts. */
+export function aborted(signal: AbortSignal): Promise<null> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve(null)
+    else signal.addEventListener('abort', () => resolve(null), { once: true })
+  })
+}

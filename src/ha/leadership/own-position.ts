@@ -1,17 +1,18 @@
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Voter } from '../../cluster/vote.ts'
-import { observedWalEnd, provenWalEnd } from '../../cluster/wal-end.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { observedWalEnd, provenWalEnd, runOf } from '../../cluster/wal-end.ts'
+import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { type Look, learnTimeline, noteWalEnd, observation } from '../local-server.ts'
+import { type Look, learnTimeline, noteMeasuring, noteWalEnd, observation } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import type { WalPosition } from './lost-bytes.ts'
 
-export type PositionSources = Look & Pick<Cycle, 'clock' | 'dataDirectory' | 'recovery'>
+export type PositionSources = Look & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
 
-/** With more WAL than can be read in this time, the position is known when replay reaches the end. */
-const MEASURE_LIMIT_MS = 5000
+const IN_CYCLE_MS = 5000
+/** With more WAL than can be read in this time, the next measurement begins where replay is by then. */
+const MEASURE_LIMIT_MS = 600_000
 
 /** Where the WAL of this standby ends; how it came there is in its own files. `null`: that is not proven. */
 export async function ownPosition(c: PositionSources): Promise<WalPosition | null> {
@@ -37,12 +38,27 @@ export function voterFacts({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): 
   }
 }
 
-/** Replay may be slow, delayed, paused or stuck in `restore_command`. The election need not wait for it. */
+/**
+ * Replay may be slow, delayed, paused or stuck in `restore_command`. The election need not wait for it.
+ * A measurement outlasts its cycle: if each cycle began anew, a member with much WAL or a slow disk would never vote.
+ */
 async function measure(c: PositionSources, seen: Observation): Promise<void> {
-  const { memory, recovery, clock } = c
-  const wal = await withBudget(clock, insideCycleMs(c, MEASURE_LIMIT_MS), c.signal, (budget) =>
+  const { memory, clock, log } = c
+  if (memory.position.measuring === runOf(seen)) return
+  const ended = measureRun(c, seen).then(() => true)
+  const waitMs = insideCycleMs(c, IN_CYCLE_MS)
+  if (!(await withBudget(clock, waitMs, c.signal, ({ signal }) => Promise.race([ended, aborted(signal)]))))
+    log.info('Still reading pg_wal to find its end. Until then this member neither votes nor leads')
+}
+
+async function measureRun({ memory, recovery, clock, log, signal }: PositionSources, seen: Observation): Promise<void> {
+  const run = runOf(seen)
+  noteMeasuring(memory, run)
+  const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) =>
     recovery.measureWal(seen.replayedLsn, budget.signal),
-  )
+  ).catch((error: unknown) => log.error('The end of pg_wal could not be measured', error))
+  if (memory.position.measuring !== run) return
+  noteMeasuring(memory, null)
   // Other members read the position together with the timeline that replay is on.
   if (wal?.damage === null && wal.timeline === memory.position.timeline) noteWalEnd(memory, seen, wal.lsn)
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { printJson } from '../../cluster/json.ts'
 import { lsn } from '../../cluster/lsn.ts'
 import { Scene } from '../testing/scene.ts'
@@ -31,6 +32,51 @@ test('a member that still replays races with the measured end of its WAL, and no
   unknown.server.wal = null
   await unknown.cycle()
   assert.equal(unknown.did('acquire'), false)
+})
+
+/** Each measurement outlasts every deadline of the next 5 s. @returns what ends those that were begun */
+function slowMeasurements(s: Scene): (() => Promise<void>)[] {
+  const { recovery, clock } = s.ha
+  const { measureWal } = recovery
+  const open = new Map<AbortController, number>()
+  clock.deadline = (at) => {
+    const limit = new AbortController()
+    open.set(limit, at)
+    return { signal: limit.signal, done: () => void open.delete(limit) }
+  }
+  const ends = []
+  recovery.measureWal = (replayed, signal) =>
+    new Promise((resolve) => {
+      signal.addEventListener('abort', () => resolve(null))
+      ends.push(async () => {
+        resolve(measureWal(replayed, signal))
+        await setImmediate()
+      })
+      void setImmediate().then(() => {
+        for (const [limit, at] of open) if (at <= s.nowMs + 5000) limit.abort()
+      })
+    })
+  return ends
+}
+
+test('a member races with a measurement that took longer than its cycle, and begins no second one meanwhile', async () => {
+  const s = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
+  const ends = slowMeasurements(s)
+  for (let i = 0; i < 3; i++) await s.cycle()
+  assert.deepEqual([ends.length, s.did('acquire')], [1, false])
+  assert.ok(s.said('Still reading pg_wal'))
+  await ends[0]()
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+})
+
+test('a member takes no measurement from before a restart of its server as proof', async () => {
+  const s = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
+  const ends = slowMeasurements(s)
+  await s.cycle()
+  s.server.startTime = '2026-01-02 12:00:00+00'
+  await ends[0]()
+  await s.cycle()
+  assert.deepEqual([ends.length, s.did('acquire')], [2, false])
 })
 
 test('an unknown position gives no vote, and in asynchronous mode it is waited for at most ttl', async () => {

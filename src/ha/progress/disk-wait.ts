@@ -1,5 +1,6 @@
 import { longAction } from '../../cluster/long-action.ts'
 import { later } from '../../cluster/time.ts'
+import { aborted } from '../../ports/clock.ts'
 import type { Cycle } from '../world.ts'
 
 const CHECK_MS = 1000
@@ -36,11 +37,4 @@ export async function unlessDiskHangs<T>(
     probes.testDisk()
   }
   return ended
-}
-
-function aborted(signal: AbortSignal): Promise<null> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve(null)
-    else signal.addEventListener('abort', () => resolve(null), { once: true })
-  })
 }

@@ -11,4 +11,6 @@ export interface OwnPosition {
   readonly timeline: Timeline | null
   /** Set no earlier than `timeline` is right for it. */
   readonly proof: WalProof | null
+  /** The run of the server whose `pg_wal` is being read for a proof. */
+  readonly measuring: string | null
 }

@@ -47,6 +47,7 @@ export interface ServerFacts {
   directory: DataDirectoryContent
   systemIdentifier: string | null
   clusterState: string
+  startTime: string
   recoverySignal: boolean
   callbackAttempted: boolean
   difference: RecoveryDifference
@@ -114,6 +115,7 @@ export class Scene {
     directory: { kind: 'present' },
     systemIdentifier: SYSTEM_ID,
     clusterState: 'in archive recovery',
+    startTime: '2026-01-02 11:00:00+00',
     recoverySignal: true,
     callbackAttempted: true,
     difference: 'none',
@@ -419,7 +421,7 @@ export class Scene {
       replayedLsn: inRecovery ? lsn(this.server.replaysAt ?? here) : ZERO_LSN,
       replayedAt: null,
       replayPaused: false,
-      postmasterStartTime: '2026-01-02 11:00:00+00',
+      postmasterStartTime: this.server.startTime,
       walReceiver:
         inRecovery && this.server.streams
           ? {
