@@ -41,24 +41,23 @@ test('5.2 what a rewind throws away is in the journal before the rewind begins',
   assert.ok(s.did('rewind'))
 })
 
-test('a crashed primary that could not start as a standby gets its crash recovery before the rewind', async () => {
-  const s = diverged()
-    .stopped('in production')
-    .peer('b', { lsn: lsn(1001) })
-  const { recovery } = s.ha
-  const { localPosition } = recovery
-  // As on a real server, the control file of a crashed primary gives no position.
-  recovery.localPosition = async (signal) => (s.server.clusterState === 'in production' ? null : localPosition(signal))
-  s.server.starts = false
-  for (let i = 0; i < 2; i++) await s.cycle()
-  assert.deepEqual([s.did('single user recovery'), s.did('start following')], [false, true])
-  s.server.clusterState = 'in archive recovery'
-  for (let i = 0; i < 3 && !s.did('rewind'); i++) await s.cycle()
-  assert.deepEqual(
-    s.calls.filter((call) => /single user|rewind/.test(call)),
-    ['single user recovery', 'rewind'],
-  )
-})
+for (const state of ['in production', 'in archive recovery'])
+  test(`a crashed primary whose start as a standby fails ${state} gets the crash recovery that was declined`, async () => {
+    const s = diverged()
+      .stopped('in production')
+      .peer('b', { lsn: lsn(1001) })
+    const { recovery } = s.ha
+    const { localPosition } = recovery
+    // As on a real server, the control file of a crashed primary gives no position.
+    recovery.localPosition = async (signal) =>
+      s.server.clusterState === 'in production' ? null : localPosition(signal)
+    s.server.starts = false
+    for (let i = 0; i < 2; i++) await s.cycle()
+    assert.deepEqual([s.did('single user recovery'), s.did('start following')], [false, true])
+    s.peer('b', { timeline: timeline(2) }).server.clusterState = state
+    await s.cycle()
+    assert.deepEqual([s.did('single user recovery'), s.did('rewind')], [true, false])
+  })
 
 /** A standby cluster in which everybody has something that the site never had. */
 function divergedStandby(): Scene {

@@ -87,8 +87,7 @@ async function repairMeans({
   signal,
 }: Pick<Cycle, 'memory' | 'signal' | 'dataDirectory' | 'postgres' | 'recovery'>): Promise<RepairMeans> {
   const rewindObstacle = await recovery.rewindObstacle(signal)
-  const { crashRecoveryDone, crashRecoveryDeclined } = memory.start
-  const mayAsk = rewindObstacle === null && !postgres.isAlive() && (!crashRecoveryDone || crashRecoveryDeclined)
+  const mayAsk = rewindObstacle === null && !postgres.isAlive() && !memory.start.crashRecoveryDone
   const control = mayAsk ? await dataDirectory.controlData(signal) : null
   const needsCrashRecovery = control?.clusterState === 'in archive recovery'
   return { rewindObstacle, needsCrashRecovery, removesDivergedData: recovery.removeOnDivergedTimelines }

@@ -43,6 +43,7 @@ export function noteStartEnded(memory: Known): void {
 
 export function noteStandbyStart(memory: Known, failed: boolean, againAt: Instant): void {
   change(memory, { failed, againAt })
+  if (failed && memory.start.crashRecoveryDeclined) noteCrashRecovery(memory, 'forgotten')
 }
 
 export function noteCrashRecovery(memory: Known, state: 'begun' | 'declined' | 'forgotten'): void {

@@ -13,7 +13,7 @@ export interface ServerStart {
   readonly againAt: Instant
   /** Single-user crash recovery was done, or declined, since the last good start. */
   readonly crashRecoveryDone: boolean
-  /** The check of the WAL forbade that recovery. A rewind may still need it. */
+  /** The check of the WAL forbade that recovery. It is asked again if the start as a standby fails. */
   readonly crashRecoveryDeclined: boolean
   /** How far the WAL of a server goes that is about to be started; `null`: none is, or nobody knows. */
   readonly walOnDisk: WalOnDisk | 'unread' | null
