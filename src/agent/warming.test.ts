@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { ManualClock } from '../api/testing/clocks.ts'
 import { HEALTHY_KEYS, viewOf } from '../api/testing/fake-agent.ts'
 import type { MemberReply } from '../ports/insight.ts'
-import { Warming, type WarmingFacts } from './warming.ts'
+import { Warming, type WarmingFacts, warmingFacts } from './warming.ts'
 
 const EMPTY: MemberReply = { kind: 'answered', status: 200, body: '{"block_size": 8192, "blocks": 0, "files": []}' }
 
@@ -53,6 +53,12 @@ test('a candidate has a round each minute, spares a new leader, and notices read
   await cycles(12)
   await warming.topUp()
   assert.deepEqual([world.asked.length, warming.warmth], [4, null])
+})
+
+test('a running replica is a candidate unless it has the tag nofailover', () => {
+  const ha = { name: 'n2', memory: { store: {} }, postgres: { state: 'running', role: 'replica' } }
+  const roleWith = (tags: object): string => warmingFacts(ha as never, { tags, postgresql: {} } as never).role
+  assert.deepEqual([roleWith({}), roleWith({ nofailover: true })], ['candidate', 'other'])
 })
 
 test('a leader without a list is named with its reason', async () => {

@@ -59,6 +59,7 @@ test('a witness gets a vote and no database password, and two servers are not st
   assert.match(stdout, /the primary commits alone/)
   const [server, witness] = ['db2', 'vote'].map((host) => parse(read(`two/${host}/patroni.yml`)))
   assert.deepEqual([server.bootstrap.members, server.bootstrap.dcs.synchronous_mode_strict], [['db-1', 'db2'], false])
+  assert.deepEqual([server.bootstrap.dcs.warm_standbys, server.bootstrap.dcs.rebuild_replicas], [true, true])
   assert.deepEqual(server.raft.partner_addrs, ['192.0.2.11:2380', '192.0.2.12:2380', '192.0.2.13:2380'])
   assert.deepEqual(witness.raft, { ...server.raft, witness: true, self_addr: '192.0.2.13:2380' })
   assert.deepEqual(Object.keys(witness), ['scope', 'name', 'ctl', 'raft'])

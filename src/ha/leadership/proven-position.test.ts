@@ -44,7 +44,7 @@ function slowMeasurements(s: Scene): (() => Promise<void>)[] {
     open.set(limit, at)
     return { signal: limit.signal, done: () => void open.delete(limit) }
   }
-  const ends = []
+  const ends: (() => Promise<void>)[] = []
   recovery.measureWal = (replayed, signal) =>
     new Promise((resolve) => {
       signal.addEventListener('abort', () => resolve(null))
@@ -65,18 +65,24 @@ test('a member races with a measurement that took longer than its cycle, and beg
   for (let i = 0; i < 3; i++) await s.cycle()
   assert.deepEqual([ends.length, s.did('acquire')], [1, false])
   assert.ok(s.said('Still reading pg_wal'))
-  await ends[0]()
+  await ends[0]?.()
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a member takes no measurement from before a restart of its server as proof', async () => {
-  const s = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
-  const ends = slowMeasurements(s)
-  await s.cycle()
-  s.server.startTime = '2026-01-02 12:00:00+00'
-  await ends[0]()
-  await s.cycle()
-  assert.deepEqual([ends.length, s.did('acquire')], [2, false])
+test('a measurement from before a restart of the server is no proof, and replaces none', async () => {
+  for (const [order, races] of [
+    [[0], false],
+    [[1, 0], true],
+  ] as const) {
+    const s = restarted(quorum()).peer('c', { lsn: lsn(900), follows: 'a' })
+    const ends = slowMeasurements(s)
+    await s.cycle()
+    s.server.startTime = '2026-01-02 12:00:00+00'
+    await s.cycle()
+    for (const i of order) await ends[i]?.()
+    await s.cycle()
+    assert.deepEqual([ends.length, s.did('acquire')], [2, races])
+  }
 })
 
 test('an unknown position gives no vote, and in asynchronous mode it is waited for at most ttl', async () => {

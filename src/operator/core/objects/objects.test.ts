@@ -31,6 +31,11 @@ test('parameters that PostgreSQL needs at its first moment are in the file of ea
   assert.deepEqual((dcs as JsonObject)['postgresql'], { parameters: { work_mem: '8MB' } })
 })
 
+test('a new cluster warms its standbys and rebuilds its replicas', () => {
+  const { dcs } = applianceConfiguration(manifest({}), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }
+  assert.deepEqual([dcs['warm_standbys'], dcs['rebuild_replicas']], [true, true])
+})
+
 test('nobody can overrule what makes a cluster out of the pods', () => {
   const env = [
     { name: 'scope', value: 'other' },
