@@ -27,6 +27,8 @@ const METHOD = `## Method
 - The full throughput is the median of the last 10 s on the old primary. Time counts from the promotion, in whole seconds, to the end of the first second with 90 % of it.
   The [time without writes](failover.md) comes before that, and so does the top-up of a switchover. In a failover the primary's agent and PostgreSQL get SIGKILL.
 - **cost** alternates a minute without \`warm_standbys\` and a minute with it. The standby's reads use the same CPUs, and so count too.
+  Where the throughput varies by more than a few percent from minute to minute, this row cannot show a cost of that size.
+- **Evicted** is the page cache that the kernel reclaimed during a run. Where it exceeds the data, the standby has probably lost blocks that it had read.
 `
 
 const mean = (values: readonly number[]): number => values.reduce((sum, one) => sum + one, 0) / values.length
@@ -47,7 +49,8 @@ function seriesOf(runs: readonly Run[]): readonly Series[] {
 }
 
 function spread(values: readonly number[], show: (value: number) => string): string {
-  return `${show(median(values))} (${show(Math.min(...values))} to ${show(Math.max(...values))})`
+  const range = values.length > 1 ? ` (${show(Math.min(...values))} to ${show(Math.max(...values))})` : ''
+  return `${show(median(values))}${range}`
 }
 
 function cells(runs: Series): readonly string[] {
@@ -61,6 +64,7 @@ function cells(runs: Series): readonly string[] {
     isCost ? '' : spread(reached, (s) => (Number.isFinite(s) ? String(s) : `over ${runs[0].after.length}`)),
     spread(kept, (share) => (Math.floor(share * 10) / 10).toFixed(1)),
     median(runs.map(({ before }) => median(before))).toFixed(0),
+    median(runs.map(({ evictedMb }) => evictedMb)).toFixed(0),
     median(runs.map(({ loadAverage }) => loadAverage)).toFixed(1),
   ]
 }
@@ -73,6 +77,7 @@ export function table(runs: readonly Run[]): string {
     'Seconds until 90 %',
     '% in the first 10 s (cost: in all)',
     'Full tps',
+    'Evicted, MB',
     'Load',
   ]
   return [header, header.map(() => '---'), ...seriesOf(runs).map(cells)]
