@@ -37,7 +37,7 @@ test('a member that still replays races with the measured end of its WAL, and no
 /** Each measurement outlasts every deadline of the next 5 s. @returns what ends those that were begun */
 function slowMeasurements(s: Scene): (() => Promise<void>)[] {
   const { recovery, clock } = s.ha
-  const { measureWal } = recovery
+  const measureWal = recovery.measureWal.bind(recovery)
   const open = new Map<AbortController, number>()
   clock.deadline = (at) => {
     const limit = new AbortController()

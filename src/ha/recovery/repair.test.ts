@@ -47,7 +47,7 @@ for (const state of ['in production', 'in archive recovery'])
       .stopped('in production')
       .peer('b', { lsn: lsn(1001) })
     const { recovery } = s.ha
-    const { localPosition } = recovery
+    const localPosition = recovery.localPosition.bind(recovery)
     // As on a real server, the control file of a crashed primary gives no position.
     recovery.localPosition = async (signal) =>
       s.server.clusterState === 'in production' ? null : localPosition(signal)
