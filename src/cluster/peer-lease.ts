@@ -84,6 +84,16 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   return { kind, ticket, sequence, lock: version(lock), voters, ...(consents !== undefined && { consents }) }
 }
 
+/** What the primary's next agent has to know of an epoch, to ask its voters for a release. */
+export type LeaseTerms = { readonly voters: readonly Voter[]; readonly timeoutMs: number }
+
+export function parseLeaseTerms(value: Json | undefined): LeaseTerms | null {
+  if (!isObject(value)) return null
+  const { timeoutMs } = value
+  const voters = parseVoters(value['voters'])
+  return voters && typeof timeoutMs === 'number' && isPeerLeaseMs(timeoutMs) ? { voters, timeoutMs } : null
+}
+
 /** All or none: a voter that was skipped would not be asked for its consent. */
 function parseVoters(value: Json | undefined): readonly Voter[] | null {
   if (!Array.isArray(value) || value.length > VOTERS_MAX) return null

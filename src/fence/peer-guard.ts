@@ -1,6 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { writeSync } from 'node:fs'
 import { type FileHandle, rm } from 'node:fs/promises'
+import { parseJson, printJson } from '../cluster/json.ts'
+import { type LeaseTerms, parseLeaseTerms } from '../cluster/peer-lease.ts'
 import type { Instant } from '../cluster/time.ts'
 import { openOwn } from '../files/own-file.ts'
 import type { PeerGuard } from '../ports/peer-lease.ts'
@@ -21,6 +23,8 @@ interface Binding {
 }
 
 const START_MS = 2000
+/** The terms are JSON, behind all that a guard or an agent of any release reads or writes. */
+const TERMS = { at: 512, maxBytes: 128 * 1024 }
 /** How far our reading of the guard's clock may be behind. */
 const TICK_MS = 10
 /** Of fence/guard.c: nothing to guard any more, the server was killed. */
@@ -42,22 +46,23 @@ export class PeerLeaseGuard implements PeerGuard {
     this.#guardClock = new GuardClock(options.program)
   }
 
-  async inherit(): Promise<boolean> {
+  async inherit(): ReturnType<PeerGuard['inherit']> {
     const path = await this.#path().catch(() => null)
     const file = path === null ? null : await openOwn(path, 'update').catch(() => null)
-    if (path === null || !file) return false
+    if (path === null || !file) return null
     const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
     const record = parsePeerRecord(buffer)
     if (record && record.deadlineMs !== 0 && this.#isCurrent(record)) {
       this.#binding = { path, file, offsetMs: 0, record, watcher: null }
-      return true
+      const { buffer: text, bytesRead } = await file.read(Buffer.alloc(TERMS.maxBytes), 0, TERMS.maxBytes, TERMS.at)
+      return { terms: parseLeaseTerms(parseJson(text.toString('utf8', 0, bytesRead))) }
     }
     await file.close()
     await rm(path, { force: true })
-    return false
+    return null
   }
 
-  async bind(until: Instant, killAfterMs: number): Promise<string | null> {
+  async bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null> {
     const server = this.#deps.postmaster()
     if (!server) return 'PostgreSQL is not running'
     const cannotRun = this.#guardClock.problem()
@@ -69,6 +74,7 @@ export class PeerLeaseGuard implements PeerGuard {
       const record = { pid: server.pid, startTicks: server.startTicks, deadlineMs: until + offsetMs, killAfterMs }
       const binding: Binding = { path, file: await openOwn(path, 'create'), offsetMs, record, watcher: null }
       this.#binding = binding
+      writeSync(binding.file.fd, printJson(terms), TERMS.at)
       write(binding, {})
       binding.watcher = await this.#run(binding, 'ready')
       return null

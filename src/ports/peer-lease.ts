@@ -1,4 +1,4 @@
-import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/peer-lease.ts'
+import type { FastFailoverState, LeaseTerms, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/peer-lease.ts'
 import type { Version } from '../cluster/stored.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Budget } from './clock.ts'
@@ -19,14 +19,18 @@ export interface RevocableLock {
 
 /** Suspends the local PostgreSQL when its peer lease ends, whatever has become of the agent. */
 export interface PeerGuard {
-  /** Takes over what an earlier agent left bound. @returns whether there is such a server */
-  inherit(): Promise<boolean>
+  /**
+   * Takes over what an earlier agent left bound.
+   * @returns `null`: there is no such server. An agent before 5.1 has left no terms.
+   */
+  inherit(): Promise<{ readonly terms: LeaseTerms | null } | null>
   /**
    * Binds the postmaster that runs now.
    * @param killAfterMs how long it may stay suspended
+   * @param terms are kept for `inherit`
    * @returns why that failed; `null`: it is bound
    */
-  bind(until: Instant, killAfterMs: number): Promise<string | null>
+  bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null>
   /** Never shortens the lease. */
   extend(until: Instant): void
   /** The guard runs, and the postmaster that runs now is the bound one. */

@@ -17,6 +17,7 @@ export class Epoch {
   readonly voters: readonly Voter[]
   readonly timeoutMs: number
   readonly timing: PeerTiming
+  readonly isInherited: boolean
   readonly #c: Scope
   readonly #ended: Wakeup
   /** By voter: when the newest heartbeat that it acknowledged was sent. */
@@ -36,6 +37,7 @@ export class Epoch {
     this.timeoutMs = timeoutMs
     this.timing = peerTiming(timeoutMs)
     this.#needed = leaseQuorums(voters.length).acknowledgements
+    this.isInherited = lock === null
     this.#lock = lock
     this.#ended = new Wakeup(scope.clock)
     for (const { name } of voters) this.#heard.set(name, scope.clock.now())
@@ -66,7 +68,8 @@ export class Epoch {
     const { clock, guard } = this.#c
     const { leaseMs, heartbeatMs } = this.timing
     const started = new AbortController()
-    const binding = guard.bind(later(clock.now(), leaseMs), killAfterMs).finally(() => started.abort())
+    const terms = { voters: this.voters, timeoutMs: this.timeoutMs }
+    const binding = guard.bind(later(clock.now(), leaseMs), killAfterMs, terms).finally(() => started.abort())
     const extendUntilStarted = async (): Promise<void> => {
       for (; !started.signal.aborted; await clock.sleep(heartbeatMs, started.signal))
         guard.extend(later(clock.now(), leaseMs))
@@ -108,8 +111,9 @@ export class Epoch {
   async disarm(): Promise<EpochEnd | null> {
     const { signal, guard } = this.#c
     for (let round = 0; this.#end === null && !signal.aborted; round++) {
-      this.askForRelease()
-      if (round > 0 || this.isUnheard) void this.#rewriteLock()
+      // A new agent does not know what became of the leader key while it was down, so it has to hear that from the DCS.
+      if (!this.isInherited) this.askForRelease()
+      if (round > 0 || this.isUnheard || this.isInherited) void this.#rewriteLock()
       const pauseMs = guard.hasExpired() ? DCS_REPEAT_MS * Math.min(round + 1, 2) : this.timing.heartbeatMs
       await this.#ended.sleep(pauseMs)
     }

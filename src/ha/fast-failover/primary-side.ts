@@ -69,8 +69,9 @@ export class PrimarySide {
 
   /** An agent that was killed leaves its server bound, and by now probably suspended. */
   async inherit(): Promise<void> {
-    if (!(await this.#c.guard.inherit())) return
-    this.#epoch = new Epoch(this.#c, [], RETRY_MS, null)
+    const left = await this.#c.guard.inherit()
+    if (!left) return
+    this.#epoch = new Epoch(this.#c, left.terms?.voters ?? [], left.terms?.timeoutMs ?? RETRY_MS, null)
     this.#endsBecause = 'the agent was restarted'
     void this.#run()
   }

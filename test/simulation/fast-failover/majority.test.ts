@@ -2,23 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Heartbeat } from '../../../src/cluster/peer-lease.ts'
 import { Rng } from '../engine/random.ts'
-import { crashHost, killAgent, release } from '../faults/processes.ts'
+import { crashHost } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'
 import type { Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { REAL_STORES } from '../store/styles.ts'
 import type { Host } from '../world/host.ts'
 import { WITNESS } from '../world/witness.ts'
-import {
-  cutFrom,
-  doesWitnessVote,
-  FIVE,
-  type Incident,
-  playArmed,
-  replicaNames,
-  restartAgent,
-  votersOf,
-} from './incidents.ts'
+import { doesWitnessVote, FIVE, type Incident, playArmed, replicaNames, restartAgent, votersOf } from './incidents.ts'
 
 const QUORUM = { synchronous_mode: 'quorum', synchronous_mode_strict: true, synchronous_node_count: 2 }
 const SITES: Readonly<Record<string, string>> = { a: 'east', b: 'east', c: 'west', d: 'west', e: 'north' }
@@ -80,29 +71,6 @@ test('a primary of an earlier release renews with one voter, so all have to cons
       for (const host of [old, ...standbys.slice(3)]) crashHost(world, host)
       await stage.run(15_000)
       stage.expect(stage.holder === old.name, 'the leader key is not revoked')
-    },
-  }))
-
-test('a new agent that hears one replica does not resume its primary on the word of a restored DCS', () =>
-  assertClean({
-    async play(stage) {
-      await stage.run(20_000)
-      const { leader: old, standbys, world } = stage
-      const [neighbour = assert.fail(), ...far] = standbys
-      const snapshot = new Map(world.store.tree.keys)
-      const names = far.map(({ name }) => name)
-      const ends = [cutFrom(stage, old, names), cutFrom(stage, neighbour, [...names, STORE])]
-      killAgent(world, old, true)
-      await replaced(stage, old, 5000)
-      await stage.run(6000)
-      // The successor does not learn of the restore at once.
-      ends.push(...far.map((host) => cutFrom(stage, host, [STORE])))
-      world.store.tree.restore(snapshot)
-      release(world, old)
-      await stage.run(10_000)
-      for (const end of ends) end()
-      await stage.run(60_000)
-      await stage.settled()
     },
   }))
 

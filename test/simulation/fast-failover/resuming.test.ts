@@ -1,0 +1,141 @@
+// Whether a primary resumes after a long suspension, when the DCS that confirms its key may have been restored.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setPause } from '../faults/operator.ts'
+import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
+import type { Stage } from '../scenario.ts'
+import { STORE } from '../store/service.ts'
+import type { Host } from '../world/host.ts'
+import { WITNESS } from '../world/witness.ts'
+import { cutFrom, FIVE, type Incident, playArmed, restartAgent, votersOf } from './incidents.ts'
+
+async function assertClean(incident: Incident): Promise<void> {
+  const [violation] = await playArmed({
+    ...incident,
+    play: (stage) => stage.run(20_000).then(() => incident.play(stage)),
+  })
+  if (violation !== undefined) assert.fail(violation)
+}
+
+function replaced(stage: Stage, old: Host, limitMs: number): Promise<void> {
+  const { singleWriter } = stage.world
+  return stage.until('a replica takes writes', () => singleWriter.writers().some((one) => one !== old.server), limitMs)
+}
+
+async function healAfter(stage: Stage, ms: number, ends: readonly (() => void)[]): Promise<void> {
+  await stage.run(ms)
+  for (const end of ends) end()
+  await stage.run(60_000)
+  await stage.settled()
+}
+
+/** The primary's agent is killed, and returns after a failover and a restore. It reaches only the first replica. */
+async function returnToRestoredDcs(
+  stage: Stage,
+  snapshot: Stage['world']['store']['tree']['keys'],
+  cutMs = 10_000,
+): Promise<void> {
+  const { leader: old, standbys, world } = stage
+  const [neighbour = assert.fail(), ...far] = standbys
+  const names = far.map(({ name }) => name)
+  const ends = [cutFrom(stage, old, names), cutFrom(stage, neighbour, [...names, STORE])]
+  killAgent(world, old, true)
+  await replaced(stage, old, 5000)
+  await stage.run(6000)
+  // The successor does not learn of the restore at once.
+  ends.push(...far.map((host) => cutFrom(stage, host, [STORE])))
+  world.store.tree.restore(snapshot)
+  release(world, old)
+  await healAfter(stage, cutMs, ends)
+}
+
+test('a new agent that hears one replica does not resume its primary on the word of a restored DCS', () =>
+  assertClean({ members: FIVE, play: (stage) => returnToRestoredDcs(stage, new Map(stage.world.store.tree.keys)) }))
+
+test('nor does it where the earlier agent was of a release that left no voters behind', () =>
+  assertClean({
+    members: FIVE,
+    play(stage) {
+      stage.leader.peerGuard.terms = null
+      return returnToRestoredDcs(stage, new Map(stage.world.store.tree.keys))
+    },
+  }))
+
+test('nor does it where the snapshot lacks the members that have taken over', () =>
+  assertClean({
+    members: FIVE,
+    async play(stage) {
+      const { world } = stage
+      const far = stage.standbys.slice(1)
+      for (const host of far) crashHost(world, host)
+      await stage.run(45_000)
+      const snapshot = new Map(world.store.tree.keys)
+      for (const host of far) bootHost(world, host)
+      await stage.until('all replicas vote', () => votersOf(stage).length === 4)
+      await stage.settled()
+      await stage.run(20_000)
+      // The partition ends while the server is still suspended. Afterwards nothing would tell of the restore (docs/dcs-failures.md).
+      await returnToRestoredDcs(stage, snapshot, 5000)
+    },
+  }))
+
+test('a member that is no voter has to answer too, because it may be the successor', () =>
+  assertClean({
+    async play(stage) {
+      const { leader: old, standbys, world } = stage
+      const [voter = assert.fail(), other = assert.fail()] = standbys
+      const ends = [cutFrom(stage, other, [old.name])]
+      await stage.until('one voter is left', () => votersOf(stage).length === 1)
+      await stage.run(3000)
+      const snapshot = new Map(world.store.tree.keys)
+      ends.push(cutFrom(stage, other, [voter.name]))
+      const heal = cutFrom(stage, old, [voter.name, STORE])
+      await stage.until('the key is revoked', () => stage.holder !== old.name)
+      ends.push(cutFrom(stage, voter, [STORE]))
+      await replaced(stage, old, 15_000)
+      await stage.run(6000)
+      ends.push(cutFrom(stage, other, [STORE]))
+      world.store.tree.restore(snapshot)
+      heal()
+      await healAfter(stage, 8000, ends)
+    },
+  }))
+
+/** @param meanwhile something that keeps the voters from revoking the key */
+const resumesAfterLongRestart = (meanwhile: (stage: Stage) => Promise<unknown> | void): Incident => ({
+  async play(stage) {
+    const { leader, world } = stage
+    const { postmaster } = leader.server
+    killAgent(world, leader, true)
+    await meanwhile(stage)
+    await stage.run(7000)
+    stage.expect(leader.peerGuard.suspensions === 1, 'it is suspended')
+    release(world, leader)
+    await stage.until('it takes writes', () => world.singleWriter.writers().includes(leader.server), 3000)
+    await stage.run(40_000)
+    stage.expect(leader.server.postmaster === postmaster, 'PostgreSQL was not restarted')
+  },
+})
+
+test('a new agent resumes its primary although a replica is lost, because the other one releases it', () =>
+  assertClean(resumesAfterLongRestart(({ world, standbys: [lost = assert.fail()] }) => crashHost(world, lost))))
+
+test('so it does in a paused cluster in which one PostgreSQL is stopped', () =>
+  assertClean(
+    resumesAfterLongRestart(async (stage) => {
+      const [stopped = assert.fail()] = stage.standbys
+      setPause(stage.world, true)
+      await stage.run(300)
+      stopped.server.kill()
+    }),
+  ))
+
+test('where no voter knows its ticket any more, the answers of the replicas are enough, without the witness', () =>
+  assertClean({
+    ...resumesAfterLongRestart((stage) => {
+      for (const host of stage.standbys) restartAgent(stage, host)
+      cutFrom(stage, stage.leader, [WITNESS])
+    }),
+    members: ['a', 'b'],
+    options: { witness: true },
+  }))
