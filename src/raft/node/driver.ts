@@ -97,9 +97,7 @@ export class Driver {
   kick(): void {
     if (this.#isPumping || this.#isIdle()) return
     this.#isPumping = true
-    this.#pumping = this.#pump().finally(() => {
-      this.#isPumping = false
-    })
+    this.#pumping = this.#pump()
   }
 
   #isIdle(): boolean {
@@ -137,6 +135,9 @@ export class Driver {
       }
     } catch (error) {
       this.#fail(error)
+    } finally {
+      // In the same turn as the last look for work, or a kick in between would be lost.
+      this.#isPumping = false
     }
   }
 

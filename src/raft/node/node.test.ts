@@ -229,6 +229,18 @@ test('while the disk is full nothing is answered; once there is room the vote is
   )
 })
 
+test('a message that follows one that made no work is answered without waiting for a tick', async (t) => {
+  const { driver, sent } = driverOn(async () => {})
+  t.after(() => driver.stop())
+  driver.kick()
+  driver.step(voteRequest(7))
+  await new Promise((resolve) => setImmediate(resolve))
+  assert.deepEqual(
+    sent.map(({ term, body }) => [term, body.kind]),
+    [[7, 'vote-answer']],
+  )
+})
+
 test('a snapshot that no connection took is sent again as soon as the member is heard of', async (t) => {
   const membership = { voters: [ID], learners: [OTHER] }
   const snapshot = { index: 5, term: 1, membership, data: '' }
