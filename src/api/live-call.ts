@@ -67,12 +67,13 @@ export class LiveCall implements Call {
     if (!this.#abort) {
       const abort = new AbortController()
       const { waiting } = this.#service
-      waiting.add(abort)
-      this.#wire.once('close', () => {
+      const end = (): void => {
         waiting.delete(abort)
         abort.abort(new Error('the client is gone'))
-      })
-      if (this.#wire.destroyed) abort.abort(new Error('the client is gone'))
+      }
+      waiting.add(abort)
+      if (this.#wire.destroyed) end()
+      else this.#wire.once('close', end)
       this.#abort = abort
     }
     return this.#abort.signal

@@ -1,9 +1,9 @@
 import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
+import { News } from '../../ports/news.ts'
 import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
-import { News } from './news.ts'
 import { RouterRoster } from './roster.ts'
 import { RouterWatch } from './router-watch.ts'
 import { type SeenServer, ServerWatch, type ServerWatchParts } from './server-watch.ts'
@@ -79,6 +79,7 @@ export class Routing implements Routers, RoutingDesk {
         this.#moveAddress()
         this.#news.tell()
       },
+      onLooked: () => this.#news.tell(),
     })
     gate.onChange(this.noticeServer)
   }
@@ -110,8 +111,8 @@ export class Routing implements Routers, RoutingDesk {
     return this.#picture()
   }
 
-  #lookFirst(signal: AbortSignal): Promise<void> {
-    return Promise.race([this.#server.look(), this.#news.next(FIRST_LOOK_MS, signal)])
+  async #lookFirst(signal: AbortSignal): Promise<void> {
+    if (this.#server.look()) await this.#news.next(FIRST_LOOK_MS, signal)
   }
 
   answer(answer: HoldAnswer): boolean {

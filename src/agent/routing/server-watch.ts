@@ -1,10 +1,10 @@
 import type { ServerSeen } from '../../cluster/routing.ts'
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { News } from '../../ports/news.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
 import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { ServerSql } from '../../ports/postgres-sql.ts'
-import { News } from './news.ts'
 
 export interface SeenServer {
   readonly server: ServerSeen
@@ -20,6 +20,8 @@ export interface ServerWatchParts {
   /** Nobody is asked while nobody wants to know. */
   readonly isWanted: () => boolean
   readonly onChange: () => void
+  /** A look has ended, with or without a change. */
+  readonly onLooked: () => void
 }
 
 const LOOK_MS = 2000
@@ -54,7 +56,7 @@ export class ServerWatch {
     if (!this.#parts.postgres.isAlive()) this.#set(AWAY)
     this.#isOutdated = true
     this.#news.tell()
-    if (this.#parts.isWanted()) void this.look()
+    if (this.#parts.isWanted()) this.look()
   }
 
   /** What was seen counts no more, until the next look says it again. */
@@ -63,13 +65,14 @@ export class ServerWatch {
     this.notice()
   }
 
-  /** Ends when what was seen is up to date. */
-  look(): Promise<void> {
-    if (!this.#isOutdated) return Promise.resolve()
+  /** @returns whether what was seen is outdated, so that `onLooked` is worth waiting for */
+  look(): boolean {
+    if (!this.#isOutdated) return false
     this.#looking ??= this.#lookOn().finally(() => {
       this.#looking = null
+      this.#parts.onLooked()
     })
-    return this.#looking
+    return true
   }
 
   async #lookOn(): Promise<void> {

@@ -2,6 +2,7 @@ import type { Handover, HoldAnswer, RoutingPicture } from '../../cluster/routing
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { HttpClient, HttpResponse } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { News } from '../../ports/news.ts'
 import {
   isBesideLeader,
   type PatroniCluster,
@@ -49,12 +50,13 @@ export class PatroniMember {
   #clusterAt: Instant = LONG_AGO
   #announced: Announced | null = null
   #announcements = 0
-  #wake: AbortController | null = null
+  readonly #news: News
 
   constructor(url: string, parts: Parts, tell: (picture: RoutingPicture) => void) {
     this.#url = url
     this.#parts = parts
     this.#tell = tell
+    this.#news = new News(parts.clock)
   }
 
   /** By its answer to a request that it does not know. */
@@ -80,10 +82,8 @@ export class PatroniMember {
       this.#endAnnouncement(status)
       const picture = this.#cluster && pictureOf(status, this.#cluster, this.#announced?.handover ?? null)
       if (picture) this.#tell(picture)
-      const wake = new AbortController()
-      this.#wake = wake
       const isQuick = this.#announced !== null || this.#parts.areClientsWaiting()
-      await clock.sleep(isQuick ? QUICK_LOOK_MS : LOOK_MS, AbortSignal.any([signal, wake.signal]))
+      await this.#news.next(isQuick ? QUICK_LOOK_MS : LOOK_MS, signal)
     }
     this.#status = null
     this.#announced = null
@@ -91,7 +91,7 @@ export class PatroniMember {
 
   /** Looks now. */
   wake(): void {
-    this.#wake?.abort()
+    this.#news.tell()
   }
 
   /** Its server is about to stop. @returns what came of letting clients wait; `null`: it is not primary, or nobody answered */

@@ -1,4 +1,4 @@
-import type { Clock } from '../../ports/clock.ts'
+import type { Clock } from './clock.ts'
 
 /** Something to wait for that happens again and again. */
 export class News {
