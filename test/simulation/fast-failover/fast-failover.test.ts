@@ -192,10 +192,10 @@ test('a cycle that runs while the guard starts does not disarm the new epoch', (
       const { leader } = stage
       const bind = leader.peerGuard.bind.bind(leader.peerGuard)
       let bindings = 0
-      leader.peerGuard.bind = (until, killAfterMs) => {
+      leader.peerGuard.bind = (...given) => {
         bindings++
         leader.agent?.wake()
-        return bind(until, killAfterMs)
+        return bind(...given)
       }
       restartAgent(stage, leader)
       await stage.run(20_000)
@@ -209,8 +209,8 @@ test('a guard that is slow to start neither suspends the primary nor keeps it fr
     async play(stage) {
       const { leader } = stage
       const bind = leader.peerGuard.bind.bind(leader.peerGuard)
-      leader.peerGuard.bind = async (until, killAfterMs) => {
-        const failure = await bind(until, killAfterMs)
+      leader.peerGuard.bind = async (...given) => {
+        const failure = await bind(...given)
         await leader.agent?.ha.clock.sleep(3000, new AbortController().signal)
         return failure
       }
