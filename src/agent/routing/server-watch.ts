@@ -40,7 +40,7 @@ export class ServerWatch {
   readonly #news: News
   #seen = AWAY
   #isOutdated = true
-  #looking: Promise<void> | null = null
+  #isLooking = false
 
   constructor(parts: ServerWatchParts) {
     this.#parts = parts
@@ -68,8 +68,10 @@ export class ServerWatch {
   /** @returns whether what was seen is outdated, so that `onLooked` is worth waiting for */
   look(): boolean {
     if (!this.#isOutdated) return false
-    this.#looking ??= this.#lookOn().finally(() => {
-      this.#looking = null
+    if (this.#isLooking) return true
+    this.#isLooking = true
+    void this.#lookOn().finally(() => {
+      this.#isLooking = false
       this.#parts.onLooked()
     })
     return true
