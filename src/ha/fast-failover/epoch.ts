@@ -120,6 +120,12 @@ export class Epoch {
     return this.#end
   }
 
+  /** For an inherited epoch, after a wait in which the leader key may have been lost otherwise than by a revocation. */
+  disarmAgain(): Promise<EpochEnd | null> {
+    this.#end = null
+    return this.disarm()
+  }
+
   /** Enough voters have promised never to consent. Unlike a rewrite, no restore of the DCS undoes that. */
   get isReleased(): boolean {
     return this.#releases.size >= this.#needed
@@ -136,7 +142,7 @@ export class Epoch {
     )
     if (answer.kind !== 'granted') return
     this.#releases.add(ticket)
-    if (this.isReleased) this.#finish('disarmed')
+    if (this.isReleased && !this.isInherited) this.#finish('disarmed')
   }
 
   async #rewriteLock(): Promise<void> {

@@ -25,9 +25,11 @@ export async function mayHaveSuccessor(c: Scope, epoch: Epoch): Promise<boolean>
   const needsVoters = mayBeRestored && guard.expiredForMs() > RESTORE_MS && postgres.isAlive()
   for (let round = 0; ; round++) {
     if (needsVoters) epoch.askForRelease()
-    const { hasSuccessor, silent, isAnyHeard } = await askMembers(c, epoch)
+    const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
     if (hasSuccessor) return true
-    if (!needsVoters || epoch.isReleased || (isAnyHeard && silent.length === 0)) return false
+    if (!needsVoters) return false
+    if (epoch.isReleased || (areAllKnown && silent.length === 0))
+      return epoch.isInherited && (await epoch.disarmAgain()) !== 'disarmed'
     if (signal.aborted || !postgres.isAlive() || guard.expiredForMs() > c.memory.settings.ttlMs) return true
     if (round === 0) {
       const who = silent.join(', ') || 'the replicas'
@@ -43,7 +45,8 @@ interface Answers {
   /** Another member is a primary, or on a later timeline. */
   readonly hasSuccessor: boolean
   readonly silent: readonly string[]
-  readonly isAnyHeard: boolean
+  /** A list that lacks a voter, or has nobody else, may lack the successor as well. */
+  readonly areAllKnown: boolean
 }
 
 async function askMembers(c: Scope, { voters, timing }: Epoch): Promise<Answers> {
@@ -53,7 +56,7 @@ async function askMembers(c: Scope, { voters, timing }: Epoch): Promise<Answers>
     ? null
     : await withBudget(clock, timing.silenceMs, signal, (budget) => c.dcs.load(budget))
   const view = read?.kind === 'done' ? read.value : c.memory.store.lockedView
-  if (!view) return { hasSuccessor: false, silent: [], isAnyHeard: false }
+  if (!view) return { hasSuccessor: false, silent: [], areAllKnown: false }
   const timeline = memberNamed(view, name)?.data.timeline ?? Number.POSITIVE_INFINITY
   // A snapshot may lack a voter, and the successor need not have been one.
   const listed = addressesOf(view.members.filter((member) => member.name !== name))
@@ -68,6 +71,6 @@ async function askMembers(c: Scope, { voters, timing }: Epoch): Promise<Answers>
   return {
     hasSuccessor: answers.some(isSuccessor),
     silent: others.map((one) => one.name).filter((one) => !heard.includes(one)),
-    isAnyHeard: heard.length > 0,
+    areAllKnown: listed.length > 0 && unlisted.length === 0,
   }
 }

@@ -1,6 +1,7 @@
 // Whether a primary resumes after a long suspension, when the DCS that confirms its key may have been restored.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { KEYS } from '../../../src/cluster/view.ts'
 import { setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Stage } from '../scenario.ts'
@@ -98,6 +99,54 @@ test('a member that is no voter has to answer too, because it may be the success
       world.store.tree.restore(snapshot)
       heal()
       await healAfter(stage, 8000, ends)
+    },
+  }))
+
+test('where the snapshot lacks a voter it may lack the successor too, so the answers of the others prove nothing', () =>
+  assertClean({
+    async play(stage) {
+      const { leader: old, standbys, world } = stage
+      const [voter = assert.fail(), other = assert.fail()] = standbys
+      for (const host of standbys) crashHost(world, host)
+      await stage.run(45_000)
+      const snapshot = new Map(world.store.tree.keys)
+      for (const host of standbys) bootHost(world, host)
+      await stage.until('both replicas vote', () => votersOf(stage).length === 2)
+      await stage.settled()
+      await stage.run(20_000)
+      const ends = [cutFrom(stage, other, [old.name])]
+      await stage.until('one voter is left', () => votersOf(stage).length === 1)
+      await stage.run(3000)
+      ends.push(cutFrom(stage, other, [voter.name]))
+      killAgent(world, old, true)
+      await stage.until('the key is revoked', () => stage.holder !== old.name)
+      ends.push(cutFrom(stage, voter, [STORE]))
+      await replaced(stage, old, 15_000)
+      await stage.run(7000)
+      ends.push(cutFrom(stage, other, [STORE]))
+      world.store.tree.restore(snapshot)
+      release(world, old)
+      await healAfter(stage, 3000, ends)
+    },
+  }))
+
+test('a release that comes late does not resume a primary whose key was deleted while its new agent waited', () =>
+  assertClean({
+    config: { ttl: 60 },
+    async play(stage) {
+      const { leader: old, standbys, world } = stage
+      const [near = assert.fail(), far = assert.fail()] = standbys
+      const ends = [cutFrom(stage, far, [old.name, near.name]), cutFrom(stage, near, [STORE])]
+      const healNear = cutFrom(stage, old, [near.name])
+      killAgent(world, old, true)
+      await stage.run(8000)
+      release(world, old)
+      await stage.run(2000)
+      ends.push(cutFrom(stage, old, [STORE]))
+      world.store.tree.delete(KEYS.leader, null)
+      await replaced(stage, old, 15_000)
+      healNear()
+      await healAfter(stage, 4000, ends)
     },
   }))
 
