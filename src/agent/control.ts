@@ -16,7 +16,7 @@ import { planRestart } from '../ha/scheduled-restart.ts'
 import { loadView } from '../ha/view-loading.ts'
 import { decided, type Ha, saw } from '../ha/world.ts'
 import type { CoordinatorDesk } from '../ports/citus.ts'
-import { withBudget } from '../ports/clock.ts'
+import { aborted, withBudget } from '../ports/clock.ts'
 import type { AgentControl, CloneProgress, MemberStatus, RestartAnswer, RestartRequest } from '../ports/control.ts'
 import type { Observer } from './observer.ts'
 
@@ -198,9 +198,4 @@ async function restartNow(ha: Ha, request: RestartRequest, signal: AbortSignal):
   if (outcome === 'running' && !hasFallenBack) return { ok: true, text: 'restarted successfully' }
   if (outcome === 'failed' || outcome === 'running') return { ok: false, text: 'restart failed' }
   return { ok: null, text: 'postgres is still starting' }
-}
-
-function aborted(signal: AbortSignal): Promise<undefined> {
-  if (signal.aborted) return Promise.resolve(undefined)
-  return new Promise((resolve) => signal.addEventListener('abort', () => resolve(undefined), { once: true }))
 }

@@ -3,7 +3,7 @@ import pg from 'pg'
 import { securityKeywords } from '../cluster/libpq-security.ts'
 import { isGivenUp } from '../http/failure.ts'
 import { createClient, LoginRefused } from '../pg-client/client.ts'
-import { type Budget, budgetOf, type Clock, within } from '../ports/clock.ts'
+import { aborted, type Budget, budgetOf, type Clock, within } from '../ports/clock.ts'
 import {
   clientOptions,
   connectionAttempts,
@@ -228,13 +228,6 @@ function isRefusal(error: unknown): boolean {
 
 function over(budget: Budget): Unreachable {
   return { kind: 'unreachable', reason: isGivenUp(budget.signal) ? 'cancelled' : 'no answer in time' }
-}
-
-function aborted(signal: AbortSignal): Promise<false> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve(false)
-    else signal.addEventListener('abort', () => resolve(false), { once: true })
-  })
 }
 
 interface Connected {
