@@ -140,7 +140,8 @@ export const TABLE: readonly Row[] = [
     needs: [...MACHINE, 'Patroni', 'older Patronis'],
     dcs: 'chosen',
   },
-  { suite: 'release', tier: 'servers', files: ['test/release/**'], needs: MACHINE },
+  { suite: 'release', tier: 'servers', files: ['test/release/*'], needs: MACHINE },
+  { suite: 'release', tier: 'long', files: ['test/release/long/**'], needs: MACHINE },
   { suite: 'packages', tier: 'servers', files: ['packaging/**'], needs: ['tools', 'package contents'] },
   { suite: 'upgrade', tier: 'servers', files: ['test/upgrade/*'], needs: UPGRADE, dcs: 'etcd3' },
   {
