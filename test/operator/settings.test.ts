@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -125,8 +125,9 @@ scenario('the adoption check reads what kubectl prints', async () => {
   const file = join(place.lab.folder, 'settings.json')
   writeFileSync(file, await run('get configmap/postgres-operator -n postgres-operator -o=json'))
   const input = await run('get postgresql,statefulset,service -A -o=json')
-  const text = execFileSync(process.execPath, ['dist/operator.cjs', 'check', file], { input, encoding: 'utf8' })
-  assert.match(text, /Cluster default\/shop\n {2}no findings\n\nNothing blocks/)
+  const check = spawnSync(process.execPath, ['dist/operator.cjs', 'check', file], { input, encoding: 'utf8' })
+  assert.match(check.stdout + check.stderr, /Cluster default\/shop\n {2}no findings\n\nNothing blocks/)
+  assert.equal(check.status, 0)
 })
 
 scenario('a new image replaces no pod; a pod with the rolling update flag is replaced', async () => {

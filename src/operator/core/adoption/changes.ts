@@ -2,7 +2,7 @@ import type { Json, JsonObject } from '../../../cluster/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { amountOf } from '../manifest/quantity.ts'
-import { labelsOf } from '../names.ts'
+import { appliedSecret, labelsOf } from '../names.ts'
 import { withInheritance } from '../objects/metadata.ts'
 import { poolerObjects } from '../objects/pooler.ts'
 import { services } from '../objects/services.ts'
@@ -41,12 +41,15 @@ export function podChanges(
       : []
   }
   const version = textAt(variable(old, 'PGVERSION'), 'value')
+  const secretPath = ['valueFrom', 'secretKeyRef', 'name']
+  // Pods that this operator made get the password from its own copy, whatever the user's Secret is called.
+  const isOurs = textAt(variable(old, 'PGPASSWORD_SUPERUSER'), ...secretPath) === appliedSecret(manifest.name)
   const blockers = [
     ...Object.entries(labelsOf(manifest, settings))
       .filter(([key, value]) => textAt(before, 'metadata', 'labels', key) !== value)
       .map(([key, value]) => `the pods lack the label ${key}=${value}: copy cluster_labels and cluster_name_label`),
     ...[...OF_IDENTITY, 'WAL_S3_BUCKET', 'WAL_GS_BUCKET'].flatMap((name) => differs(name, 'value')),
-    ...differs('PGPASSWORD_SUPERUSER', 'valueFrom', 'secretKeyRef', 'name'),
+    ...(isOurs ? [] : differs('PGPASSWORD_SUPERUSER', ...secretPath)),
     ...(ofBackups.length > 0 ? [`backups would end without ${ofBackups.join(', ')}: copy their settings`] : []),
   ]
   const changes = [

@@ -50,3 +50,15 @@ test('teams without a module for their login are listed as a change', () => {
   assert.match(report({ enable_teams_api: true }).text, /changes +team members have no login by OAuth: set pam_module/)
   assert.doesNotMatch(report({ enable_teams_api: true, pam_module: 'pam_oauth2.so' }).text, /team members/)
 })
+
+test("the superuser's Secret blocks if it has another name, unless the pods are already this operator's", () => {
+  const blockersWith = (name: string) => {
+    const password = { name: 'PGPASSWORD_SUPERUSER', valueFrom: { secretKeyRef: { name } } }
+    const pod = { ...template, spec: { containers: [{ name: 'postgres', env: [...env, password] }] } }
+    const settings = parseSettings({ docker_image: 'ours', kubernetes_use_configmaps: false, wal_s3_bucket: 'b' })
+    return adoptionReport([...objects, { kind: 'StatefulSet', metadata, spec: { template: pod } }], settings).blockers
+  }
+  assert.equal(blockersWith('postgres.shop.credentials.postgresql.acid.zalan.do'), 0)
+  assert.equal(blockersWith('postgres.shop.other'), 1)
+  assert.equal(blockersWith('shop.applied'), 0)
+})
