@@ -31,15 +31,18 @@ story(
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const replica = cluster.members.find((one) => one !== leader) as Member
-    await leader.sql("CREATE TABLE orders WITH (autovacuum_enabled = off) AS SELECT 'only intact copy' AS text")
+    await leader.sql('CREATE TABLE orders (text text) WITH (autovacuum_enabled = off)')
+    await leader.sql("INSERT INTO orders SELECT 'only intact copy' FROM generate_series(1, 300)")
     await leader.sql('CHECKPOINT')
-    await until('the replica has the row', LIMIT_MS, async () => (await replica.sql('TABLE orders')).length === 1)
+    await until('the replica has the rows', LIMIT_MS, async () => (await replica.sql('TABLE orders')).length === 300)
     const path = String((await leader.sql("SELECT pg_relation_filepath('orders') AS path"))[0]?.['path'])
     await until('it is on its disk', LIMIT_MS, async () => {
       await replica.sql('CHECKPOINT')
       return readFileSync(join(replica.dataDir, path)).includes('only intact copy')
     })
-    writeFileSync(join(leader.dataDir, path), readFileSync(join(leader.dataDir, path)).fill(1, 8000))
+    // Two pages, because a base backup of PostgreSQL 18 does not count a file that has only one damaged page.
+    const damaged = readFileSync(join(leader.dataDir, path)).fill(1, 8000, 8192).fill(1, 16_000)
+    writeFileSync(join(leader.dataDir, path), damaged)
 
     assert.equal((await ctl(cluster, ['reinit', 'reinit', replica.name, '--force'])).code, 0)
     await statusMatches(cluster, /no copy of the cluster's data could be made/)
