@@ -13,7 +13,8 @@ const folder = mkdtempSync('/tmp/mt-commit-wait-')
 before(async () => {
   cpSync('extension', folder, { recursive: true })
   const config = `PG_CONFIG=${join(await postgresBinDir(), 'pg_config')}`
-  execFileSync('make', ['-C', folder, config, 'COPT=-Werror'], { stdio: 'pipe' })
+  // The server's own flags may be those of a newer compiler than this machine has.
+  execFileSync('make', ['-C', folder, config, 'CFLAGS=-O2 -fPIC -Wall -Werror'], { stdio: 'pipe' })
   // The test goes on as another user, who loads and removes the library.
   chmodSync(folder, 0o777)
   if (process.getuid?.() === 0) execFileSync('chown', ['postgres', folder])
