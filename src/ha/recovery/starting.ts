@@ -33,6 +33,14 @@ export async function stillStarting(c: Cycle): Promise<CycleResult | null> {
     await stepDown(c, 'lock lost while starting')
     return result('lock-lost-while-starting')
   }
+  // To a new agent a server that fast failover has suspended seems to be starting, and the renewal has waited until it resumed.
+  if (settings.peerLeaseMs !== null) {
+    await lifecycle.resolveStarting(c.signal)
+    if (postgres.state === 'running') {
+      noteStartEnded(memory)
+      return null
+    }
+  }
   const failedOver = memory.start.limitMs === null ? await failOverIfFaster(c, postgres.stateSince) : null
   if (failedOver) return failedOver
   const limitMs = memory.start.limitMs ?? settings.primaryStartTimeoutMs

@@ -8,7 +8,7 @@ import type { Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import type { Host } from '../world/host.ts'
 import { WITNESS } from '../world/witness.ts'
-import { cutFrom, FIVE, type Incident, playArmed, restartAgent, votersOf } from './incidents.ts'
+import { cutFrom, FIVE, type Incident, playArmed, replicaNames, restartAgent, votersOf } from './incidents.ts'
 
 async function assertClean(incident: Incident): Promise<void> {
   const [violation] = await playArmed({
@@ -188,3 +188,22 @@ test('where no voter knows its ticket any more, the answers of the replicas are 
     members: ['a', 'b'],
     options: { witness: true },
   }))
+
+for (const config of [{ synchronous_mode: true }, { synchronous_mode: 'quorum' }, { primary_start_timeout: 0 }])
+  test(`a new agent does not take the suspension for a crash recovery or a slow start: ${JSON.stringify(config)}`, () =>
+    assertClean({
+      config,
+      async play(stage) {
+        const { leader, standbys, world } = stage
+        const { postmaster } = leader.server
+        const heal = cutFrom(stage, leader, replicaNames(stage))
+        killAgent(world, leader, true)
+        // Without their tickets the replicas cannot revoke the key.
+        for (const host of standbys) restartAgent(stage, host)
+        await stage.run(7000)
+        release(world, leader)
+        // Longer than the agent waits for an answer of its PostgreSQL.
+        await healAfter(stage, 5000, [heal])
+        stage.expect(leader.server.postmaster === postmaster, 'PostgreSQL was not restarted')
+      },
+    }))
