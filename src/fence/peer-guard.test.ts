@@ -19,7 +19,11 @@ const skip = LeaseGuard.isAvailable(PROGRAM) ? false : `no lease guard for ${pro
 const options = { skip, timeout: 30_000 }
 const log: Log = { debug() {}, info() {}, warning() {}, error() {}, critical() {} }
 
-const TERMS = { voters: [{ name: 'zürich', url: 'http://127.0.0.1:8008/patroni', ticket: 't' }], timeoutMs: 1500 }
+const TERMS = {
+  voters: [{ name: 'zürich', url: 'http://127.0.0.1:8008/patroni', ticket: 't' }],
+  nonVoters: [{ name: 'bern', url: 'http://127.0.0.1:8009/patroni' }],
+  timeoutMs: 1500,
+}
 const inMs = (ms: number): Instant => later(systemClock.now(), ms)
 const statOf = (pid: number): readonly string[] =>
   readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? []

@@ -1,4 +1,4 @@
-import { leaseQuorums, type Voter } from '../../cluster/peer-lease.ts'
+import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../cluster/peer-lease.ts'
 import type { Version } from '../../cluster/stored.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
@@ -15,6 +15,7 @@ export type EpochEnd = 'disarmed' | 'lost'
 /** One peer lease with fixed voters, as the primary holds it. */
 export class Epoch {
   readonly voters: readonly Voter[]
+  readonly nonVoters: readonly NonVoter[]
   readonly timeoutMs: number
   readonly timing: PeerTiming
   readonly isInherited: boolean
@@ -31,9 +32,10 @@ export class Epoch {
   #toldFailure = false
 
   /** @param lock `null` for the epoch of an earlier agent, which can only be disarmed */
-  constructor(scope: Scope, voters: readonly Voter[], timeoutMs: number, lock: Version | null) {
+  constructor(scope: Scope, { voters, nonVoters, timeoutMs }: LeaseTerms, lock: Version | null) {
     this.#c = scope
     this.voters = voters
+    this.nonVoters = nonVoters
     this.timeoutMs = timeoutMs
     this.timing = peerTiming(timeoutMs)
     this.#needed = leaseQuorums(voters.length).acknowledgements
@@ -68,7 +70,7 @@ export class Epoch {
     const { clock, guard } = this.#c
     const { leaseMs, heartbeatMs } = this.timing
     const started = new AbortController()
-    const terms = { voters: this.voters, timeoutMs: this.timeoutMs }
+    const terms = { voters: this.voters, nonVoters: this.nonVoters, timeoutMs: this.timeoutMs }
     const binding = guard.bind(later(clock.now(), leaseMs), killAfterMs, terms).finally(() => started.abort())
     const extendUntilStarted = async (): Promise<void> => {
       for (; !started.signal.aborted; await clock.sleep(heartbeatMs, started.signal))

@@ -11,7 +11,15 @@ import { forgetLease, isLeader } from '../lease.ts'
 import { inStore, saw } from '../world.ts'
 import { armingObstacle, canTakeOver } from './arming.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
-import { type Candidate, candidatesOf, enroll, hasRoomForWitness, isWitness, votersAmong } from './enrollment.ts'
+import {
+  type Candidate,
+  candidatesOf,
+  enroll,
+  hasRoomForWitness,
+  isWitness,
+  nonVotersAmong,
+  votersAmong,
+} from './enrollment.ts'
 import { Epoch } from './epoch.ts'
 import { mayHaveSuccessor } from './successor.ts'
 import { REPLACEMENT_MS } from './timing.ts'
@@ -71,7 +79,7 @@ export class PrimarySide {
   async inherit(): Promise<void> {
     const left = await this.#c.guard.inherit()
     if (!left) return
-    this.#epoch = new Epoch(this.#c, left.terms?.voters ?? [], left.terms?.timeoutMs ?? RETRY_MS, null)
+    this.#epoch = new Epoch(this.#c, left.terms ?? { voters: [], nonVoters: [], timeoutMs: RETRY_MS }, null)
     this.#endsBecause = 'the agent was restarted'
     void this.#run()
   }
@@ -169,7 +177,7 @@ export class PrimarySide {
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
     const obstacle = this.#endsBecause ?? this.#obstacle()
     if (obstacle !== null) return obstacle
-    const epoch = new Epoch(c, voters, timeoutMs, lock.value)
+    const epoch = new Epoch(c, { voters, nonVoters: nonVotersAmong(this.#others(), voters), timeoutMs }, lock.value)
     this.#epoch = epoch
     this.#isGuardStarting = true
     const failure = await epoch.bind(ttlMs).finally(() => {
@@ -193,9 +201,12 @@ export class PrimarySide {
     const isUnheard = epoch.isUnheard || guard.hasExpired()
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
-    if (silent.length === 0 || silent.length === epoch.voters.length)
-      return isUnheard ? 'no replica acknowledged the heartbeats' : null
-    return `${silent.join(', ')} did not acknowledge the heartbeats`
+    if (silent.length > 0 && silent.length < epoch.voters.length)
+      return `${silent.join(', ')} did not acknowledge the heartbeats`
+    if (isUnheard) return 'no replica acknowledged the heartbeats'
+    // A suspended primary asks the members of its epoch whether one has taken over, so the epoch has to name them all.
+    const isCurrent = JSON.stringify(nonVotersAmong(this.#others(), epoch.voters)) === JSON.stringify(epoch.nonVoters)
+    return isCurrent ? null : 'a member has joined or left'
   }
 
   async #inviteOthers(epoch: Epoch): Promise<void> {

@@ -45,11 +45,11 @@ interface Answers {
   /** Another member is a primary, or on a later timeline. */
   readonly hasSuccessor: boolean
   readonly silent: readonly string[]
-  /** A list that lacks a voter, or has nobody else, may lack the successor as well. */
+  /** An epoch has other members. So where nobody is known, a list has lost them. */
   readonly areAllKnown: boolean
 }
 
-async function askMembers(c: Scope, { voters, timing }: Epoch): Promise<Answers> {
+async function askMembers(c: Scope, { voters, nonVoters, timing }: Epoch): Promise<Answers> {
   const { name, clock, signal } = c
   // An agent that has just started has run no cycle yet.
   const read = c.memory.store.lockedView
@@ -58,9 +58,10 @@ async function askMembers(c: Scope, { voters, timing }: Epoch): Promise<Answers>
   const view = read?.kind === 'done' ? read.value : c.memory.store.lockedView
   if (!view) return { hasSuccessor: false, silent: [], areAllKnown: false }
   const timeline = memberNamed(view, name)?.data.timeline ?? Number.POSITIVE_INFINITY
-  // A snapshot may lack a voter, and the successor need not have been one.
+  // A snapshot may lack members of the epoch, and the successor may have joined after it.
   const listed = addressesOf(view.members.filter((member) => member.name !== name))
-  const unlisted = voters.filter((voter) => !isWitness(voter) && !listed.some((one) => one.name === voter.name))
+  const ofEpoch = [...voters.filter((voter) => !isWitness(voter)), ...nonVoters]
+  const unlisted = ofEpoch.filter((member) => !listed.some((one) => one.name === member.name))
   const others: readonly PeerAddress[] = [...listed, ...unlisted.map(({ name, url }) => ({ name, apiUrl: url }))]
   const answers = await withBudget(clock, timing.silenceMs, signal, (budget) => c.peers.statuses(others, budget))
   // Or the cycle, which asks only the members that the DCS lists, would promote the killed server again.
@@ -71,6 +72,6 @@ async function askMembers(c: Scope, { voters, timing }: Epoch): Promise<Answers>
   return {
     hasSuccessor: answers.some(isSuccessor),
     silent: others.map((one) => one.name).filter((one) => !heard.includes(one)),
-    areAllKnown: listed.length > 0 && unlisted.length === 0,
+    areAllKnown: others.length > 0,
   }
 }

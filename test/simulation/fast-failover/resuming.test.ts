@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/view.ts'
 import { setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
+import { isolate } from '../faults/wires.ts'
 import type { Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import type { Host } from '../world/host.ts'
@@ -102,7 +103,7 @@ test('a member that is no voter has to answer too, because it may be the success
     },
   }))
 
-test('where the snapshot lacks a voter it may lack the successor too, so the answers of the others prove nothing', () =>
+test('so does one that the snapshot lacks together with the only voter', () =>
   assertClean({
     async play(stage) {
       const { leader: old, standbys, world } = stage
@@ -207,3 +208,55 @@ for (const config of [{ synchronous_mode: true }, { synchronous_mode: 'quorum' }
         stage.expect(leader.server.postmaster === postmaster, 'PostgreSQL was not restarted')
       },
     }))
+
+for (const mode of [false, true, 'quorum'])
+  test(`a member that was no voter is asked although the snapshot lacks it: synchronous_mode ${mode}`, () =>
+    assertClean({
+      config: { synchronous_mode: mode },
+      async play(stage) {
+        const { leader: old, standbys, world } = stage
+        const [voter = assert.fail(), other = assert.fail()] = standbys
+        crashHost(world, other)
+        await stage.run(45_000)
+        const snapshot = new Map(world.store.tree.keys)
+        bootHost(world, other)
+        await stage.settled()
+        voter.tags = { nosync: true }
+        await stage.run(30_000)
+        other.agent?.fastFailover.expectReplacement()
+        await stage.until('one voter is left', () => votersOf(stage).join() === voter.name)
+        await stage.run(2000)
+        killAgent(world, old, true)
+        // An earlier cut would make the histories diverge, which after a restore only an operator resolves.
+        await world.until(() => old.peerGuard.suspensions === 1, 2000, 1)
+        await stage.run(50)
+        const ends = [cutFrom(stage, other, [old.name, voter.name])]
+        await stage.until('the key is revoked', () => stage.holder !== old.name)
+        ends.push(cutFrom(stage, voter, [STORE]))
+        voter.tags = {}
+        await replaced(stage, old, 15_000)
+        await stage.run(7000)
+        ends.push(cutFrom(stage, other, [STORE]))
+        world.store.tree.restore(snapshot)
+        release(world, old)
+        await healAfter(stage, 3000, ends)
+      },
+    }))
+
+test('a primary resumes on the answer of a voter whose member key has expired', () =>
+  assertClean({
+    async play(stage) {
+      const { leader, standbys, world } = stage
+      const [near = assert.fail(), unlisted = assert.fail()] = standbys
+      const { postmaster } = leader.server
+      cutFrom(stage, unlisted, [STORE])
+      await stage.run(45_000)
+      // Just after a renewal, so that the lease in the DCS outlasts the outage.
+      await world.until(() => (leader.agent?.ha.memory.lease.until ?? 0) - leader.clock.now() > 23_000, 20_000, 1)
+      const ends = [isolate(world, leader.name), cutFrom(stage, near, [STORE])]
+      await stage.run(8000)
+      for (const end of ends) end()
+      await stage.until('it resumes', () => world.singleWriter.writers().includes(leader.server), 3000)
+      stage.expect(leader.server.postmaster === postmaster, 'PostgreSQL was not restarted')
+    },
+  }))
