@@ -51,6 +51,7 @@ function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
     hasExpired: () => guard.hasExpired(),
     expiredForMs: () => guard.expiredForMs(),
     kill: () => guard.kill(),
+    keep: (terms) => guard.keep(terms),
     async bind(until, killAfterMs, terms) {
       isStarting = true
       const failure = await guard.bind(until, killAfterMs, terms)

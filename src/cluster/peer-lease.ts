@@ -84,7 +84,7 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   return { kind, ticket, sequence, lock: version(lock), voters, ...(consents !== undefined && { consents }) }
 }
 
-/** A member that the DCS lists throughout an epoch in which it does not vote. It can take over all the same. */
+/** A member that the DCS lists, and that does not vote in this epoch. It can take over all the same. */
 export type NonVoter = Omit<Voter, 'ticket'>
 
 /** What the primary's next agent has to know of an epoch, to ask for a release and to look for a successor. */

@@ -88,6 +88,18 @@ test('the next agent inherits a suspended server, and resumes it', options, asyn
   await first.unbind()
 })
 
+test('the next agent inherits the last terms, also where they are shorter than the first', options, async (t) => {
+  const { newGuard, untilBoth } = await setUp(t)
+  const [first, next] = [newGuard(), newGuard()]
+  const terms = { ...TERMS, nonVoters: [] }
+  await first.bind(inMs(0), 60_000, TERMS)
+  first.keep(terms)
+  await untilBoth('T')
+  assert.deepEqual(await next.inherit(), { terms })
+  await next.unbind()
+  await untilBoth('S')
+})
+
 test('a file that ends after the record, as release 5.0 writes it, is inherited without terms', options, async (t) => {
   const { newGuard, untilBoth, directory } = await setUp(t)
   const [first, next] = [newGuard(), newGuard()]

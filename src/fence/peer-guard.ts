@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { writeSync } from 'node:fs'
+import { fstatSync, writeSync } from 'node:fs'
 import { type FileHandle, rm } from 'node:fs/promises'
 import { parseJson, printJson } from '../cluster/json.ts'
 import { type LeaseTerms, parseLeaseTerms } from '../cluster/peer-lease.ts'
@@ -74,7 +74,7 @@ export class PeerLeaseGuard implements PeerGuard {
       const record = { pid: server.pid, startTicks: server.startTicks, deadlineMs: until + offsetMs, killAfterMs }
       const binding: Binding = { path, file: await openOwn(path, 'create'), offsetMs, record, watcher: null }
       this.#binding = binding
-      writeSync(binding.file.fd, printJson(terms), TERMS.at)
+      writeTerms(binding, terms)
       write(binding, {})
       binding.watcher = await this.#run(binding, 'ready')
       return null
@@ -82,6 +82,14 @@ export class PeerLeaseGuard implements PeerGuard {
       // A guard that starts late finds nothing to do.
       await this.#end({ deadlineMs: 0 }, false).catch(() => this.#discard())
       return error instanceof Error ? error.message : String(error)
+    }
+  }
+
+  keep(terms: LeaseTerms): void {
+    try {
+      if (this.#binding) writeTerms(this.#binding, terms)
+    } catch (error) {
+      this.#deps.log.error(`The members cannot be written to ${this.#binding?.path}: ${String(error)}`)
     }
   }
 
@@ -168,4 +176,12 @@ function write(binding: Binding, changes: Partial<PeerRecord>): void {
   const record = { ...binding.record, ...changes }
   writeSync(binding.file.fd, printPeerRecord(record), 0, RECORD_BYTES, 0)
   binding.record = record
+}
+
+/** Spaces cover the rest of longer terms, so that one write replaces them and a killed agent leaves no mixture. */
+function writeTerms({ file }: Binding, terms: LeaseTerms): void {
+  const text = printJson(terms)
+  const padded = Buffer.alloc(Math.max(Buffer.byteLength(text), fstatSync(file.fd).size - TERMS.at), ' ')
+  padded.write(text)
+  writeSync(file.fd, padded, 0, padded.length, TERMS.at)
 }

@@ -31,6 +31,8 @@ export interface PeerGuard {
    * @returns why that failed; `null`: it is bound
    */
   bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null>
+  /** Replaces the terms that are kept for `inherit`. */
+  keep(terms: LeaseTerms): void
   /** Never shortens the lease. */
   extend(until: Instant): void
   /** The guard runs, and the postmaster that runs now is the bound one. */

@@ -58,7 +58,6 @@ export function nonVotersAmong(replicas: readonly Member[], voters: readonly Vot
   return replicas
     .flatMap(({ name, data: { apiUrl: url } }) => (url === null ? [] : [{ name, url }]))
     .filter(({ name }) => !voters.some((voter) => voter.name === name))
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 async function enrollOne(c: Enrolling, { name, url }: Candidate, timeoutMs: number): Promise<Voter | string> {

@@ -15,7 +15,6 @@ export type EpochEnd = 'disarmed' | 'lost'
 /** One peer lease with fixed voters, as the primary holds it. */
 export class Epoch {
   readonly voters: readonly Voter[]
-  readonly nonVoters: readonly NonVoter[]
   readonly timeoutMs: number
   readonly timing: PeerTiming
   readonly isInherited: boolean
@@ -26,6 +25,7 @@ export class Epoch {
   /** So many voters renew the lease, or release the primary from it. */
   readonly #needed: number
   readonly #releases = new Set<string>()
+  #nonVoters: readonly NonVoter[]
   #lock: Version | null
   #sequence = 0
   #end: EpochEnd | null = null
@@ -35,7 +35,7 @@ export class Epoch {
   constructor(scope: Scope, { voters, nonVoters, timeoutMs }: LeaseTerms, lock: Version | null) {
     this.#c = scope
     this.voters = voters
-    this.nonVoters = nonVoters
+    this.#nonVoters = nonVoters
     this.timeoutMs = timeoutMs
     this.timing = peerTiming(timeoutMs)
     this.#needed = leaseQuorums(voters.length).acknowledgements
@@ -43,6 +43,17 @@ export class Epoch {
     this.#lock = lock
     this.#ended = new Wakeup(scope.clock)
     for (const { name } of voters) this.#heard.set(name, scope.clock.now())
+  }
+
+  get terms(): LeaseTerms {
+    return { voters: this.voters, nonVoters: this.#nonVoters, timeoutMs: this.timeoutMs }
+  }
+
+  /** Only while the lease holds: afterwards the DCS may have been restored, and lack the successor. */
+  noteNonVoters(members: readonly NonVoter[]): void {
+    if (JSON.stringify(members) === JSON.stringify(this.#nonVoters)) return
+    this.#nonVoters = members
+    this.#c.guard.keep(this.terms)
   }
 
   /** The voters that have acknowledged nothing for so long. */
@@ -70,8 +81,7 @@ export class Epoch {
     const { clock, guard } = this.#c
     const { leaseMs, heartbeatMs } = this.timing
     const started = new AbortController()
-    const terms = { voters: this.voters, nonVoters: this.nonVoters, timeoutMs: this.timeoutMs }
-    const binding = guard.bind(later(clock.now(), leaseMs), killAfterMs, terms).finally(() => started.abort())
+    const binding = guard.bind(later(clock.now(), leaseMs), killAfterMs, this.terms).finally(() => started.abort())
     const extendUntilStarted = async (): Promise<void> => {
       for (; !started.signal.aborted; await clock.sleep(heartbeatMs, started.signal))
         guard.extend(later(clock.now(), leaseMs))

@@ -153,6 +153,7 @@ export class PrimarySide {
       this.#endsBecause ??= this.#obstacle() ?? this.#outdated(epoch)
       if (this.#endsBecause !== null) return
       epoch.sendHeartbeat()
+      epoch.noteNonVoters(nonVotersAmong(this.#others(), epoch.voters))
       if (elapsedMs(invitedAt, clock.now()) >= 2 * RETRY_MS) {
         invitedAt = clock.now()
         void this.#inviteOthers(epoch)
@@ -177,7 +178,7 @@ export class PrimarySide {
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
     const obstacle = this.#endsBecause ?? this.#obstacle()
     if (obstacle !== null) return obstacle
-    const epoch = new Epoch(c, { voters, nonVoters: nonVotersAmong(this.#others(), voters), timeoutMs }, lock.value)
+    const epoch = new Epoch(c, { voters, nonVoters: nonVotersAmong(others, voters), timeoutMs }, lock.value)
     this.#epoch = epoch
     this.#isGuardStarting = true
     const failure = await epoch.bind(ttlMs).finally(() => {
@@ -201,12 +202,9 @@ export class PrimarySide {
     const isUnheard = epoch.isUnheard || guard.hasExpired()
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
-    if (silent.length > 0 && silent.length < epoch.voters.length)
-      return `${silent.join(', ')} did not acknowledge the heartbeats`
-    if (isUnheard) return 'no replica acknowledged the heartbeats'
-    // A suspended primary asks the members of its epoch whether one has taken over, so the epoch has to name them all.
-    const isCurrent = JSON.stringify(nonVotersAmong(this.#others(), epoch.voters)) === JSON.stringify(epoch.nonVoters)
-    return isCurrent ? null : 'a member has joined or left'
+    if (silent.length === 0 || silent.length === epoch.voters.length)
+      return isUnheard ? 'no replica acknowledged the heartbeats' : null
+    return `${silent.join(', ')} did not acknowledge the heartbeats`
   }
 
   async #inviteOthers(epoch: Epoch): Promise<void> {

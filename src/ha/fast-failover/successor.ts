@@ -45,11 +45,11 @@ interface Answers {
   /** Another member is a primary, or on a later timeline. */
   readonly hasSuccessor: boolean
   readonly silent: readonly string[]
-  /** An epoch has other members. So where nobody is known, a list has lost them. */
+  /** A list that lacks a member of the epoch, or has nobody else, may lack a later one as well. */
   readonly areAllKnown: boolean
 }
 
-async function askMembers(c: Scope, { voters, nonVoters, timing }: Epoch): Promise<Answers> {
+async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Epoch): Promise<Answers> {
   const { name, clock, signal } = c
   // An agent that has just started has run no cycle yet.
   const read = c.memory.store.lockedView
@@ -72,6 +72,6 @@ async function askMembers(c: Scope, { voters, nonVoters, timing }: Epoch): Promi
   return {
     hasSuccessor: answers.some(isSuccessor),
     silent: others.map((one) => one.name).filter((one) => !heard.includes(one)),
-    areAllKnown: others.length > 0,
+    areAllKnown: listed.length > 0 && unlisted.length === 0,
   }
 }

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/view.ts'
 import { setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
-import { isolate } from '../faults/wires.ts'
 import type { Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import type { Host } from '../world/host.ts'
@@ -243,20 +242,36 @@ for (const mode of [false, true, 'quorum'])
       },
     }))
 
-test('a primary resumes on the answer of a voter whose member key has expired', () =>
-  assertClean({
-    async play(stage) {
-      const { leader, standbys, world } = stage
-      const [near = assert.fail(), unlisted = assert.fail()] = standbys
-      const { postmaster } = leader.server
-      cutFrom(stage, unlisted, [STORE])
-      await stage.run(45_000)
-      // Just after a renewal, so that the lease in the DCS outlasts the outage.
-      await world.until(() => (leader.agent?.ha.memory.lease.until ?? 0) - leader.clock.now() > 23_000, 20_000, 1)
-      const ends = [isolate(world, leader.name), cutFrom(stage, near, [STORE])]
-      await stage.run(8000)
-      for (const end of ends) end()
-      await stage.until('it resumes', () => world.singleWriter.writers().includes(leader.server), 3000)
-      stage.expect(leader.server.postmaster === postmaster, 'PostgreSQL was not restarted')
-    },
-  }))
+for (const mode of [true, 'quorum'])
+  test(`a voter whose member key has expired is still asked after another member has left: synchronous_mode ${mode}`, () =>
+    assertClean({
+      members: ['a', 'b', 'c', 'd'],
+      // Strict mode keeps a standby electable that the DCS does not list.
+      config: { ttl: 60, synchronous_mode: mode, synchronous_mode_strict: true },
+      async play(stage) {
+        const { leader: old, standbys, world } = stage
+        const [near = assert.fail(), unlisted = assert.fail(), leaver = assert.fail()] = standbys
+        for (const host of [near, leaver]) host.tags = { nosync: true }
+        await stage.run(25_000)
+        const heal = cutFrom(stage, unlisted, [STORE])
+        await stage.run(20_000)
+        crashHost(world, leaver)
+        const listed = (): number | undefined => old.agent?.ha.memory.store.lockedView?.members.length
+        await stage.until('both member keys have expired', () => listed() === 2, 90_000)
+        await stage.run(3000)
+        const snapshot = new Map(world.store.tree.keys)
+        killAgent(world, old, true)
+        await stage.until('the key is revoked', () => stage.holder !== old.name)
+        const ends = [cutFrom(stage, near, [STORE, unlisted.name, leaver.name])]
+        heal()
+        // The successor needs a synchronous standby.
+        leaver.tags = {}
+        bootHost(world, leaver)
+        await replaced(stage, old, 25_000)
+        await stage.run(15_000)
+        ends.push(...[unlisted, leaver].map((host) => cutFrom(stage, host, [STORE])))
+        world.store.tree.restore(snapshot)
+        release(world, old)
+        await healAfter(stage, 3000, ends)
+      },
+    }))

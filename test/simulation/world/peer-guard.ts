@@ -31,6 +31,10 @@ export class SimPeerGuard implements PeerGuard {
     return this.#bound && { terms: this.terms }
   }
 
+  keep(terms: LeaseTerms): void {
+    this.terms = terms
+  }
+
   async bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null> {
     this.terms = terms
     this.#bound = this.#host.server.postmaster
