@@ -68,10 +68,14 @@ test('PGWAL names the directory for the WAL', () => {
 })
 
 test('the output plugins that the image ships are allowed', () => {
-  const allowed = (libraries: readonly string[]): Json | undefined =>
-    at(made({}, { libraries: { 17: libraries } }).document, 'postgresql.parameters.output_plugin_libraries')
+  const allowed = (libraries: readonly string[], restrictingPlugins = ['17']): Json | undefined =>
+    at(
+      made({}, { libraries: { 17: libraries }, restrictingPlugins }).document,
+      'postgresql.parameters.output_plugin_libraries',
+    )
   assert.equal(allowed(['pg_cron', 'pglogical_output', 'wal2json']), 'pgoutput,test_decoding,wal2json,pglogical_output')
   assert.equal(allowed(['pg_cron']), undefined)
+  assert.equal(allowed(['wal2json'], ['16']), undefined, 'an earlier minor release lacks the parameter')
 })
 
 test('each variable that cannot be used is named, with what it has to be, and no secret is shown', () => {

@@ -11,6 +11,8 @@ export interface ImageFacts {
   readonly majors: readonly string[]
   /** Libraries of each that PostgreSQL can load when it starts, such as `pg_cron`. */
   readonly libraries: Readonly<Record<string, readonly string[]>>
+  /** The versions whose minor release has the parameter `output_plugin_libraries`. */
+  readonly restrictingPlugins?: readonly string[]
   /** Of the data on the volume; `null`: there are none. */
   readonly dataMajor: string | null
   /** An image can be built without it. */

@@ -41,6 +41,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     processors: availableParallelism(),
     majors,
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
+    restrictingPlugins: majors.filter(restrictsPlugins),
     hasWalG: existsSync('/usr/lib/matriarch-image/wal-g'),
     pgBackRestMinor: pgBackRestMinor(),
     ...loginModuleErrors(env, majors),
@@ -62,6 +63,11 @@ function pgBackRestMinor(): number {
 
 function librariesOf(major: string): readonly string[] {
   return readdirSync(`/usr/lib/postgresql/${major}/lib`).flatMap((name) => LIBRARY.exec(name)?.[1] ?? [])
+}
+
+function restrictsPlugins(major: string): boolean {
+  const sample = `/usr/share/postgresql/${major}/postgresql.conf.sample`
+  return existsSync(sample) && readFileSync(sample, 'utf8').includes('output_plugin_libraries')
 }
 
 /** That of its name, as container engines write it into /etc/hosts; or that of the first network. */

@@ -62,7 +62,8 @@ export function serverSection(
   const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
   const isInKubernetes = variables.text('KUBERNETES_SERVICE_HOST') !== null
   const libraries = PRELOADED.filter((name) => facts.libraries[major]?.includes(name))
-  const plugins = ADDED_PLUGINS.filter((name) => facts.libraries[major]?.includes(name))
+  const isRestricted = facts.restrictingPlugins?.includes(major) ?? false
+  const plugins = ADDED_PLUGINS.filter((name) => isRestricted && facts.libraries[major]?.includes(name))
   const { authority, revoked } = certificates
   const walDir = variables.matching('PGWAL', /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
   return {
