@@ -19,9 +19,9 @@ const OPEN_VARIABLE = anyOf(
 )
 /** Of Kubernetes, of the operator, and the keys that agents store. */
 const OPEN_ANNOTATION = anyOf(
-  /([\w.-]+\.)?(kubernetes\.io|k8s\.io|operator\.matriarch|acid\.zalan\.do)\/.*/,
+  /([\w.-]+\.)?(kubernetes\.io|k8s\.io|(operator\.)?matriarch|acid\.zalan\.do)\/.*/,
   /status|config|initialize|history|leader|acquireTime|renewTime|ttl|transitions|optime|(retain_|logical_)?slots/,
-  /failsafe|sync_standby|quorum|member|scheduled_at|shutdown_lsn|last_leader|\w+_failover_at/,
+  /failsafe|sync_standby|quorum|member|scheduled_at|shutdown_lsn|last_leader|holder|rewritten_after|\w+_failover_at/,
 )
 /** Shell commands, arguments and the options of volume drivers have no form by which a secret could be told. */
 const FREE_FORM = /^(args|command|httpHeaders|volumeAttributes|options|callbacks|pam_configuration)$|_(command|cmd)$/

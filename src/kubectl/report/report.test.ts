@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
 import { textAt } from '../../operator/core/fields.ts'
+import { Redaction } from './redaction.ts'
 import { report } from './report.ts'
 import { KnownValues } from './secret-text.ts'
 
@@ -244,4 +245,15 @@ test('a large Secret and an endless line leak no part', () => {
   known.addSecret(lines.join('\n'))
   const text = [large, lines.join('\n'), `${'a '.repeat(4090)}https://u:LEAKLEAK@h`, `password${' '.repeat(2 ** 20)}x`]
   assert.doesNotMatch(known.scrub(text.join('\n')), /LEAK/)
+})
+
+test("the operator's and the agents' own annotations hide no parameter names or times in the logs", () => {
+  const annotations = {
+    holder: 'uid 2026-01-02T03:04:05.678000+00:00',
+    'matriarch/managed-configuration': '[["postgresql","parameters","max_connections"]]',
+  }
+  const redaction = new Redaction()
+  redaction.learn(named('shop-config', {}, { annotations }))
+  const line = '2026-01-02T03:04:05.678000+00:00 max_connections has changed'
+  assert.equal(redaction.text(line), line)
 })
