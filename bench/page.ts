@@ -31,6 +31,8 @@ Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the v
 - **streams again**: from the start of the lost primary's agent, about a second after the failover and with the load stopped, until \`pg_stat_replication\` shows it as streaming.
 - Load is the machine's one-minute load average at the end of a run, as a median. It includes other clusters and jobs that ran
   at the same time; above the number of CPUs, times are too high.
+- **rest** is measured soon after the start. An agent's memory grows afterwards, while V8 compiles its code and bounded histories fill:
+  in one run with the quick start's cluster and embedded Raft, the leader went from 61 to 73 MB PSS in 90 minutes.
 - Through the router, one more client writes through PgBouncer in the same run. Idle rows have \`shared_buffers\` 16 MB.
 `
 
