@@ -127,8 +127,10 @@ function writeTypes() {
     process.execPath,
     [
       join(root, 'node_modules/typescript/bin/tsc'),
-      '-p',
-      root,
+      // The whole project would take as long as all the programs together.
+      '--ignoreConfig',
+      join(root, 'src/client/client.ts'),
+      ...'--strict --exactOptionalPropertyTypes --target es2023 --module nodenext --types node --rootDir .'.split(' '),
       '--declaration',
       // The suite `static` checks the types.
       '--noCheck',
@@ -136,7 +138,7 @@ function writeTypes() {
       '--outDir',
       join(root, '.build/types'),
     ],
-    { encoding: 'utf8' },
+    { cwd: root, encoding: 'utf8' },
   )
   const declared = ['client', 'rest-types'].map((name) => join(root, `.build/types/src/client/${name}.d.ts`))
   if (declared.every((path) => existsSync(path)))

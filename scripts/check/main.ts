@@ -24,7 +24,7 @@ import {
 import { label, Report } from './report.ts'
 import { type Result, runJob } from './run.ts'
 import { schedule } from './schedule.ts'
-import { BUILT, compiled, testFiles } from './test-files.ts'
+import { BUILT, compiled, matches, testFiles } from './test-files.ts'
 import { SUITES } from './tiers.ts'
 
 const WRONG_USAGE = 2
@@ -65,7 +65,7 @@ async function main(): Promise<number> {
   const leftOut = jobs.filter(lackOf).map((job) => `left out, no ${lackOf(job)}: ${label(job)}`)
   const runnable = jobs.filter((job) => !lackOf(job))
   watchInterruptions()
-  if (!options.fast && !(await build())) return isInterrupted() ? INTERRUPTED : 1
+  if (!options.fast && runnable.some(usesBundles) && !(await build())) return isInterrupted() ? INTERRUPTED : 1
   return runJobs(runnable, leftOut, options, provisions)
 }
 
@@ -93,6 +93,11 @@ function restartWith(version: string): number {
   const PATH = dirname(node.found) + delimiter + process.env['PATH']
   const env = { ...process.env, MATRIARCH_CHECK_NODE: node.found, PATH }
   return spawnSync(node.found, process.argv.slice(1), { stdio: 'inherit', env }).status ?? 1
+}
+
+/** Tests beside the sources and simulation tests import compiled modules, and start no program of `dist/`. */
+function usesBundles({ key }: Job): boolean {
+  return !matches(key, ['src/**', 'test/simulation/**', 'pure-*'])
 }
 
 async function build(): Promise<boolean> {
