@@ -2,8 +2,10 @@
  * Keeps a commit waiting for its synchronous standbys when its session is cancelled or terminated.
  *
  * PostgreSQL gives up that wait on SIGINT or SIGTERM. The commit is then visible although no standby has it, and a failover
- * loses it. This library defers both signals from just before the commit record until the transaction has ended. A SIGTERM from
- * the postmaster is never deferred: that is a fast shutdown, which ends all other sessions too.
+ * loses it. From just before the commit record until the transaction has ended, this library discards SIGINT and defers SIGTERM.
+ * A SIGTERM from the postmaster is never deferred: that is a fast shutdown, which ends all other sessions too.
+ *
+ * Neither signal may become an error message after the commit, because a client takes an error for a rollback.
  */
 #include "postgres.h"
 
@@ -12,6 +14,7 @@
 #include "access/xact.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 
 #if PG_VERSION_NUM < 140000
@@ -25,7 +28,7 @@ void _PG_init(void);
 static ProcessUtility_hook_type next_utility_hook;
 static struct sigaction cancel_action, terminate_action;
 static bool handlers_installed;
-static volatile sig_atomic_t deferring, cancel_deferred, terminate_deferred;
+static volatile sig_atomic_t deferring, terminate_deferred;
 
 static void
 on_signal(int number, siginfo_t *info, void *context)
@@ -33,8 +36,8 @@ on_signal(int number, siginfo_t *info, void *context)
 	const struct sigaction *original = number == SIGINT ? &cancel_action : &terminate_action;
 
 	if (deferring && number == SIGINT)
-		cancel_deferred = true;
-	else if (deferring && info->si_pid != PostmasterPid)
+		return;
+	if (deferring && info->si_pid != PostmasterPid)
 		terminate_deferred = true;
 	else if (original->sa_flags & SA_SIGINFO)
 		original->sa_sigaction(number, info, context);
@@ -73,14 +76,15 @@ defer_signals(void)
 }
 
 static void
-deliver_signals(void)
+stop_deferring(void)
 {
 	deferring = false;
-	if (cancel_deferred)
-		raise(SIGINT);
-	if (terminate_deferred)
-		raise(SIGTERM);
-	cancel_deferred = terminate_deferred = false;
+	if (!terminate_deferred)
+		return;
+	terminate_deferred = false;
+	/* As in PostgreSQL's own wait, the client only loses its connection, which leaves the outcome open. */
+	whereToSendOutput = DestNone;
+	raise(SIGTERM);
 }
 
 static void
@@ -90,10 +94,10 @@ on_transaction_event(XactEvent event, void *argument)
 		(event == XACT_EVENT_PRE_COMMIT && TransactionIdIsValid(GetTopTransactionIdIfAny())))
 		defer_signals();
 	else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE || event == XACT_EVENT_ABORT)
-		deliver_signals();
+		stop_deferring();
 }
 
-/* COMMIT PREPARED and ROLLBACK PREPARED wait inside the statement. The end of its own transaction delivers the signals. */
+/* COMMIT PREPARED and ROLLBACK PREPARED wait inside the statement. The end of its own transaction ends the deferral. */
 static void
 on_utility(PlannedStmt *statement, const char *text, bool read_only_tree, ProcessUtilityContext context,
 		   ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination, QueryCompletion *completion)

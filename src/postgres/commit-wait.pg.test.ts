@@ -27,6 +27,8 @@ async function primary(t: TestContext, library = join(folder, 'matriarch_commit_
   const cluster = await newCluster()
   t.after(() => cluster.remove())
   await cluster.configure(`shared_preload_libraries = '${library}'\nmax_prepared_transactions = 2\n`)
+  // Logging a duration checks for interrupts between the commit and the end of its answer.
+  await cluster.configure('log_min_duration_statement = 0\n')
   await cluster.start()
   await cluster.sql('CREATE TABLE t ()')
   await cluster.sql("BEGIN; INSERT INTO t DEFAULT VALUES; PREPARE TRANSACTION 'p'")
@@ -41,10 +43,11 @@ async function primary(t: TestContext, library = join(folder, 'matriarch_commit_
   const begin = async (statement: string) => {
     const ended = cluster.sql(statement).then(
       () => 'acknowledged',
-      () => 'failed',
+      (error: unknown) => /(?:ERROR|FATAL): .*/.exec(String(error))?.[0] ?? 'disconnected',
     )
-    await until('it waits', LIMIT_MS, async () => (await cluster.sql(WAITING)) !== '')
-    return { ended, pid: await cluster.sql(WAITING) }
+    const pid = () => cluster.sql(`${WAITING} AND query = $$${statement}$$`)
+    await until('it waits', LIMIT_MS, async () => (await pid()) !== '')
+    return { ended, pid: await pid() }
   }
   return { cluster, waitFor, begin }
 }
@@ -67,13 +70,25 @@ for (const statement of ['INSERT INTO t DEFAULT VALUES', "COMMIT PREPARED 'p'"])
     assert.equal(await cluster.sql('SELECT count(*) FROM t'), '1')
   })
 
-test('a deferred termination ends the session after its commit, and other statements can be cancelled', async (t) => {
+test('a commit reports success although it was cancelled while it waited', async (t) => {
+  const { cluster, waitFor, begin } = await primary(t)
+  const cancelled = await begin('INSERT INTO t DEFAULT VALUES')
+  await cluster.sql(`SELECT pg_cancel_backend(${cancelled.pid})`)
+  const prepared = await begin("COMMIT PREPARED 'p'")
+  // An expired statement_timeout sends this signal to its own process.
+  process.kill(Number(prepared.pid), 'SIGINT')
+  await waitFor('')
+  assert.deepEqual([await cancelled.ended, await prepared.ended], ['acknowledged', 'acknowledged'])
+  assert.equal(await cluster.sql('SELECT count(*) FROM t'), '2')
+})
+
+test('a deferred termination ends the session after its commit without an error, and other statements can be cancelled', async (t) => {
   const { cluster, waitFor, begin } = await primary(t)
   const commit = 'BEGIN; INSERT INTO t DEFAULT VALUES; COMMIT'
   const { ended, pid } = await begin(`${commit}; SELECT pg_sleep(600)`)
   await cluster.sql(`SELECT pg_terminate_backend(${pid})`)
   await waitFor('')
-  assert.equal(await ended, 'failed')
+  assert.equal(await ended, 'disconnected')
   await assert.rejects(cluster.sql(`${commit}; SET statement_timeout = 50; SELECT pg_sleep(600)`), /statement timeout/)
 })
 
@@ -81,5 +96,5 @@ test('a fast shutdown ends a commit that waits', async (t) => {
   const { cluster, begin } = await primary(t)
   const { ended } = await begin('INSERT INTO t DEFAULT VALUES')
   execFileSync(join(cluster.binDir, 'pg_ctl'), ['-D', cluster.dataDir, '-m', 'fast', 'stop'])
-  assert.equal(await ended, 'failed')
+  assert.equal(await ended, 'disconnected')
 })
