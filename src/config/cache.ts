@@ -1,7 +1,7 @@
-import { randomBytes } from 'node:crypto'
-import { open, readFile, rename, stat, unlink } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, type JsonObject, parseJson, printJson } from '../cluster/json.ts'
+import { putFile } from '../files/put-file.ts'
 
 const NAME = 'patroni.dynamic.json'
 
@@ -37,22 +37,12 @@ export async function loadCache(dataDir: string): Promise<CacheOutcome> {
  */
 export async function saveCache(dataDir: string, document: JsonObject): Promise<string | null> {
   const path = cachePath(dataDir)
-  const temporary = `${path}${randomBytes(6).toString('hex')}`
   try {
     // Readable for the group exactly where the whole data directory is.
     const groupReads = ((await stat(dataDir)).mode & 0o040) !== 0
-    const file = await open(temporary, 'wx', groupReads ? 0o640 : 0o600)
-    try {
-      await file.chmod(groupReads ? 0o640 : 0o600)
-      await file.writeFile(printJson(document))
-      await file.sync()
-    } finally {
-      await file.close()
-    }
-    await rename(temporary, path)
+    await putFile(path, printJson(document), groupReads ? 0o640 : 0o600)
     return null
   } catch (error) {
-    await unlink(temporary).catch(() => undefined)
     const { code } = error as NodeJS.ErrnoException
     return `Exception when saving file: ${path} (${code ?? 'unknown error'})`
   }

@@ -2,7 +2,7 @@ import type { Lsn } from '../cluster/lsn.ts'
 import type { WalSearch } from '../cluster/missing-wal.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import type { Timeline, TimelineSwitch } from '../cluster/timeline.ts'
-import type { WalEnd } from '../cluster/wal-end.ts'
+import type { WalDoubt, WalEnd } from '../cluster/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** What lies on the disk of this member, whether or not a server runs on it. */
@@ -110,6 +110,8 @@ export interface CopyRequest {
   /** Only pg_basebackup, from exactly this source (reinitialize from the leader). */
   readonly basebackupOnly?: boolean
   readonly methods?: readonly string[]
+  /** Written into the copy before it counts as finished. */
+  readonly doubt?: WalDoubt | null
   /** Of the cluster that is copied: what a method has made of another one is not used. */
   readonly systemIdentifier?: string | null
 }

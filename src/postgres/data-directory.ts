@@ -11,9 +11,10 @@ import type {
   ShutdownPositions,
   TimelineHistory,
 } from '../ports/postgres-data.ts'
-import { moveDataDirectoryAside, removeDataDirectory } from './clone/remove-data-directory.ts'
 import type { Context } from './context.ts'
 import { readControlData } from './control-data.ts'
+import { moveDataDirectoryAside } from './data-change/move-aside.ts'
+import { removeDataDirectory } from './data-change/remove.ts'
 import { errorText, exists, inspectDataDirectory } from './files.ts'
 import { shutdownPositions } from './shutdown-positions.ts'
 import { dataDirectoryVersion } from './version.ts'
@@ -24,14 +25,14 @@ const RECOVERY_FILES = ['standby.signal', 'recovery.signal', 'recovery.conf'] as
 
 /** The data directory of this member. */
 export class LocalDataDirectory implements DataDirectory {
-  readonly #context: Pick<Context, 'config' | 'commands' | 'log' | 'note'>
+  readonly #context: Pick<Context, 'config' | 'commands' | 'log' | 'note' | 'problems'>
   readonly #server: WatchedServer
   #systemIdentifier: string | null = null
   /** Awaited before a removal or a rewind, which deletes the replication slots too. */
   readonly beforeSlotsAreLost: () => Promise<void>
 
   constructor(
-    context: Pick<Context, 'config' | 'commands' | 'log' | 'note'>,
+    context: Pick<Context, 'config' | 'commands' | 'log' | 'note' | 'problems'>,
     server: WatchedServer,
     beforeSlotsAreLost: () => Promise<void>,
   ) {
@@ -90,20 +91,28 @@ export class LocalDataDirectory implements DataDirectory {
 
   /** If we are killed meanwhile, the next agent deletes the rest instead of trying to use it: see `UnfinishedWork`. */
   async remove(): Promise<void> {
-    const { log, note } = this.#context
+    const { log, note, problems } = this.#context
     await this.beforeSlotsAreLost()
     this.#server.becomes('uninitialized')
     this.forgetSystemIdentifier()
     await note()
       .write({ kind: 'copy' })
       .catch((error: unknown) => log.warning(errorText(error)))
-    await removeDataDirectory(this.path, log)
+    await removeDataDirectory(this.path, log).catch((error: unknown) => {
+      problems.report('cannot_copy', `${this.path} can be neither deleted nor moved aside: ${errorText(error)}`)
+      throw error
+    })
     await note().remove()
   }
 
   async moveAside(): Promise<void> {
     this.forgetSystemIdentifier()
-    if (!this.#server.isAlive()) await moveDataDirectoryAside(this.path, this.#context.log)
+    const { log, note } = this.#context
+    if (this.#server.isAlive()) return
+    await moveDataDirectoryAside(this.path, log).then(
+      () => note().remove(),
+      (error: unknown) => log.error(`Could not rename data directory ${this.path}: ${errorText(error)}`),
+    )
   }
 }
 

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../cluster/json.ts'
 import { WAL_DOUBTS, type WalDoubt } from '../cluster/wal-end.ts'
-import { dataDirectoryModes, readText, replaceFile } from './files.ts'
+import { dataDirectoryModes, readText, replaceFile, syncDirectory } from './files.ts'
 
 function noteIn(dataDir: string): string {
   return join(dataDir, 'matriarch.incomplete')
@@ -23,4 +23,5 @@ export async function readDoubtNote(dataDir: string): Promise<WalDoubt | null> {
 export async function writeDoubtNote(dataDir: string, doubt: WalDoubt | null): Promise<void> {
   if (doubt === null) return rm(noteIn(dataDir), { force: true })
   await replaceFile(noteIn(dataDir), `${JSON.stringify(doubt)}\n`, (await dataDirectoryModes(dataDir)).file)
+  await syncDirectory(dataDir)
 }

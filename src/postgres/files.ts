@@ -5,6 +5,8 @@ import { isPrivateFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
 import type { DataDirectoryContent } from '../ports/postgres-data.ts'
 
+export { syncDirectory } from '../files/sync.ts'
+
 /** Permissions for what the agent creates; they follow the mode of the data directory (spec postgres.md 2.1). */
 export interface FileModes {
   readonly file: number
@@ -76,14 +78,12 @@ async function overwrite(path: string, text: string | Uint8Array, mode: number):
   }
 }
 
-/** Makes renames, creations and deletions in a directory survive a power failure. */
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
+/** None for a directory that is missing. */
+export async function entriesOf(directory: string): Promise<readonly string[]> {
+  return readdir(directory).catch((error: unknown) => {
+    if (errorCode(error) === 'ENOENT') return []
+    throw error
+  })
 }
 
 /** The text of a file; `null` where it does not exist or cannot be read. */

@@ -6,13 +6,15 @@ import { basename, join } from 'node:path'
 import { after, before, beforeEach, test } from 'node:test'
 import { asServerUser, asStranger, needsRoot } from '../../test/support/other-user.ts'
 import { recordedLog } from '../../test/support/server.ts'
+import { MemberProblems } from '../cluster/member-problem.ts'
 import { type Instant } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
 import type { Clock } from '../ports/clock.ts'
 import { systemClock } from '../system/clock.ts'
+import { Commands } from './command-runner.ts'
 import { exists } from './files.ts'
 import { StartGuard } from './rewind/start-guard.ts'
-import { dataFingerprint, orphanedTools, WorkNote } from './unfinished-work.ts'
+import { dataFingerprint, orphanedTools, rewindWork, WorkNote } from './unfinished-work.ts'
 
 let root: string
 let dataDir: string
@@ -127,10 +129,17 @@ test('the fingerprint changes as soon as one of the files is written, and not by
   assert.notEqual(await dataFingerprint(dataDir), changed)
 })
 
-function guardAt(now: { value: number }) {
+function guardAt(now: { value: number }, initdb = 'true') {
   const log = recordedLog()
   const clock: Clock = { ...systemClock, now: () => now.value as Instant }
-  return { guard: new StartGuard({ config: () => ({ postgresql: { dataDir } }) as Config, note, clock, log }), log }
+  const config = () =>
+    ({ postgresql: { dataDir, binDir: '', parameters: {}, binName: { initdb } } }) as unknown as Config
+  const problems = new MemberProblems()
+  return {
+    guard: new StartGuard({ config, note, clock, log, problems, commands: new Commands(config, clock) }),
+    log,
+    problems,
+  }
 }
 
 test('without a note a server may start', async () => {
@@ -157,14 +166,29 @@ test('a copy that was never finished is removed, and not started', async () => {
 })
 
 test('a rewind that was cut off before it wrote anything is forgotten', async () => {
-  await note().write({ kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline: 2 })
+  await note().write(await rewindWork(dataDir, 2))
   const { guard } = guardAt({ value: 0 })
   assert.equal(await guard.startForbidden(true), null)
   assert.equal(await note().read(), null)
 })
 
+test('after a reboot, or with the note of an older release, unchanged files do not show that pg_rewind wrote nothing', async () => {
+  for (const boot of [{ boot: 'an earlier one' }, {}]) {
+    await note().write({ kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline: 2, ...boot })
+    const { guard, problems } = guardAt({ value: 0 })
+    assert.match((await guard.startForbidden(false)) ?? '', /pg_rewind was cut off/)
+    assert.match(problems.list[0]?.text ?? '', /needs a leader/)
+  }
+})
+
+test('a sync that failed is not made good by a second one', async () => {
+  await note().write(await rewindWork(dataDir, 2))
+  await assert.rejects(guardAt({ value: 0 }, 'false').guard.startForbidden(false), /could not be synced/)
+  assert.ok(await guardAt({ value: 0 }).guard.startForbidden(false))
+})
+
 test('a half rewound directory is never started; after a while it makes room for a copy, if there is somebody to copy', async () => {
-  await note().write({ kind: 'rewind', fingerprint: 'of other files', timeline: 2 })
+  await note().write({ ...(await rewindWork(dataDir, 2)), fingerprint: 'of other files' })
   const now = { value: 0 }
   const { guard } = guardAt(now)
   assert.match((await guard.startForbidden(true)) ?? '', /was not started: pg_rewind was cut off/)

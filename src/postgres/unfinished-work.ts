@@ -6,7 +6,7 @@ import { readOwn } from '../files/own-file.ts'
 import { checkOwnFolder, isPrivateFolder, ownFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
 import { peekClusterState } from './control-data.ts'
-import { errorText, isInside, readText, syncDirectory } from './files.ts'
+import { errorCode, errorText, exists, isInside, readText, syncDirectory } from './files.ts'
 import { argumentsOf, executableOf, processIds } from './process-table.ts'
 
 /**
@@ -16,6 +16,9 @@ import { argumentsOf, executableOf, processIds } from './process-table.ts'
  * The note lies beside the data directory, because pg_rewind removes every file that its source does not have. For a
  * rewind there is a second one inside: it travels with a volume whose surroundings are made anew, and pg_rewind takes it
  * away only with its last steps.
+ *
+ * Invariant: the note is on disk before the first change, and goes only when the data are whole and synced, or out of the way.
+ * Only a program's exit status shows that it has finished: its last files can reach the disk before the others.
  *
  * A note is an order to delete. It is believed only where no other user can have written it: a file of our own, in a folder
  * that only we and root can change, or in one of our own below it.
@@ -27,8 +30,19 @@ export type UnfinishedWork =
       /** Outside of the data directory, and free before the copy began: what lies there now is removed with it. */
       readonly places?: readonly string[]
     }
-  /** `fingerprint`: of the files before; `timeline`: of the source. */
-  | { readonly kind: 'rewind'; readonly fingerprint: string; readonly timeline: number }
+  | RewindWork
+
+export interface RewindWork {
+  readonly kind: 'rewind'
+  /** Of the files when they were last whole: before pg_rewind, or after it has exited with 0. */
+  readonly fingerprint: string
+  /** Of the source. */
+  readonly timeline: number
+  /** After a reboot any unsynced write may be missing, so the files prove nothing. Without it, that must be assumed. */
+  readonly boot?: string
+}
+
+export const BEYOND_REPAIR: RewindWork = { kind: 'rewind', fingerprint: '', timeline: 0 }
 
 const BYTES_MAX = 100_000
 
@@ -74,7 +88,7 @@ export class WorkNote {
     for (const place of this.#outside) {
       try {
         const { path, ownFolder: folder } = await placeIn(place, this.#dataDir)
-        if (folder !== null) await ownFolder(folder)
+        if (folder !== null) await ownFolder(folder).then(() => syncDirectory(place))
         await putFile(path, text, 0o600)
         await syncDirectory(dirname(path))
         return
@@ -101,6 +115,8 @@ export class WorkNote {
   async remove(): Promise<void> {
     for (const { path, ownFolder: folder } of await this.#present()) {
       await rm(path, { force: true })
+      // A note that came back after a power loss would condemn good data.
+      await syncDirectory(dirname(path))
       if (folder !== null) await rmdir(folder).catch(() => undefined)
     }
   }
@@ -110,7 +126,10 @@ export class WorkNote {
     const found: FoundNote[] = []
     for (const { path, ownFolder: folder } of [...places, { path: this.#inside, ownFolder: null }]) {
       if (folder !== null && !(await checkOwnFolder(folder).catch(() => null))) continue
-      const text = await readOwn(path, BYTES_MAX).catch(() => null)
+      const text = await readOwn(path, BYTES_MAX).catch(async (error: unknown) => {
+        if (['EIO', 'EMFILE', 'ENFILE', 'ENOMEM'].includes(errorCode(error)) && (await exists(path))) throw error
+        return null
+      })
       const work = text === null ? null : parseWork(text, this.#dataDir, path === this.#inside)
       if (text !== null && work) found.push({ path, ownFolder: folder, text, work })
     }
@@ -129,12 +148,12 @@ async function placeIn(folder: string, dataDir: string): Promise<NotePlace> {
 function parseWork(text: string, dataDir: string, isTravelling: boolean): UnfinishedWork | null {
   const document = parseJson(text)
   // a note that cannot be read says that something was going on, and not what: nothing is started, nothing is deleted
-  if (!isObject(document)) return { kind: 'rewind', fingerprint: '', timeline: 0 }
+  if (!isObject(document)) return BEYOND_REPAIR
   // inside it may have been moved with its directory; outside it may lie beside another one
   if (document['data_dir'] !== dataDir && !isTravelling) return null
-  const { kind, fingerprint, timeline } = document
+  const { kind, fingerprint, timeline, boot } = document
   if (kind === 'rewind' && typeof fingerprint === 'string' && typeof timeline === 'number')
-    return { kind, fingerprint, timeline }
+    return { kind, fingerprint, timeline, ...(typeof boot === 'string' ? { boot } : {}) }
   const places = isTravelling ? [] : parsePlaces(document['places'])
   return places.length === 0 ? { kind: 'copy' } : { kind: 'copy', places }
 }
@@ -160,16 +179,22 @@ export async function dataFingerprint(dataDir: string): Promise<string> {
   return hash.digest('hex')
 }
 
-/**
- * Whether pg_rewind came to its end: it writes the label and pg_control last, and the server was cleanly shut down
- * before, or pg_rewind would not have begun.
- */
-export async function isRewound(dataDir: string): Promise<boolean> {
-  const label = await readText(join(dataDir, 'backup_label'))
-  return (
-    (label?.includes('BACKUP METHOD: pg_rewind') ?? false) &&
-    (await peekClusterState(dataDir)) === 'in archive recovery'
-  )
+/** The note for files that are whole now. */
+export async function rewindWork(dataDir: string, timeline: number): Promise<RewindWork> {
+  return { kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline, boot: await bootId() }
+}
+
+/** `resumable`: a second pg_rewind can finish it. After the first has written its label, a second would find nothing to do. */
+export async function rewindState(dataDir: string, work: RewindWork): Promise<'whole' | 'resumable' | 'lost'> {
+  if (!work.boot || work.boot !== (await bootId())) return 'lost'
+  if (work.fingerprint === (await dataFingerprint(dataDir))) return 'whole'
+  const isAtEnd =
+    (await exists(join(dataDir, 'backup_label'))) || (await peekClusterState(dataDir)) === 'in archive recovery'
+  return isAtEnd ? 'lost' : 'resumable'
+}
+
+async function bootId(): Promise<string> {
+  return (await readText('/proc/sys/kernel/random/boot_id'))?.trim() ?? ''
 }
 
 /**

@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test'
 import type { TestMember } from '../../test/support/member.ts'
 import { follow, Herd, until } from '../../test/support/pair.ts'
 import { leaveRoot } from '../../test/support/postgres.ts'
-import { moveDataDirectoryAside } from './clone/remove-data-directory.ts'
+import { moveDataDirectoryAside } from './data-change/move-aside.ts'
 import { exists } from './files.ts'
 
 const never = new AbortController().signal

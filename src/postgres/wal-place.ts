@@ -28,7 +28,7 @@ import { bytesText } from '../cluster/quantities.ts'
 import { SEGMENT_NAME } from '../cluster/wal-segment.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import type { Context } from './context.ts'
-import { dataDirectoryModes, errorCode, errorText, exists, isInside, syncDirectory } from './files.ts'
+import { dataDirectoryModes, entriesOf, errorText, exists, isInside, syncDirectory } from './files.ts'
 import { RESERVE_FILE } from './wal-space/reserve.ts'
 import { readSpace } from './wal-space/wal-disk.ts'
 
@@ -79,13 +79,6 @@ async function presentWal(dataDir: string): Promise<string> {
   throw new Error(
     `its WAL in ${await readlink(wal)} is missing. Mount this member's own WAL volume. If it is lost, reinitialize this member once another one leads`,
   )
-}
-
-async function entriesOf(directory: string): Promise<readonly string[]> {
-  return readdir(directory).catch((error: unknown) => {
-    if (errorCode(error) === 'ENOENT') return []
-    throw error
-  })
 }
 
 /**

@@ -9,8 +9,8 @@ import { freshCycle } from '../../ha/view-loading.ts'
 import { deadlineEvent } from '../../ha/waiting.ts'
 import type { Cycle, Ha } from '../../ha/world.ts'
 import type { Log } from '../../ports/log.ts'
-import { moveDataDirectoryAside } from '../../postgres/clone/remove-data-directory.ts'
 import { peekSystemIdentifier } from '../../postgres/control-data.ts'
+import { moveDataDirectoryAside } from '../../postgres/data-change/move-aside.ts'
 import { errorText } from '../../postgres/files.ts'
 import { UpgradeFolder } from '../../postgres/upgrade-folder.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
@@ -198,7 +198,7 @@ export class InPlaceUpgrade {
         return learnData(c)
       case 'put data aside':
         await stayDown(c)
-        await moveDataDirectoryAside(this.#dataDir, c.log, `before-back-${record.step}`)
+        await moveDataDirectoryAside(this.#dataDir, c.log, `.before-back-${record.step}`)
         return learnData(c)
     }
   }

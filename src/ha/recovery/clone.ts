@@ -115,7 +115,8 @@ export async function cloneAndFollow(
   const leaderName = memory.store.view?.leader?.name ?? null
   const text = cloneText(source, leaderName)
   beginNewCopy(memory)
-  const cloned = await copies.make(cloneRequest(ha, source, options), signal)
+  const doubt = syncMode(memory.settings) === 'off' ? null : NEW_COPY
+  const cloned = await copies.make({ ...cloneRequest(ha, source, options), doubt }, signal)
   did(ha, 'clone', { source: text, cloned })
   if (!cloned) {
     log.error(`failed to bootstrap ${text}`)

@@ -8,8 +8,9 @@ import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 import { recordedLog } from '../../../test/support/server.ts'
 import type { CloneProgress } from '../../ports/control.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import { moveDataDirectoryAside } from '../data-change/move-aside.ts'
+import { removeDataDirectory } from '../data-change/remove.ts'
 import { exists } from '../files.ts'
-import { moveDataDirectoryAside, removeDataDirectory } from './remove-data-directory.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -138,6 +139,7 @@ test('5.2 without a source only methods that need none are run; a failed one lea
   })
   assert.equal(await member.copies.make({ source: null }, never), false)
   assert.ok(await exists(join(member.dataDir, 'half')))
+  assert.ok(await exists(noteOf(member)), 'the files that it leaves must not be started')
   assert.equal(await member.copies.make({ source: null }, never), false)
   assert.ok(member.log.lines.includes('INFO Leaving data directory uncleaned'))
 })

@@ -19,7 +19,11 @@ import type { ConfigurationFiles } from '../configuration/configuration-files.ts
 import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
 import type { Context } from '../context.ts'
 import { upstreamKeywords } from '../credentials.ts'
+import { removeDataDirectory } from '../data-change/remove.ts'
+import { syncData } from '../data-change/sync-data.ts'
+import { settleWalLink } from '../data-change/wal-link.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
+import { writeDoubtNote } from '../doubt-note.ts'
 import { errorText, inspectDataDirectory } from '../files.ts'
 import { commandWords } from '../shell-words.ts'
 import { askOnce, failureText } from '../sql.ts'
@@ -37,11 +41,10 @@ import {
   setOldWalAside,
   tablespacePlaces,
   walDirectoryOf,
+  walOption,
 } from './outside-places.ts'
 import { BackupProgress } from './progress.ts'
-import { removeDataDirectory } from './remove-data-directory.ts'
 import { Replacement } from './replacement.ts'
-import { settleWalLink, walOption } from './wal-link.ts'
 import { wrongCopy } from './wrong-copy.ts'
 
 interface CopyParts extends Context {
@@ -73,8 +76,8 @@ export class ReplicaCopies implements Copies {
   prepareMethods: () => Promise<void> = async () => {}
   readonly #parts: CopyParts
   readonly #progress: BackupProgress
-  /** Why the methods of this copy did not work, one after the other. */
-  #refusals: string[] = []
+  /** Why the last method did not work. */
+  #refusal = ''
 
   constructor(parts: CopyParts) {
     this.#parts = parts
@@ -127,16 +130,32 @@ export class ReplicaCopies implements Copies {
   }
 
   async make(request: CopyRequest, signal: AbortSignal): Promise<boolean> {
-    const { dataDirectory, files, log, note, passwordFile, problems, server } = this.#parts
+    const { dataDirectory, log, problems, server } = this.#parts
+    this.#refusal = 'no replica method can be used without a source'
+    try {
+      if (await this.#make(request, signal)) return true
+    } catch (error) {
+      this.#refusal = errorText(error)
+      log.error(this.#refusal)
+    } finally {
+      server.enters('stopped')
+    }
+    const old = (await oldDirectories(dataDirectory.path)).at(-1)
+    const kept = old ? ` (its old data are in ${old.path})` : ''
+    if (!signal.aborted)
+      problems.report('cannot_copy', `no copy of the cluster's data could be made${kept}: ${this.#refusal}`)
+    return false
+  }
+
+  async #make(request: CopyRequest, signal: AbortSignal): Promise<boolean> {
+    const { dataDirectory, files, log, note, passwordFile, server } = this.#parts
     const config = this.#parts.config()
-    this.#refusals = []
+    const { dataDir } = config.postgresql
     dataDirectory.forgetSystemIdentifier()
     const earlier = await note().read()
     if (earlier?.kind === 'copy') await emptyPlaces(earlier.places ?? [], log)
-    if (!(await this.#isOldDataOutOfTheWay()) || !(await this.#note([]))) {
-      problems.report('cannot_copy', `no copy is made: ${this.#refusals.join()}`)
-      return false
-    }
+    if ((await dataDirectory.look()).kind === 'empty') await finishSettingAside(dataDir)
+    await note().write({ kind: 'copy' })
     server.enters('creating replica')
     const keywords = upstreamKeywords(request.source, config.postgresql.replication, config)
     const names = methodNames(config, request)
@@ -144,34 +163,18 @@ export class ReplicaCopies implements Copies {
     const methods = keywords ? names : names.filter((name) => needsNoSource(config, name))
     const conninfo = keywords ? this.#conninfo(keywords, config) : ''
     const { source: upstream, systemIdentifier = null } = request
-    try {
-      const done = await passwordFile.lend(keywords, (env) =>
-        this.#firstThatWorks(methods, { config, conninfo, env, upstream, systemIdentifier }, signal),
-      )
-      if (!done && !signal.aborted) {
-        const because = this.#refusals.at(-1) ?? 'no replica method can be used without a source'
-        const old = (await oldDirectories(config.postgresql.dataDir)).at(-1)
-        const kept = old ? ` (its old data are in ${old.path})` : ''
-        problems.report('cannot_copy', `no copy of the cluster's data could be made${kept}: ${because}`)
-      }
-      if (done) await settleWalLink(config.postgresql.dataDir, log)
-      if (done) await files.adoptCopy(signal)
-      await note().remove()
-      return done
-    } finally {
-      server.enters('stopped')
+    const done = await passwordFile.lend(keywords, (env) =>
+      this.#firstThatWorks(methods, { config, conninfo, env, upstream, systemIdentifier }, signal),
+    )
+    if (done) {
+      await files.adoptCopy(signal)
+      if (request.doubt) await writeDoubtNote(dataDir, request.doubt)
+      await syncData(this.#parts, signal)
     }
-  }
-
-  async #isOldDataOutOfTheWay(): Promise<boolean> {
-    const { dataDirectory } = this.#parts
-    try {
-      if ((await dataDirectory.look()).kind === 'empty') await finishSettingAside(dataDirectory.path)
-      return true
-    } catch (error) {
-      this.#refusals.push(`the old data cannot be set aside: ${errorText(error)}`)
-      return false
-    }
+    // A method with `keep_data` that fails leaves its files.
+    if (done || (await dataDirectory.look()).kind === 'empty') await note().remove()
+    if (done) await settleWalLink(dataDir, log)
+    return done
   }
 
   async #firstThatWorks(methods: readonly string[], copy: Copy, signal: AbortSignal): Promise<boolean> {
@@ -192,12 +195,13 @@ export class ReplicaCopies implements Copies {
     const { args, problems } = toolArguments('basebackup', postgresql.basebackup, major)
     for (const problem of problems) log.error(problem)
     const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', `--dbname=${copy.conninfo}`, '--progress', ...args]
+    // The agent syncs what any method has made.
+    if (major >= 100000) all.push('--no-sync')
     for (const attempt of [1, 2]) {
       let lastWord = ''
       await this.#emptyDataDirectory(copy.config)
       const wal = walDirectoryOf(args) === null ? await walOption(postgresql, log) : []
       const places = await this.#prepareOutside(copy, [...args, ...wal], signal)
-      if (places === null) return false
       this.#progress.begin('pg_basebackup')
       const onErrorLine = (line: string): boolean => {
         if (this.#progress.read(line)) return true
@@ -210,7 +214,7 @@ export class ReplicaCopies implements Copies {
       if (code === 0) return true
       await emptyPlaces(places, log)
       const how = `pg_basebackup ${failure ?? `exited with code=${code}`}`
-      this.#refusals.push(lastWord === '' ? how : `${how}: ${lastWord}`)
+      this.#refusal = lastWord === '' ? how : `${how}: ${lastWord}`
       log.error(`Error when fetching backup: ${how}`)
       if (signal.aborted) break
       if (attempt === 1) {
@@ -246,7 +250,7 @@ export class ReplicaCopies implements Copies {
     if (code === 0 && wrong === null) return true
     const how = wrong ?? (code === null ? (failure ?? 'failed') : `exited with code=${code}`)
     log.error(`Error creating replica using method ${name}: ${command} ${how}`)
-    this.#refusals.push(`method ${name} ${how}`)
+    this.#refusal = `method ${name} ${how}`
     if (!keep) await this.#emptyDataDirectory(config)
     return false
   }
@@ -257,26 +261,15 @@ export class ReplicaCopies implements Copies {
     await removeDataDirectory(dataDir, this.#parts.log)
   }
 
-  /** @returns what the copy alone writes to, on disk in the note; `null`: that cannot be noted */
-  async #prepareOutside(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[] | null> {
+  /** @returns what the copy alone writes to, on disk in the note */
+  async #prepareOutside(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
     const tablespaces = await tablespacePlaces(this.#parts, copy.upstream, args, signal)
     for (const place of tablespaces) await setOldTablespaceAside(this.#parts, copy.upstream, place, signal)
     const places = await freePlaces([...tablespaces, ...(wal === null ? [] : [wal])])
-    return (await this.#note(places)) ? places : null
-  }
-
-  /** @returns whether the copy may begin */
-  async #note(places: readonly string[]): Promise<boolean> {
-    try {
-      await this.#parts.note().write({ kind: 'copy', places })
-      return true
-    } catch (error) {
-      this.#parts.log.error(errorText(error))
-      this.#refusals.push(errorText(error))
-      return false
-    }
+    await this.#parts.note().write({ kind: 'copy', places })
+    return places
   }
 
   /** For tools of any version: nothing that an older libpq would not know. */

@@ -1,28 +1,22 @@
-import {
-  access,
-  constants,
-  mkdir,
-  readdir,
-  readFile,
-  realpath,
-  rename,
-  rm,
-  stat,
-  statfs,
-  symlink,
-} from 'node:fs/promises'
+import { readdir, readFile, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { bytesText } from '../../cluster/quantities.ts'
 import { directorySize } from '../../pg-tools/directory-size.ts'
 import type { Log } from '../../ports/log.ts'
-import { exists, isInside, readText, syncDirectory } from '../files.ts'
+import {
+  directoriesOf,
+  linkedPlaces,
+  moveLinkedPlaces,
+  renameAside,
+  resolved,
+  whyNotMovable,
+} from '../data-change/move-aside.ts'
+import { removeSynced } from '../data-change/remove.ts'
+import { noteWalLink } from '../data-change/wal-link.ts'
 import { processIds } from '../process-table.ts'
-import { type LinkedPlace, linkedPlaces } from './remove-data-directory.ts'
-import { noteWalLink } from './wal-link.ts'
 
 /*
- * The data that a new copy replaces are renamed, each directory on its own disk: `data`, `wal` and a tablespace become
- * `data.replaced-<time>`, `wal.replaced-<time>` and so on. With `.kept-<time>` the agent never deletes them.
+ * The data that a new copy replaces get the suffix `.replaced-<time>`. With `.kept-<time>` the agent never deletes them.
  *
  * Invariant: the links in the renamed data directory say what is left to do, so a kill at any step needs no note. The data
  * directory is renamed first, and no copy begins before each link leads to a directory with the same suffix.
@@ -38,10 +32,6 @@ interface OldDirectory {
   readonly suffix: string
 }
 
-function resolved(path: string): Promise<string> {
-  return realpath(path).catch(() => path)
-}
-
 /** The oldest first. */
 export async function oldDirectories(dataDir: string): Promise<readonly OldDirectory[]> {
   const real = await resolved(dataDir)
@@ -54,23 +44,15 @@ export async function oldDirectories(dataDir: string): Promise<readonly OldDirec
     .map((suffix) => ({ path: `${real}${suffix}`, suffix }))
 }
 
-async function outsidePlaces(directory: string): Promise<readonly LinkedPlace[]> {
-  return (await linkedPlaces(directory)).filter(({ target }) => !isInside(target, directory))
-}
-
 /**
  * @param sourceBytes the size of the copy, where it is known
  * @returns why the data cannot stay beside a new copy; `null`: they can
  */
 export async function whyNotKept(dataDir: string, sourceBytes: number, signal: AbortSignal): Promise<string | null> {
-  const real = await resolved(dataDir)
-  const mounts = await mountPoints()
+  const obstacle = await whyNotMovable(dataDir)
+  if (obstacle !== null) return obstacle
   const disks = new Map<number, { readonly place: string; readonly bytes: number }>()
-  for (const path of [real, ...(await outsidePlaces(real)).map(({ target }) => target)]) {
-    if (!(await exists(path))) continue
-    const place = await resolved(path)
-    if (mounts.includes(place)) return `${path} is a mount point`
-    if (!(await isWritable(dirname(place)))) return `${path} cannot be renamed in ${dirname(place)}`
+  for (const place of await directoriesOf(dataDir)) {
     const { dev } = await stat(place)
     disks.set(dev, { place, bytes: (disks.get(dev)?.bytes ?? 0) + (await directorySize([place], signal)) })
   }
@@ -84,20 +66,6 @@ export async function whyNotKept(dataDir: string, sourceBytes: number, signal: A
   return null
 }
 
-function isWritable(directory: string): Promise<boolean> {
-  return access(directory, constants.W_OK).then(
-    () => true,
-    () => false,
-  )
-}
-
-/** Comparing device numbers would miss a bind mount. */
-async function mountPoints(): Promise<readonly string[]> {
-  const unescaped = (path: string): string =>
-    path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
-  return ((await readText('/proc/self/mountinfo')) ?? '').split('\n').map((line) => unescaped(line.split(' ')[4] ?? ''))
-}
-
 /** The server must not run. @returns where the data are now */
 export async function setDataAside(
   dataDir: string,
@@ -107,35 +75,17 @@ export async function setDataAside(
 ): Promise<string> {
   const suffix = `.${kind}-${new Date(wallMs).toISOString().replace(/[-:.]/g, '')}`
   await noteWalLink(dataDir, log)
-  const moved = await renameReal(dataDir, suffix)
-  await finishSettingAside(dataDir)
+  const moved = await renameAside(dataDir, suffix, 'keep')
+  await moveLinkedPlaces(moved, dataDir, suffix, 'keep')
   return moved
-}
-
-/** A link to the directory stays, and leads to an empty one: the copy belongs on the same disk. */
-async function renameReal(path: string, suffix: string): Promise<string> {
-  const real = await resolved(path)
-  await rename(real, `${real}${suffix}`)
-  if (!(await exists(real)) && (await exists(path))) await mkdir(real, { mode: 0o700 })
-  await syncDirectory(dirname(real))
-  return `${real}${suffix}`
 }
 
 /** Before each copy into an empty data directory: moves the WAL and tablespaces that a killed agent has left in its way. */
 export async function finishSettingAside(dataDir: string): Promise<void> {
   const newest = (await oldDirectories(dataDir)).at(-1)
   if (!newest) return
-  const { path, suffix } = newest
-  for (const { link, target } of await outsidePlaces(path)) {
-    if (target.endsWith(suffix) || isInside(target, dataDir)) continue
-    const aside = `${await resolved(target)}${suffix}`
-    if (!(await exists(aside)) && (await exists(target))) await renameReal(target, suffix)
-    const staged = join(path, 'matriarch.link')
-    await rm(staged, { force: true })
-    await symlink(aside, staged)
-    await rename(staged, link)
-    await syncDirectory(dirname(link))
-  }
+  await renameAside(dataDir, newest.suffix, 'keep')
+  await moveLinkedPlaces(newest.path, dataDir, newest.suffix, 'keep')
 }
 
 /** Once the new copy streams. The links go last, so that the next agent finds what a killed one has left. */
@@ -150,10 +100,10 @@ export async function deleteReplacedData(dataDir: string, log: Log): Promise<voi
       continue
     }
     log.info(`The new copy streams: removing the old data in ${path}`)
-    await rm(join(path, 'global', 'pg_control'), { force: true })
-    for (const { target } of await outsidePlaces(path))
-      if (target.endsWith(suffix) && !inService.includes(target)) await rm(target, { recursive: true, force: true })
-    await rm(path, { recursive: true, force: true })
+    await removeSynced(join(path, 'global', 'pg_control'))
+    for (const { target } of await linkedPlaces(path))
+      if (target.endsWith(suffix) && !inService.includes(target)) await removeSynced(target)
+    await removeSynced(path)
   }
 }
 

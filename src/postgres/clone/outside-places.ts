@@ -1,12 +1,17 @@
 import { randomUUID } from 'node:crypto'
-import { mkdir, readdir, realpath, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, realpath, rm, writeFile } from 'node:fs/promises'
 import { join, normalize } from 'node:path'
+import type { PostgresqlConfig } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { askUpstream } from '../ask-upstream.ts'
 import type { Context } from '../context.ts'
-import { errorCode, errorText } from '../files.ts'
+import { renameAside } from '../data-change/move-aside.ts'
+import { removeSynced } from '../data-change/remove.ts'
+import { notedTarget } from '../data-change/wal-link.ts'
+import { entriesOf, errorText } from '../files.ts'
 import { processIds } from '../process-table.ts'
+import { newWalPlace } from '../wal-place.ts'
 
 /*
  * pg_basebackup writes tablespaces first, to the paths that they have at the source, and the links to them last. One that is cut
@@ -44,7 +49,7 @@ export async function tablespacePlaces(
 export async function freePlaces(places: readonly string[]): Promise<string[]> {
   const free: string[] = []
   for (const place of places) {
-    const entries = await readdir(place).catch((error: unknown) => (errorCode(error) === 'ENOENT' ? [] : null))
+    const entries = await entriesOf(place).catch(() => null)
     if (entries?.length === 0) free.push(place)
   }
   return free
@@ -65,10 +70,7 @@ export async function emptyPlaces(places: readonly string[], log: Log): Promise<
     const entries = await readdir(place).catch((): string[] => [])
     const copied = entries.filter((name) => VERSION_FOLDER.test(name) || WAL_ENTRY.test(name))
     if (copied.length > 0) log.info(`Removing what an unfinished copy left in ${place}`)
-    for (const name of copied)
-      await rm(join(place, name), { recursive: true, force: true }).catch((error: unknown) =>
-        log.warning(`Could not remove ${join(place, name)}: ${errorText(error)}`),
-      )
+    for (const name of copied) await removeSynced(join(place, name))
   }
 }
 
@@ -80,7 +82,7 @@ export async function setOldWalAside(wal: string, log: Log): Promise<void> {
   if (await isLeftOver(wal, WAL_ENTRY)) await setAside(wal, 'WAL', log)
 }
 
-/** The same for a tablespace. Its path comes from the source, so it is first proved not to be the source's own directory. */
+/** Sets a leftover tablespace aside. Its path comes from the source, so it is first proved not to be the source's own directory. */
 export async function setOldTablespaceAside(
   context: Context,
   upstream: Upstream | null,
@@ -110,12 +112,7 @@ async function isLeftOver(place: string, entry: RegExp): Promise<boolean> {
 
 async function setAside(place: string, what: string, log: Log): Promise<void> {
   try {
-    // Not a link to it: the copy would then land on the disk of the link.
-    const real = await realpath(place)
-    const aside = `${real}.failed`
-    await rm(aside, { recursive: true, force: true })
-    await rename(real, aside)
-    if (real !== place) await mkdir(real, { mode: 0o700 })
+    const aside = await renameAside(place, '.failed', 'replace')
     log.warning(`${place} holds ${what} of a data directory that is gone: renamed to ${aside}`)
   } catch (error) {
     log.error(`${place} holds ${what} of a data directory that is gone, and could not be renamed: ${errorText(error)}`)
@@ -131,4 +128,23 @@ async function isInUse(place: string): Promise<boolean> {
       if ((await realpath(`/proc/${pid}/cwd/${link}`).catch(() => null)) === real) return true
   }
   return false
+}
+
+/** The option of pg_basebackup that puts the WAL into `wal_dir`, or where it was; none if the copy would fail with it. */
+export async function walOption(
+  { dataDir, walDir }: Pick<PostgresqlConfig, 'dataDir' | 'walDir'>,
+  log: Log,
+): Promise<readonly string[]> {
+  // The start of the copy reports a `wal_dir` that cannot be used.
+  const target = await (walDir === null ? notedTarget(dataDir) : newWalPlace(dataDir, walDir, log).catch(() => null))
+  if (target === null) return []
+  try {
+    await setOldWalAside(target, log)
+    await mkdir(target, { recursive: true, mode: 0o700 })
+    if ((await readdir(target)).length === 0) return [`--waldir=${target}`]
+    log.warning(`pg_basebackup cannot put the WAL into ${target}: the directory is not empty`)
+  } catch (error) {
+    log.warning(`pg_basebackup cannot put the WAL into ${target}: ${errorText(error)}`)
+  }
+  return []
 }

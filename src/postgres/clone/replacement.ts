@@ -110,11 +110,14 @@ export class Replacement {
   }
 
   async setAside(kind: 'replaced' | 'kept'): Promise<void> {
-    const { clock, dataDirectory, log, note, server } = this.#parts
+    const { clock, dataDirectory, log, note, problems, server } = this.#parts
     if (server.isAlive()) throw new Error('the old data cannot be set aside: PostgreSQL is still running')
     await dataDirectory.beforeSlotsAreLost()
     this.#waitsSince = clock.now()
-    const moved = await setDataAside(dataDirectory.path, kind, clock.wallMs(), log)
+    const moved = await setDataAside(dataDirectory.path, kind, clock.wallMs(), log).catch((error: unknown) => {
+      problems.report('cannot_copy', `no copy is made: the old data cannot be set aside: ${errorText(error)}`)
+      throw error
+    })
     dataDirectory.forgetSystemIdentifier()
     server.becomes('uninitialized')
     await note().remove()

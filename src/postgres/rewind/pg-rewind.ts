@@ -59,6 +59,8 @@ export async function runPgRewind(
     '--source-server',
     printConninfo({ ...open, target_session_attrs: 'read-write' }, majorOf(version)),
     ...progress,
+    // The agent syncs afterwards, when it has recorded the exit status.
+    ...(majorOf(version) >= 120000 ? ['--no-sync'] : []),
     ...own.args,
   ]
   return passwordFile.lend(source, async (passfile) => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { TestMember } from '../../../test/support/member.ts'
@@ -321,17 +321,28 @@ test('6.4 and 6.5 finished segments are archived first, and WAL that is gone com
   }
 })
 
-test('6.5 an agent killed after pg_rewind had ended: the next one sees that, and starts the server', async () => {
+test('6.5 a rewind without an exit status is never started, although its last files are there and it cannot be renamed', async () => {
   const { old, current } = await diverged()
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
-  await writeFile(
-    noteOf(old),
-    JSON.stringify({ kind: 'rewind', fingerprint: 'before', timeline: 2, data_dir: old.dataDir }),
-  )
-  await follow(old, current)
-  assert.ok(old.log.lines.some((line) => line.includes('pg_rewind had come to its end')))
-  assert.ok(!(await exists(noteOf(old))))
-  await hasNewHistory(old)
+  const note = join(old.dataDir, 'matriarch.unfinished')
+  await writeFile(note, JSON.stringify({ kind: 'rewind', fingerprint: 'before', timeline: 2, data_dir: old.dataDir }))
+  const older = join(`${old.dataDir}.failed`, 'older')
+  await mkdir(older, { recursive: true })
+  const request = { upstream: current.upstream, role: 'replica', timeoutMs: null, reload: false } as const
+  old.change({ postgresql: { pgpass: join(scripts, 'pgpass') } })
+  await chmod(old.root, 0o500)
+  try {
+    assert.equal(await old.lifecycle.follow(request, never), 'failed')
+    assert.equal(await old.recovery.recoverAlone(never), 'failed')
+    assert.equal((await old.recovery.rewind(current.upstream, never)).kind, 'failed')
+    assert.equal(await old.lifecycle.follow(request, never), 'failed')
+    assert.match(JSON.stringify(old.problems.list), /cannot_start.*half rewound, and cannot be moved aside.*EACCES/)
+    assert.deepEqual([await exists(note), await exists(older)], [true, true])
+  } finally {
+    await chmod(old.root, 0o700)
+  }
+  assert.equal(await old.lifecycle.follow(request, never), 'failed')
+  assert.deepEqual(await old.dataDirectory.look(), { kind: 'empty' })
 })
 
 test('6.8 the segment with the shutdown checkpoint is archived, where anything is', async () => {

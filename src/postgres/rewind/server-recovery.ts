@@ -14,7 +14,6 @@ import type {
   RewindOutcome,
 } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { moveDataDirectoryAside } from '../clone/remove-data-directory.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import type { ConnectionKeywords } from '../conninfo.ts'
 import type { Context } from '../context.ts'
@@ -23,13 +22,13 @@ import { rewindUser, upstreamKeywords } from '../credentials.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
 import { readDoubtNote, writeDoubtNote } from '../doubt-note.ts'
-import { errorText, syncDirectory } from '../files.ts'
+import { errorText } from '../files.ts'
 import { setLeftoversAside } from '../former-primary/leftover-files.ts'
 import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { measureWal } from '../measure-wal.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
-import { dataFingerprint } from '../unfinished-work.ts'
+import { dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { archiveCommand, archiveSegment } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
@@ -140,13 +139,18 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     return this.divergedWal.keep(request, signal)
   }
 
-  async rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
+  /** A file operation that fails says nothing about the data: their note decides what the next attempt does. */
+  rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
+    return this.#rewind(upstream, signal).catch((error: unknown) => ({ kind: 'postponed', reason: errorText(error) }))
+  }
+
+  async #rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
     const { config, files, guard, lifecycle, server } = this.#parts
     if (server.isAlive()) {
       const stopped = await lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, signal)
       if (stopped !== 'stopped') return { kind: 'postponed', reason: 'PostgreSQL is still running' }
     }
-    await guard.tidyUp()
+    await guard.tidyUp(signal)
     const source = upstreamKeywords(upstream, rewindUser(config(), files.majorVersion), config())
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const unready = upstream.kind === 'remote' ? await this.prepareRemote(upstream, signal) : null
@@ -195,32 +199,31 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const { dataDirectory, files } = this.#parts
     const note = this.#parts.note()
     const earlier = await note.read()
+    if (earlier?.kind === 'rewind' && (await rewindState(dataDirectory.path, earlier)) === 'lost')
+      return this.#giveUp('an interrupted pg_rewind cannot be resumed')
     if (earlier?.kind === 'rewind' && earlier.timeline !== timeline)
-      return this.#giveUp('it was half rewound to a server that is no longer the primary', true)
+      return this.#giveUp('it was half rewound to a server that is no longer the primary')
     const control = await dataDirectory.controlData(signal)
     const wasClean = control?.clusterState.startsWith('shut down') ?? false
-    let before: string
-    try {
-      if (!earlier && control?.clusterState === 'shut down')
-        await setLeftoversAside(dataDirectory.path, control, null, this.#parts.log)
-      before = await dataFingerprint(dataDirectory.path)
-      if (!earlier) await note.write({ kind: 'rewind', fingerprint: before, timeline })
-    } catch (error) {
-      return { kind: 'postponed', reason: errorText(error) }
-    }
+    if (!earlier && control?.clusterState === 'shut down')
+      await setLeftoversAside(dataDirectory.path, control, null, this.#parts.log)
+    const before = await rewindWork(dataDirectory.path, timeline)
+    if (!earlier) await note.write(before)
     const result = await keepingRedoWal(dataDirectory.path, this.#parts.log, () =>
       runPgRewind(this.#parts, source, files.majorVersion, signal),
     )
     if (result.code === 0) {
       await this.#dropOldSlots()
-      await note.remove()
+      // pg_rewind has deleted the note inside. With the new one, an agent that is killed during the sync costs no copy.
+      await note.write(await rewindWork(dataDirectory.path, timeline))
+      await this.#parts.guard.acceptRewind(signal)
       await this.writeOn(upstream, signal)
       return { kind: 'done' }
     }
     const how = `pg_rewind ${result.failure ?? `exited with code=${result.code}`}`
     const said = lastLine(result)
     const reason = said === null ? how : `${how}: ${said}`
-    const changed = (await dataFingerprint(dataDirectory.path)) !== before
+    const changed = (await dataFingerprint(dataDirectory.path)) !== before.fingerprint
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
     // pg_rewind may have made the shutdown clean itself: that is no damage
     if (!isHalfDone) await note.remove()
@@ -228,18 +231,19 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (result.archiveFault) return { kind: 'postponed', reason: result.archiveFault }
     const now = await this.rewindSource(upstream, signal)
     const sourceHealthy = now.kind === 'primary' && now.timeline === timeline
-    if (isHalfDone && sourceHealthy && !signal.aborted) return this.#giveUp(reason, sourceHealthy)
+    if (isHalfDone && sourceHealthy && !signal.aborted) return this.#giveUp(reason)
     return { kind: 'failed', reason, sourceHealthy }
   }
 
   /** A mixture of two histories is of no use to anybody but an investigator: it makes room for a copy. */
-  async #giveUp(reason: string, sourceHealthy: boolean): Promise<RewindOutcome> {
-    const { dataDirectory, log, note, server } = this.#parts
+  async #giveUp(reason: string): Promise<RewindOutcome> {
+    const { dataDirectory, guard, log, server } = this.#parts
     log.error(`${dataDirectory.path} is half rewound and cannot be used any more: ${reason}`)
-    await moveDataDirectoryAside(dataDirectory.path, log)
-    await note().remove()
-    server.becomes('uninitialized')
-    return { kind: 'failed', reason, sourceHealthy }
+    await guard.giveUpRewind().then(
+      () => server.becomes('uninitialized'),
+      (error: unknown) => log.error(errorText(error)),
+    )
+    return { kind: 'failed', reason, sourceHealthy: true }
   }
 
   /** Before 11 pg_rewind copies the source's slots: they would hold back WAL for nobody. */
@@ -248,12 +252,13 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (files.majorVersion >= 110000) return
     const slots = join(dataDirectory.path, 'pg_replslot')
     for (const name of await readdir(slots)) await rm(join(slots, name), { recursive: true, force: true })
-    await syncDirectory(slots)
   }
 
   async recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'> {
-    await this.#parts.backlog.secure(signal)
     try {
+      await this.#parts.guard.tidyUp(signal)
+      if (await this.#parts.note().read()) throw new Error('pg_rewind was cut off while it was changing the data')
+      await this.#parts.backlog.secure(signal)
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
       return await singleUserRecovery(this.#parts, signal)

@@ -1,18 +1,20 @@
 import { join } from 'node:path'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { emptyPlaces } from '../clone/outside-places.ts'
-import { moveDataDirectoryAside, removeDataDirectory } from '../clone/remove-data-directory.ts'
 import type { Context } from '../context.ts'
-import { exists } from '../files.ts'
+import { moveDataDirectoryAside } from '../data-change/move-aside.ts'
+import { removeDataDirectory } from '../data-change/remove.ts'
+import { syncData } from '../data-change/sync-data.ts'
+import { errorText, exists } from '../files.ts'
 import { signalProcess } from '../process-table.ts'
-import { dataFingerprint, isRewound, orphanedTools } from '../unfinished-work.ts'
+import { BEYOND_REPAIR, orphanedTools, rewindState } from '../unfinished-work.ts'
 
 /** How long a half-rewound directory waits for a second rewind before it is given up in favour of a copy. */
 const PATIENCE_MS = 60_000
 const ORPHAN_LIMIT_MS = 10_000
 const ORPHAN_POLL_MS = 50
 
-type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log'>
+type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'commands' | 'problems'>
 
 /** Keeps a data directory from being started that a killed agent left unfinished. */
 export class StartGuard {
@@ -29,9 +31,9 @@ export class StartGuard {
 
   /**
    * Sees to what an earlier agent left behind: ends its tools, removes a partial copy, clears the note of a rewind that
-   * has not written anything. Cheap when there is nothing.
+   * has left the data whole. Cheap when there is nothing. @throws where a step fails; the note then stays
    */
-  async tidyUp(): Promise<void> {
+  async tidyUp(signal = new AbortController().signal): Promise<void> {
     const { log, note } = this.#context
     const dataDir = this.#dataDir
     const work = await note().read()
@@ -43,13 +45,39 @@ export class StartGuard {
       await this.#clearAway()
       await emptyPlaces(work.places ?? [], log)
       await note().remove()
-    } else if ((await dataFingerprint(dataDir)) === work.fingerprint) {
-      log.info(`pg_rewind was cut off before it changed anything in ${dataDir}`)
-      await note().remove()
-    } else if (await isRewound(dataDir)) {
-      log.info(`pg_rewind had come to its end in ${dataDir}`)
-      await note().remove()
+    } else if ((await rewindState(dataDir, work)) === 'whole') {
+      log.info(`pg_rewind had changed nothing in ${dataDir}, or had succeeded`)
+      await this.acceptRewind(signal)
     }
+  }
+
+  /** For data that pg_rewind has left whole. */
+  async acceptRewind(signal: AbortSignal): Promise<void> {
+    const { note } = this.#context
+    await syncData(this.#context, signal).catch(async (error: unknown) => {
+      // Linux drops the pages that it could not write, so a second sync would succeed.
+      if (!signal.aborted) await note().write(BEYOND_REPAIR)
+      throw error
+    })
+    await note().remove()
+  }
+
+  /** Makes room for a copy. @throws where the data stay, and their note with them */
+  async giveUpRewind(): Promise<void> {
+    await this.#context.note().confirm()
+    await this.#moveAside('half rewound')
+    await this.#context.note().remove()
+    this.#refusedSince = null
+  }
+
+  async #moveAside(what: string): Promise<void> {
+    const { log, problems } = this.#context
+    await moveDataDirectoryAside(this.#dataDir, log).catch((error: unknown) => {
+      const text = `${this.#dataDir} is ${what}, and cannot be moved aside: ${errorText(error)}. Nothing was deleted. Once another member leads, matriarchctl reinit replaces it`
+      problems.report('cannot_start', `PostgreSQL cannot be started: ${text}`)
+      throw new Error(text)
+    })
+    problems.report('cannot_start', null)
   }
 
   /**
@@ -57,7 +85,7 @@ export class StartGuard {
    * @param following there is somebody to follow, so a copy could be made instead
    */
   async startForbidden(following: boolean): Promise<string | null> {
-    const { clock, log, note } = this.#context
+    const { clock, note, problems } = this.#context
     const dataDir = this.#dataDir
     const before = await note().read()
     if (!before) {
@@ -69,12 +97,13 @@ export class StartGuard {
     if (!(await note().read())) return null
     this.#refusedSince ??= clock.now()
     const refusal = `${dataDir} was not started: pg_rewind was cut off while it was changing it`
-    if (!following || elapsedMs(this.#refusedSince, clock.now()) < PATIENCE_MS) return refusal
-    // Whoever could have been the source of another rewind has had his time. A copy needs less of them.
-    await note().confirm()
-    await moveDataDirectoryAside(dataDir, log)
-    await note().remove()
-    this.#refusedSince = null
+    const mayResume =
+      elapsedMs(this.#refusedSince, clock.now()) < PATIENCE_MS && (await rewindState(dataDir, before)) === 'resumable'
+    if (!following || mayResume) {
+      problems.report('cannot_start', `${refusal}. It needs a leader to rewind or copy from`)
+      return refusal
+    }
+    await this.giveUpRewind()
     return `${refusal}; it was moved aside to make room for a copy`
   }
 
@@ -99,6 +128,6 @@ export class StartGuard {
    */
   async #clearAway(): Promise<void> {
     const isWhole = await exists(join(this.#dataDir, 'global', 'pg_control'))
-    await (isWhole ? moveDataDirectoryAside : removeDataDirectory)(this.#dataDir, this.#context.log)
+    await (isWhole ? this.#moveAside('an unfinished copy') : removeDataDirectory(this.#dataDir, this.#context.log))
   }
 }

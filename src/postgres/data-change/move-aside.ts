@@ -1,0 +1,103 @@
+/*
+ * Data are moved aside by renaming each directory on its own disk: `data`, `wal` and a tablespace become `data.failed`,
+ * `wal.failed` and so on. No server may run on them.
+ *
+ * Invariant: each step is synced before the next, and throws if it fails. The links say what is left to do, so repeating an
+ * interrupted call finishes it.
+ */
+import { access, constants, mkdir, readdir, readlink, realpath, rename, rm, symlink } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import type { Log } from '../../ports/log.ts'
+import { entriesOf, errorCode, errorText, exists, isInside, readText, syncDirectory } from '../files.ts'
+import { noteWalLink } from './wal-link.ts'
+
+/** Also follows a link whose target has just been renamed. */
+export function resolved(path: string): Promise<string> {
+  return realpath(path).catch(async () => resolve(dirname(path), await readlink(path).catch(() => path)))
+}
+
+/** The WAL directory and the tablespaces that are outside of a data directory. */
+export async function linkedPlaces(dataDir: string): Promise<{ readonly link: string; readonly target: string }[]> {
+  const oids = await readdir(join(dataDir, 'pg_tblspc')).catch(() => [])
+  const places = []
+  for (const name of ['pg_wal', 'pg_xlog', ...oids.map((oid) => join('pg_tblspc', oid))]) {
+    const link = join(dataDir, name)
+    const target = await readlink(link).catch(() => null)
+    if (target !== null) places.push({ link, target: resolve(dirname(link), target) })
+  }
+  return places.filter(({ target }) => !isInside(target, dataDir))
+}
+
+/** The real paths of a data directory and of its linked places, as far as they exist. */
+export async function directoriesOf(dataDir: string): Promise<readonly string[]> {
+  const paths = [dataDir, ...(await linkedPlaces(await resolved(dataDir))).map(({ target }) => target)]
+  return (await Promise.all(paths.map((path) => realpath(path).catch(() => [])))).flat()
+}
+
+/** @returns `null`: nothing known prevents it */
+export async function whyNotMovable(dataDir: string): Promise<string | null> {
+  const mounts = await mountPoints()
+  for (const place of await directoriesOf(dataDir)) {
+    if (mounts.includes(place)) return `${place} is a mount point`
+    const refusal = await access(dirname(place), constants.W_OK).then(() => null, errorText)
+    if (refusal !== null) return `${place} cannot be renamed (${refusal})`
+  }
+  return null
+}
+
+/** Comparing device numbers would miss a bind mount. */
+async function mountPoints(): Promise<readonly string[]> {
+  const unescaped = (path: string): string =>
+    path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
+  return ((await readText('/proc/self/mountinfo')) ?? '').split('\n').map((line) => unescaped(line.split(' ')[4] ?? ''))
+}
+
+/** Replaces older data with the same suffix. The data directory goes last: while it is there, its marker has this repeated. */
+export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix = '.failed'): Promise<void> {
+  const obstacle = await whyNotMovable(dataDir)
+  if (obstacle !== null) throw new Error(obstacle)
+  log.info(`renaming data directory to ${await resolved(dataDir)}${suffix}`)
+  await noteWalLink(dataDir, log)
+  await moveLinkedPlaces(await resolved(dataDir), dataDir, suffix, 'replace')
+  await renameAside(dataDir, suffix, 'replace')
+}
+
+/** What happens to a directory that already has the new name. With `keep` it shows that the renaming is done. */
+type Older = 'replace' | 'keep'
+
+/** @param directory where the data of `dataDir` are now */
+export async function moveLinkedPlaces(
+  directory: string,
+  dataDir: string,
+  suffix: string,
+  older: Older,
+): Promise<void> {
+  for (const { link, target } of await linkedPlaces(directory)) {
+    if (target.endsWith(suffix) || isInside(target, dataDir)) continue
+    const staged = join(directory, 'matriarch.link')
+    await rm(staged, { force: true })
+    await symlink(await renameAside(target, suffix, older), staged)
+    await rename(staged, link)
+    await syncDirectory(dirname(link))
+  }
+}
+
+/** A link to the directory stays, and leads to an empty one: a new copy belongs on the same disk. @returns the new name */
+export async function renameAside(path: string, suffix: string, older: Older): Promise<string> {
+  const real = await resolved(path)
+  const aside = `${real}${suffix}`
+  if (!(await exists(aside))) {
+    if (!(await exists(real))) return aside
+    await rename(real, aside)
+  } else if (older === 'replace' && (await entriesOf(real)).length > 0) {
+    await rename(real, aside).catch(async (error: unknown) => {
+      // The older data are deleted only if nothing else prevents the renaming.
+      if (!['ENOTEMPTY', 'EEXIST', 'ENOTDIR'].includes(errorCode(error))) throw error
+      await rm(aside, { recursive: true })
+      await rename(real, aside)
+    })
+  }
+  if (await exists(path)) await mkdir(real, { recursive: true, mode: 0o700 })
+  await syncDirectory(dirname(real))
+  return aside
+}

@@ -1,0 +1,46 @@
+import { lstat, readdir, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import type { Log } from '../../ports/log.ts'
+import { errorText, exists, syncDirectory } from '../files.ts'
+import { linkedPlaces, moveDataDirectoryAside } from './move-aside.ts'
+import { noteWalLink } from './wal-link.ts'
+
+/**
+ * Deletes a data directory with everything that belongs to it (spec postgres.md 5.6). Where the operating system
+ * refuses, it is moved aside instead. @throws where that fails too
+ */
+export async function removeDataDirectory(dataDir: string, log: Log): Promise<void> {
+  log.info(`Removing data directory: ${dataDir}`)
+  try {
+    if ((await exists(dataDir)) && (await lstat(dataDir)).isDirectory()) {
+      await noteWalLink(dataDir, log)
+      // pg_control first: whatever is left of a killed removal is no longer taken for a server
+      await removeSynced(join(dataDir, 'global', 'pg_control'))
+      for (const { link, target } of await linkedPlaces(dataDir))
+        await removeSynced(target).catch((error: unknown) => {
+          if (!dirname(link).endsWith('pg_tblspc')) throw error
+          log.warning(`Could not remove tablespace ${target}: ${errorText(error)}`)
+        })
+    }
+    await removeSynced(dataDir)
+  } catch (error) {
+    log.error(`Could not remove data directory ${dataDir}: ${errorText(error)}`)
+    await moveDataDirectoryAside(dataDir, log)
+  }
+}
+
+/** A mount point, or a directory whose parent is not ours, stays as an empty one. */
+export async function removeSynced(path: string): Promise<void> {
+  if (!(await exists(path))) return
+  try {
+    await rm(path, { recursive: true, force: true })
+  } catch (error) {
+    if (!(await lstat(path)).isDirectory()) throw error
+    for (const name of await readdir(path))
+      await rm(join(path, name), { recursive: true, force: true }).catch((refusal: unknown) => {
+        if (name !== 'lost+found') throw refusal
+      })
+    return syncDirectory(path)
+  }
+  await syncDirectory(dirname(path))
+}

@@ -1,0 +1,26 @@
+import { dirname } from 'node:path'
+import { parseBool } from '../../cluster/values.ts'
+import type { Context } from '../context.ts'
+import { errorCode, syncDirectory } from '../files.ts'
+import { complaintOf } from '../tool-complaint.ts'
+import { directoriesOf } from './move-aside.ts'
+
+/** Syncs a data directory with its WAL and tablespaces, whatever program has written them. @throws where that fails */
+export async function syncData(
+  { commands, config }: Pick<Context, 'commands' | 'config'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { dataDir, parameters } = config().postgresql
+  // Such a server does not survive a power loss anyway.
+  if (parseBool(parameters['fsync']) === false) return
+  const result = await commands.tool('initdb', ['--sync-only', dataDir], { signal })
+  // A host that only ever holds replicas may have no initdb.
+  const { code, failure, stderr } = result.failure === 'not-started' ? await commands.run(['sync'], { signal }) : result
+  const said = stderr.split('\n').reduce(complaintOf, '')
+  if (code !== 0) throw new Error(`${dataDir} could not be synced to disk: ${said || (failure ?? `code=${code}`)}`)
+  // initdb leaves out the names of these directories. We have created none in a parent that is closed to us, or read-only.
+  for (const place of await directoriesOf(dataDir))
+    await syncDirectory(dirname(place)).catch((error: unknown) => {
+      if (!['EACCES', 'EINVAL', 'EROFS'].includes(errorCode(error))) throw error
+    })
+}
