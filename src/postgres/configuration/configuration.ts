@@ -19,6 +19,7 @@ import { Overrides } from './overrides.ts'
 import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
 import { askPendingRestart, configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 import { RecoveryCheck } from './recovery-check.ts'
+import { hasStandbySignal } from './recovery-files.ts'
 import { isRecoverySetting } from './recovery-names.ts'
 import type { RecoverySettings } from './recovery-settings.ts'
 import { Refusals } from './refusals.ts'
@@ -77,11 +78,18 @@ export class Configuration implements ServerConfiguration {
 
   async recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference> {
     const { server, sql } = this.#parts
-    if (isStarting(server.state)) return 'none'
+    if (isStarting(server.state) && !(await this.#isStartingStandby())) return 'none'
     const seen = await sql.observe(signal)
     const version = await this.#files.exactVersion(signal)
     const wanted = this.#files.followSettings(upstream, version)
     return this.#recovery.difference(wanted, version, seen.kind === 'observed' ? seen.observation : null, signal)
+  }
+
+  /** A postmaster that has not yet written its status may have no handler for the signal of a reload. */
+  async #isStartingStandby(): Promise<boolean> {
+    const { server, files } = this.#parts
+    if (files.custom || files.isReadElsewhere || server.isShuttingDown || !server.file()?.status) return false
+    return hasStandbySignal(files.dataDir, files.majorVersion)
   }
 
   /** The user's own value only counts without synchronous mode (spec 8.4). */

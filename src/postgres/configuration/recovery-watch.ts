@@ -1,3 +1,4 @@
+import { isStarting } from '../../cluster/instance.ts'
 import type { Config } from '../../config/types.ts'
 import { modifiedAtMs, readText } from '../files.ts'
 import { nullableText, textColumn } from '../sql.ts'
@@ -13,6 +14,7 @@ import {
   needsRestartByVersion,
 } from './recovery-comparison.ts'
 import { recoveryFilePath } from './recovery-files.ts'
+import { isRecoverySetting } from './recovery-names.ts'
 
 type RecoveryWatchParts = Pick<ConfigurationParts, 'passwordFile' | 'server' | 'sql'>
 
@@ -28,9 +30,10 @@ export class RecoveryWatch {
     this.#parts = parts
   }
 
-  /** Which postmaster runs; `null`: none. */
+  /** Which postmaster runs, and whether it can be asked yet; `null`: none. */
   get server(): string | null {
-    return this.#parts.server.identity
+    const { identity, state } = this.#parts.server
+    return identity && isStarting(state) ? `${identity} starting` : identity
   }
 
   /** `restart`: there are settings that cannot be understood; `unknown`: the server cannot be asked now. */
@@ -41,7 +44,7 @@ export class RecoveryWatch {
   ): Promise<CurrentRecovery | 'restart' | 'unknown'> {
     const fingerprint = await this.#fingerprint(config, version)
     if (this.#last?.fingerprint === fingerprint) return this.#last.settings
-    const inFile = majorOf(version) < 120000
+    const inFile = majorOf(version) < 120000 || isStarting(this.#parts.server.state)
     const settings = await (inFile ? readRecoveryFile(config, version) : this.#ask(config, version, signal))
     if (!settings) return inFile ? 'restart' : 'unknown'
     this.#last = { fingerprint, settings }
@@ -87,12 +90,16 @@ export class RecoveryWatch {
 }
 
 async function readRecoveryFile(config: Config, version: ServerVersion): Promise<CurrentRecovery | null> {
-  const text = await readText(recoveryFilePath(config.postgresql.dataDir))
+  const isRecoveryLine = (line: string): boolean => isRecoverySetting(/^\s*([\w.]+)/.exec(line)?.[1] ?? '')
+  const text =
+    majorOf(version) < 120000
+      ? await readText(recoveryFilePath(config.postgresql.dataDir))
+      : ((await readText(mainFilePath(config))) ?? '').split('\n').filter(isRecoveryLine).join('\n')
   const settings = text === null ? null : parseRecoveryFile(text)
   if (!settings) return null
   const known = (name: string): CurrentSetting => ({
     value: settings.get(name) ?? '',
-    needsRestart: true,
+    needsRestart: needsRestartByVersion(name, version),
     isForeign: false,
   })
   return new Map(comparedNames(version).map((name) => [name, known(name)]))
