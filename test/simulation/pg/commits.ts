@@ -89,7 +89,7 @@ export class CommitQueue {
     if (this.#flushing) return
     this.#flushing = true
     const { server, process } = this.#postmaster
-    server.disk.io(process, 0.4, () => {
+    server.disk.sync(process, 0.4, () => {
       this.#flushing = false
       const { phase, inRecovery, files } = this.#postmaster
       if (phase !== 'ready' || inRecovery || this.insertLsn <= files.position.lsn) return

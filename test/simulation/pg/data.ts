@@ -19,6 +19,11 @@ export interface DataFiles {
   position: WalPosition
   /** A standby accepts connections from here on, and replays the rest of its WAL afterwards. */
   minRecoveryLsn: Lsn
+  /**
+   * A standby stays `starting` until it gets WAL beyond this position or on another branch. It streams meanwhile. That happens after
+   * a rewind under load, and after a restart during a transaction with more than 64 subtransactions.
+   */
+  opensAfter: WalPosition | null
   state: ClusterState
   checkpoint: { readonly start: Lsn; readonly end: Lsn; readonly timeline: Timeline }
   standbySignal: boolean
@@ -40,6 +45,7 @@ export function newDataFiles(branch: Branch): DataFiles {
     systemIdentifier: branch.systemIdentifier,
     position: { branch, lsn: branch.end },
     minRecoveryLsn: branch.end,
+    opensAfter: null,
     state: 'shut down',
     checkpoint: { start: FIRST_LSN, end: branch.end, timeline: branch.timeline },
     standbySignal: false,

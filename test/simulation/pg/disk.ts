@@ -3,6 +3,8 @@ import type { Process } from '../engine/process.ts'
 /** The disk under one server: usual, slow by a factor, or hanging: then nothing that waits for it goes on. */
 export class Disk {
   factor = 1
+  /** What each fsync takes in addition. Reads stay fast. */
+  syncMs = 0
   #hung = false
   #waiting: (() => void)[] = []
 
@@ -17,6 +19,11 @@ export class Disk {
   recover(): void {
     this.#hung = false
     for (const resume of this.#waiting.splice(0)) resume()
+  }
+
+  /** As `io`, for work that ends with an fsync. */
+  sync(process: Process, ms: number, then: () => void): void {
+    this.io(process, ms + this.syncMs / this.factor, then)
   }
 
   /** Runs `then` in the process when work of `ms` on a healthy disk is done. */

@@ -69,7 +69,7 @@ export class ReplicationLink {
         this.upstream.process.deliver(() => this.#confirmed(target)),
       )
     }
-    if (target > files.position.lsn) server.disk.io(process, 0.4, write)
+    if (target > files.position.lsn) server.disk.sync(process, 0.4, write)
     else write()
   }
 
@@ -78,7 +78,8 @@ export class ReplicationLink {
     this.#inFlight = false
     this.#heardAt = this.upstream.server.around.scheduler.now
     if (target > this.flushLsn) this.flushLsn = target
-    if (this.flushLsn >= this.upstream.files.position.lsn) this.state = 'streaming'
+    // A WAL sender has caught up when it has once sent everything, however slowly its standby flushes.
+    this.state = 'streaming'
     this.upstream.commits.check()
     this.pump()
   }

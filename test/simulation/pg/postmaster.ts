@@ -61,14 +61,22 @@ export class Postmaster {
     const ms = duration(around, around.tempo.start) + (clean ? 0 : duration(around, around.tempo.crashRecovery))
     if (this.inRecovery) files.state = 'in archive recovery'
     else if (!clean) files.state = 'in crash recovery'
-    disk.io(this.process, files.damaged ? 50 : ms, () => {
+    disk.sync(this.process, files.damaged ? 50 : ms, () => {
       if (this.phase !== 'starting') return
       if (files.damaged) return this.end()
       if (this.inRecovery) this.#replayLocalWal()
       else this.#openAsPrimary()
-      this.phase = 'ready'
-      this.server.changed()
+      this.openIfConsistent()
     })
+  }
+
+  openIfConsistent(): void {
+    const { opensAfter, position } = this.files
+    if (this.phase !== 'starting') return
+    if (this.inRecovery && opensAfter?.branch === position.branch && position.lsn <= opensAfter.lsn) return
+    this.files.opensAfter = null
+    this.phase = 'ready'
+    this.server.changed()
   }
 
   #replayLocalWal(): void {
@@ -139,7 +147,7 @@ export class Postmaster {
 
   checkpoint(then: () => void): void {
     const { around, disk } = this.server
-    disk.io(this.process, duration(around, around.tempo.checkpoint), () => {
+    disk.sync(this.process, duration(around, around.tempo.checkpoint), () => {
       if (this.phase !== 'ready') return
       if (!this.inRecovery) this.#writeCheckpoint()
       then()
@@ -199,7 +207,7 @@ export class Postmaster {
 
   #finishPromotion(ms: number): void {
     const { server, files } = this
-    server.disk.io(this.process, ms, () => {
+    server.disk.sync(this.process, ms, () => {
       if (this.phase !== 'ready') return
       if (server.promotionHangs || this.replayBlocked || !this.hasReplayedLocalWal) {
         this.process.after(500, () => this.#finishPromotion(0))
@@ -258,7 +266,7 @@ export class Postmaster {
       return
     }
     files.state = 'shutting down'
-    server.disk.io(this.process, duration(around, around.tempo.checkpoint), () => {
+    server.disk.sync(this.process, duration(around, around.tempo.checkpoint), () => {
       this.#writeCheckpoint()
       files.state = 'shut down'
       around.archive?.store(files.position)
@@ -270,7 +278,7 @@ export class Postmaster {
   /** Walsenders live until their standbys confirmed the shutdown checkpoint, or until their time-out. */
   #endWhenSent(): void {
     const open = [...this.links.values()].some((link) => link.flushLsn < this.files.position.lsn)
-    if (!open) this.process.after(5, () => this.end())
+    if (!open && !this.server.archiverHangs) this.process.after(5, () => this.end())
     else this.process.after(20, () => this.#endWhenSent())
   }
 }

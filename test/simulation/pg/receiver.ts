@@ -71,6 +71,7 @@ export class WalReceiver {
       files.minRecoveryLsn = maxLsn(files.minRecoveryLsn, this.#postmaster.replayLsn)
     }
     files.position = { branch, lsn: end }
+    this.#postmaster.openIfConsistent()
     this.#postmaster.ship()
     if (this.#postmaster.replayPaused || this.#postmaster.replayBlocked) return
     if (server.replayDelayMs === 0) this.#postmaster.replayLsn = end

@@ -39,7 +39,8 @@ async function endStalledStop(local: Local, { stallLimitMs }: StopRequest, signa
   let [hungMs, sendingMs] = [0, 0]
   for (await pause(local, STALL_LOOK_MS, signal); !signal.aborted; await pause(local, STALL_LOOK_MS, signal)) {
     hungMs = server.disk.isHung || server.postmaster?.process.isFrozen ? hungMs + STALL_LOOK_MS : 0
-    if (server.postmaster?.phase === 'stopping' && server.files?.state === 'shut down') sendingMs += STALL_LOOK_MS
+    const isShutDown = server.postmaster?.phase === 'stopping' && server.files?.state === 'shut down'
+    if (isShutDown && !server.archiverHangs) sendingMs += STALL_LOOK_MS
     if (hungMs >= (stallLimitMs ?? Number.POSITIVE_INFINITY) || sendingMs >= SENDERS_MS) server.kill()
   }
 }

@@ -14,6 +14,8 @@ export class PgServer {
   postmaster: Postmaster | null = null
   /** Fault: promotions never come to an end. */
   promotionHangs = false
+  /** Fault: the archiver does not end, so a primary's postmaster outlives its shutdown checkpoint. */
+  archiverHangs = false
   /** Fault: the pre_promote script takes so long, and says this. */
   prePromote = { ms: 1, passes: true }
   /** pg_rewind cannot be used: a copy takes its place. */
