@@ -20,11 +20,10 @@ const LOOK_AGAIN_MS = 250
 /**
  * Whether this agent has to answer `GET /patroni` until `shutdown` returns. In failsafe mode a member that was just started takes
  * a free lock only when the old leader says that it has stopped, or after `ttl` (race-rules.ts). A rolling update ends the
- * leader at just that time.
+ * leader at just that time. In any mode the same holds for a leader whose member key has gone early, as that of a deleted pod.
  */
 export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
-  const { failsafeMode, paused } = ha.memory.settings
-  return failsafeMode && !paused && leads(ha)
+  return !ha.memory.settings.paused && leads(ha)
 }
 
 function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
@@ -47,7 +46,7 @@ export async function shutdown(
   }
   if (memory.bootstrap.joinAborted) return
   const leader = leads(ha)
-  const stays = successorsMayAsk(ha)
+  const stays = leader && memory.settings.failsafeMode
   const stop = (): Promise<void> => stopServer(ha, leader, signal)
   // Where no server runs there still is a watchdog to let go of, a key to give back and a last word to say.
   await (postgres.isAlive() ? asAsynchronous(ha, signal, stop) : stop())
@@ -91,6 +90,7 @@ async function stopServer(
 ): Promise<void> {
   const { memory, lifecycle, postgres, fence, log } = ha
   const view = memory.store.view ?? EMPTY_VIEW
+  const { role } = postgres
   let released = false
   const checkpointed = new AbortController()
   let renewing = Promise.resolve()
@@ -100,6 +100,8 @@ async function stopServer(
   }
   const release = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
     if (released) return true
+    // The archiver may keep the postmaster for long. This role tells the successors that it takes no more writes.
+    postgres.becomes('demoted')
     await endRenewals()
     if (!(await successorHasCheckpoint(newCycle(ha, view, signal), checkpoint))) {
       await writeLastLsn({ ...ha, signal }, previous)
@@ -126,6 +128,7 @@ async function stopServer(
     signal,
   )
   await endRenewals()
+  postgres.becomes(role)
   did(ha, 'stop PostgreSQL for shutdown', { outcome: stopped, releasedEarly: released })
   if (stopped !== 'stopped') {
     log.error(
