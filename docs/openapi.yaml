@@ -3780,6 +3780,13 @@ components:
             follows:
               description: The holder of the leader lock, once this standby no longer confirms the WAL of the primary before
               type: [string, 'null']
+            replayed:
+              description: A position that this run of the server has replayed, and the timeline that it was still on afterwards
+              type: object
+              required: [location, timeline]
+              properties:
+                location: {type: integer, minimum: 0}
+                timeline: {type: integer}
             incomplete:
               description: Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete
               type: boolean

@@ -126,6 +126,11 @@ export interface MemberStatus {
     readonly wal_end: number | null
     /** The holder of the leader lock, once this standby no longer confirms the WAL of the primary before */
     readonly follows: string | null
+    /** A position that this run of the server has replayed, and the timeline that it was still on afterwards */
+    readonly replayed?: {
+      readonly location: number
+      readonly timeline: number
+    }
     /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
     readonly incomplete?: boolean
   }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { printJson } from './json.ts'
 import { lsn, ZERO_LSN } from './lsn.ts'
 import { version } from './stored.ts'
+import { timeline } from './timeline.ts'
 import { viewFromKeys } from './view.ts'
 import { parseVote, printVote, voteOf } from './vote.ts'
 import { runOf, walEnd } from './wal-end.ts'
@@ -56,4 +57,11 @@ test('a vote is read back as it was printed, and a malformed position is unknown
   assert.deepEqual(parseVote(printVote(vote)), vote)
   assert.equal(parseVote({ wal_end: -1 })?.walEnd, null)
   assert.equal(parseVote(undefined), null)
+})
+
+test('a replay point reaches the candidates, and only for the run of the server in which it was seen', () => {
+  const replayed = { lsn: lsn(800), timeline: timeline(1) }
+  const voter = { ...VOTER, proof: { ...VOTER.proof, replayed } }
+  assert.deepEqual(parseVote(printVote(voteOf(RESTARTED, voter)))?.replayed, replayed)
+  assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
 })

@@ -2,8 +2,9 @@ import { isObject, type Json, type JsonObject } from './json.ts'
 import { parseLsn } from './lsn.ts'
 import { memberAddress } from './member-rows.ts'
 import { isSyncLeader } from './sync-state.ts'
+import { parseTimeline } from './timeline.ts'
 import { type ClusterView, lockOwner } from './view.ts'
-import { provenWalEnd, type WalEnd, type WalProof, walEnd } from './wal-end.ts'
+import { provenWalEnd, type ReplayPoint, runOf, type WalEnd, type WalProof, walEnd } from './wal-end.ts'
 
 /** What a standby tells the candidates of an election, as `vote` in `GET /patroni`. */
 export interface Vote {
@@ -13,6 +14,7 @@ export interface Vote {
   readonly isIncomplete: boolean
   /** The holder of the lock, once this standby has stopped confirming the WAL of the primary before; else `null`. */
   readonly follows: string | null
+  readonly replayed?: ReplayPoint
 }
 
 interface Address {
@@ -38,6 +40,7 @@ export function voteOf(seen: Standby, { view, proof, isIncomplete }: Voter): Vot
     walEnd: isIncomplete === false ? provenWalEnd(seen, proof) : null,
     isIncomplete: isIncomplete === true,
     follows: view && followedLeader(seen, view),
+    ...(proof?.replayed && proof.run === runOf(seen) ? { replayed: proof.replayed } : {}),
   }
 }
 
@@ -53,7 +56,12 @@ function followedLeader({ walReceiver, configuredSender }: Standby, view: Cluste
 }
 
 export function printVote(vote: Vote): JsonObject {
-  return { wal_end: vote.walEnd, follows: vote.follows, ...(vote.isIncomplete ? { incomplete: true } : {}) }
+  return {
+    wal_end: vote.walEnd,
+    follows: vote.follows,
+    ...(vote.isIncomplete ? { incomplete: true } : {}),
+    ...(vote.replayed ? { replayed: { location: vote.replayed.lsn, timeline: vote.replayed.timeline } } : {}),
+  }
 }
 
 /** @returns `null` for Patroni and for releases before 5.1, which send none */
@@ -65,5 +73,12 @@ export function parseVote(value: Json | undefined): Vote | null {
     walEnd: end === null ? null : walEnd(end),
     isIncomplete: value['incomplete'] === true,
     follows: typeof follows === 'string' ? follows : null,
+    ...parseReplayed(value['replayed']),
   }
+}
+
+function parseReplayed(value: Json | undefined): Pick<Vote, 'replayed'> {
+  if (!isObject(value)) return {}
+  const [lsn, timeline] = [parseLsn(value['location']), parseTimeline(value['timeline'])]
+  return lsn && timeline ? { replayed: { lsn, timeline } } : {}
 }

@@ -1,4 +1,5 @@
 import { type Lsn, maxLsn } from './lsn.ts'
+import type { Timeline } from './timeline.ts'
 
 /**
  * Where the valid WAL on a member's disk ends. Only this position counts in an election: the member has confirmed nothing beyond
@@ -16,6 +17,13 @@ export function walEnd(position: number): WalEnd {
 export interface WalProof {
   readonly run: string
   readonly end: WalEnd
+  readonly replayed?: ReplayPoint
+}
+
+/** PostgreSQL still named this timeline after it had replayed up to this position. */
+export interface ReplayPoint {
+  readonly lsn: Lsn
+  readonly timeline: Timeline
 }
 
 /** What a standby shows of itself. */

@@ -122,9 +122,14 @@ export async function learnTimeline(
 ): Promise<Timeline | null> {
   const isPromoting = c.postgres.role === 'promoted'
   if (isPromoting) forgetTimeline(c.memory)
-  const timeline = await standbyTimeline(c, seen, signal)
+  const streamed = streamedTimeline(seen)
+  const asked = streamed === null ? await c.sql.identifyTimeline(signal) : null
+  const timeline = streamed ?? asked ?? c.memory.position.timeline
   change(c.memory, { timeline: isPromoting ? null : timeline })
   noteWalEnd(c.memory, seen, observedWalEnd(seen))
+  const { proof } = c.memory.position
+  if (asked !== null && proof?.run === runOf(seen))
+    change(c.memory, { proof: { ...proof, replayed: { lsn: seen.replayedLsn, timeline: asked } } })
   return timeline
 }
 

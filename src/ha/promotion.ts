@@ -5,6 +5,7 @@ import { maxLsn } from '../cluster/lsn.ts'
 import { withSlotRecords } from '../cluster/status.ts'
 import type { Instant } from '../cluster/time.ts'
 import { highestCredible, type Timeline, timeline, timelineHex } from '../cluster/timeline.ts'
+import { lastLsnAfterElection } from './leadership/own-position.ts'
 import { isLeader } from './lease.ts'
 import { isPrimary, type Look, observation, walPosition } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
@@ -158,6 +159,7 @@ export async function reserveTimeline(
   const status = {
     ...view.status,
     ...withSlotRecords(currentSlotRecords(c, null)),
+    lastLsn: await lastLsnAfterElection(c),
     timeline: next,
     leader: asLastLeader(c),
   }

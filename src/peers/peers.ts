@@ -189,6 +189,7 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
     inRecovery,
     lsn: vote?.walEnd ?? walEnd(inRecovery ? receivedOrReplayed(wal) : ZERO_LSN),
     ...(vote ? { follows: vote.follows } : {}),
+    ...(vote?.replayed ? { replayed: vote.replayed } : {}),
     role,
     timeline: parseTimeline(document['timeline']),
     tags: isObject(tags) ? tags : {},

@@ -2,7 +2,7 @@ import type { Role } from '../cluster/instance.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { Tags } from '../cluster/tags.ts'
 import type { Timeline } from '../cluster/timeline.ts'
-import type { WalEnd } from '../cluster/wal-end.ts'
+import type { ReplayPoint, WalEnd } from '../cluster/wal-end.ts'
 import type { Budget } from './clock.ts'
 
 /** What another member says about itself over REST (spec ha.md 6.4). */
@@ -28,6 +28,7 @@ export type PeerStatus =
       readonly lsn: WalEnd
       /** See `Vote`. Missing: it is Patroni or an older release, and its position may be that of an unfinished replay. */
       readonly follows?: string | null
+      readonly replayed?: ReplayPoint
       readonly role: Role | null
       readonly timeline: Timeline | null
       readonly tags: Tags

@@ -144,3 +144,16 @@ test('6.3 who was elected by the sync key does not wait for a timeline that its 
   assert.equal(wins(on(50, 10), { quorum: quorum('a', ['b', 'c'], 1), syncLeader: 'a' }), false, 'another was elected')
   assert.equal(wins(on(50, 10), { quorum: quorum('c', ['a', 'b'], 1), syncLeader: 'c' }), false, 'another was elected')
 })
+
+test('more WAL on an older timeline is a vote only when replay proves that the last election abandoned it', () => {
+  const wins = (replayed: readonly [lsn: number, timeline: number] | null, reserved = 2): boolean => {
+    const point = replayed && { replayed: { lsn: walEnd(replayed[0]), timeline: timeline(replayed[1]) } }
+    const own = { ...OWN, timeline: timeline(2), reserved: timeline(reserved), quorum: quorum('c', ['a', 'b'], 1) }
+    return compare(own, [{ ...standby('a', 900), ...point }]).won
+  }
+  assert.equal(wins([900, 1]), true)
+  assert.equal(wins(null), false)
+  assert.equal(wins([90, 1]), false, 'it may have followed to timeline 2 since')
+  assert.equal(wins([900, 2]), false)
+  assert.equal(wins([900, 1], 3), false, 'timeline 2 may not come from an election')
+})

@@ -166,12 +166,21 @@ function gotVote({ name }: Answering): Note {
 }
 
 /** Whether a member that is behind shows by that that this one has every commit that it has confirmed. */
-export function isConfirming(peer: Answering, own: Pick<Ballot, 'lsn' | 'timeline'>): boolean {
+export function isConfirming(peer: Answering, own: Pick<Ballot, 'lsn' | 'timeline' | 'reserved'>): boolean {
   if (peer.lsn === 0) return false
-  // Behind by its timeline alone: what it says it has beyond this member may be leftovers, and may be another's commits.
-  if (peer.lsn > own.lsn) return false
+  if (peer.lsn > own.lsn) return hasOnlyAbandonedWal(peer, own)
   // A member that does not know its timeline may have begun it a moment ago, and have acknowledged commits on it.
   return (peer.timeline === null) === (own.timeline === null)
+}
+
+/**
+ * This member is on the timeline of the last election, which began with every commit acknowledged before it. A peer that has replayed
+ * an older timeline past that beginning cannot have received the new one, so its extra WAL was never acknowledged.
+ * `peer.timeline` does not prove that: it is remembered, and the position beside it may already be on the new timeline.
+ */
+function hasOnlyAbandonedWal({ replayed }: Answering, own: Pick<Ballot, 'lsn' | 'timeline' | 'reserved'>): boolean {
+  if (!replayed || own.timeline === null || own.timeline !== own.reserved) return false
+  return replayed.timeline < own.timeline && replayed.lsn > own.lsn
 }
 
 /**

@@ -1,9 +1,11 @@
+import type { Lsn } from '../../cluster/lsn.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Voter } from '../../cluster/vote.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../cluster/wal-end.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { type Look, learnTimeline, noteMeasuring, noteWalEnd, observation } from '../local-server.ts'
+import { isSyncActive } from '../sync/active.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import type { WalPosition } from './lost-bytes.ts'
@@ -26,6 +28,20 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
   if (lsn === null) return null
   const local = timeline === null ? null : await dataDirectory.timelineHistory(timeline)
   return { lsn, timeline, cameBy: local?.switches ?? null }
+}
+
+/**
+ * The position that the winner leaves in `status`, in case it is lost before it publishes one as a primary. WAL beyond its own is
+ * given up: no client had it acknowledged, or an operator has accepted the loss. It must not count as lag in the next election.
+ * After an automatic asynchronous failover it still counts, or two failovers could lose twice `maximum_lag_on_failover`.
+ */
+export async function lastLsnAfterElection(c: Look & Pick<Cycle, 'view' | 'settings'>): Promise<Lsn> {
+  const { lease, freeLock, position } = c.memory
+  const { lastLsn } = c.view.status
+  const isGivenUp = isSyncActive(c) || (lease.taken && freeLock.win === 'order')
+  const seen = isGivenUp ? await observation(c) : null
+  const end = seen && provenWalEnd(seen, position.proof)
+  return end !== null && end < lastLsn ? end : lastLsn
 }
 
 /** What this member's vote rests on, beside a fresh observation. */

@@ -3,7 +3,7 @@ import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts } from './facts.ts'
-import { dataObjection, inability, positionOf } from './member-rules.ts'
+import { dataObjection, inability, type MemberObjection, positionOf } from './member-rules.ts'
 import type { Considered } from './rule.ts'
 import { consideredAs } from './succession.ts'
 
@@ -34,6 +34,21 @@ export function previewSuccession(
       if (peer?.kind !== 'reachable') return { member: name, verdict: 'unreachable' }
       const objection = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
       if (!objection && lacksVotes && !isSyncLeader(sync, name)) return { member: name, verdict: 'too-few-votes' }
-      return consideredAs(peer, objection)
+      return consideredAs(peer, objection ?? (leader === null ? newerTimeline(cluster, peer, heard) : null))
     })
+}
+
+/** A member stands back for a rival on a newer timeline, however much WAL it has itself. */
+function newerTimeline(
+  cluster: ClusterFacts,
+  { name, timeline }: Extract<PeerStatus, { kind: 'reachable' }>,
+  heard: readonly PeerStatus[],
+): MemberObjection | null {
+  const { sync } = cluster.view
+  if (timeline === null || (isSyncActive(cluster) && isSyncLeader(sync, name))) return null
+  const newer = heard
+    .filter((peer) => peer.kind === 'reachable')
+    .filter((peer) => inability(peer) === null && (!isSyncActive(cluster) || isSyncMember(sync, peer.name)))
+    .find((peer) => (peer.timeline ?? timeline) > timeline)?.timeline
+  return newer ? { rule: 'old-timeline', timeline, clusterTimeline: newer } : null
 }

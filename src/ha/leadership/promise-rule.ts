@@ -6,6 +6,7 @@
  * A voter returns to it only after that member has taken the lock again.
  */
 import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/sync-state.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isAhead, isConfirming } from './comparison.ts'
 import { mayRunWithoutStore } from './failsafe-members.ts'
@@ -15,6 +16,8 @@ export interface PromiseFacts {
   readonly name: string
   readonly sync: SyncState
   readonly position: WalPosition
+  /** See `Ballot`. */
+  readonly reserved: Timeline | null
   readonly answers: readonly PeerStatus[]
   /** The old primary was known to have ended before the voters were asked. An earlier answer may lack its last commits. */
   readonly hasEnded: boolean
@@ -34,9 +37,11 @@ export function hasOldPrimaryEnded(sync: SyncState, answers: readonly PeerStatus
   return answers.some((peer) => isSyncLeader(sync, peer.name) && !mayRunWithoutStore(peer))
 }
 
-export function judgePromises({ name, sync, position, answers, hasEnded }: PromiseFacts): PromiseVerdict {
+export function judgePromises({ name, sync, position, reserved, answers, hasEnded }: PromiseFacts): PromiseVerdict {
   const voters = answers.filter((peer) => peer.kind === 'reachable').filter((peer) => isSyncMember(sync, peer.name))
-  const behind = voters.filter((peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, position))
+  const behind = voters.filter(
+    (peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, { ...position, reserved }),
+  )
   // Patroni and older releases do not say whom they follow.
   const promised = behind.filter(({ follows }) => hasEnded || follows === undefined || follows === name)
   const needed = votesNeeded(sync, name)
@@ -46,5 +51,10 @@ export function judgePromises({ name, sync, position, answers, hasEnded }: Promi
   const missing = sync.voters.filter((voter) => voter !== name && !promised.some((peer) => peer.name === voter))
   const count = `${promised.length} of ${needed} voters have stopped confirming the WAL of ${sync.leader}`
   if (missing.length === 0) return { kind: 'give up', because: `${count}, and the sync key names no other` }
-  return { kind: 'wait', because: `${count}; ${missing.join(', ')} may need access to the DCS for that` }
+  const reasons = missing.map((voter) =>
+    behind.some((peer) => peer.name === voter)
+      ? `${voter} may need access to the DCS for that`
+      : `${voter} reports no WAL position that counts as a vote`,
+  )
+  return { kind: 'wait', because: [count, ...reasons].join('; ') }
 }

@@ -18,6 +18,7 @@ type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journ
 const FIRST_POLL_MS = 15
 const FIRST_ANSWER_MS = 200
 const IN_CYCLE_MS = 1000
+const STANDBYS_ALONE_MS = 3000
 
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
 export async function collectPromises(c: Scope): Promise<PromiseVerdict> {
@@ -52,12 +53,19 @@ async function askVoters(c: Scope, since: Instant): Promise<PromiseVerdict> {
     .filter((member) => isSyncMember(sync, member.name))
     .flatMap(({ address }) => address ?? [])
   const judge = (answers: readonly PeerStatus[]): PromiseVerdict =>
-    judgePromises({ name, sync, position, answers, hasEnded })
+    judgePromises({ name, sync, position, answers, hasEnded, reserved: view.status.timeline ?? null })
+  const waitedMs = elapsedMs(since, c.clock.now())
+  // The old primary is usually lost. A round ends without its answer only while the standbys are about to be enough.
+  const needsOldPrimary = (answers: readonly PeerStatus[]): boolean =>
+    hasEnded ||
+    waitedMs >= STANDBYS_ALONE_MS ||
+    answers.filter((peer) => peer.kind === 'reachable').length < votesNeeded(sync, name)
   const isEnough = (answers: readonly PeerStatus[]): boolean =>
     judge(answers).kind === 'promote' ||
-    voters.every((voter) => isSyncLeader(sync, voter.name) || answers.some((peer) => peer.name === voter.name))
+    (!needsOldPrimary(answers) &&
+      voters.every((voter) => isSyncLeader(sync, voter.name) || answers.some((peer) => peer.name === voter.name)))
   // A silent voter must not hold up the next question to the others. A slow one gets more time with each round.
-  const limitMs = Math.max(FIRST_ANSWER_MS, elapsedMs(since, c.clock.now()))
+  const limitMs = Math.max(FIRST_ANSWER_MS, waitedMs)
   const answers = await withBudget(c.clock, limitMs, c.signal, ({ signal }) =>
     askMembersUntil({ ...c, signal }, voters, isEnough),
   )

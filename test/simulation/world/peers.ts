@@ -110,6 +110,7 @@ export class SimPeers implements Peers {
           inRecovery: seen.inRecovery,
           lsn: vote?.walEnd ?? walEnd(0),
           ...(vote ? { follows: vote.follows } : {}),
+          ...(vote?.replayed ? { replayed: vote.replayed } : {}),
           role: agent.postgres.postgres.role,
           // As its REST server says it: a replica tells what its agent remembers.
           timeline: seen.inRecovery ? agent.ha.memory.position.timeline : seen.timeline,
