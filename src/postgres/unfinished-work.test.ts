@@ -11,7 +11,6 @@ import { type Instant } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
 import type { Clock } from '../ports/clock.ts'
 import { systemClock } from '../system/clock.ts'
-import { Commands } from './command-runner.ts'
 import { exists } from './files.ts'
 import { StartGuard } from './rewind/start-guard.ts'
 import { dataFingerprint, orphanedTools, rewindWork, WorkNote } from './unfinished-work.ts'
@@ -129,17 +128,12 @@ test('the fingerprint changes as soon as one of the files is written, and not by
   assert.notEqual(await dataFingerprint(dataDir), changed)
 })
 
-function guardAt(now: { value: number }, initdb = 'true') {
+function guardAt(now: { value: number }) {
   const log = recordedLog()
   const clock: Clock = { ...systemClock, now: () => now.value as Instant }
-  const config = () =>
-    ({ postgresql: { dataDir, binDir: '', parameters: {}, binName: { initdb } } }) as unknown as Config
+  const config = () => ({ postgresql: { dataDir } }) as Config
   const problems = new MemberProblems()
-  return {
-    guard: new StartGuard({ config, note, clock, log, problems, commands: new Commands(config, clock) }),
-    log,
-    problems,
-  }
+  return { guard: new StartGuard({ config, note, clock, log, problems }), log, problems }
 }
 
 test('without a note a server may start', async () => {
@@ -179,12 +173,6 @@ test('after a reboot, or with the note of an older release, unchanged files do n
     assert.match((await guard.startForbidden(false)) ?? '', /pg_rewind was cut off/)
     assert.match(problems.list[0]?.text ?? '', /needs a leader/)
   }
-})
-
-test('a sync that failed is not made good by a second one', async () => {
-  await note().write(await rewindWork(dataDir, 2))
-  await assert.rejects(guardAt({ value: 0 }, 'false').guard.startForbidden(false), /could not be synced/)
-  assert.ok(await guardAt({ value: 0 }).guard.startForbidden(false))
 })
 
 test('a half rewound directory is never started; after a while it makes room for a copy, if there is somebody to copy', async () => {

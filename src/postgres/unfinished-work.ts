@@ -34,7 +34,7 @@ export type UnfinishedWork =
 
 export interface RewindWork {
   readonly kind: 'rewind'
-  /** Of the files when they were last whole: before pg_rewind, or after it has exited with 0. */
+  /** Of the files before pg_rewind. */
   readonly fingerprint: string
   /** Of the source. */
   readonly timeline: number
@@ -179,15 +179,14 @@ export async function dataFingerprint(dataDir: string): Promise<string> {
   return hash.digest('hex')
 }
 
-/** The note for files that are whole now. */
 export async function rewindWork(dataDir: string, timeline: number): Promise<RewindWork> {
   return { kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline, boot: await bootId() }
 }
 
 /** `resumable`: a second pg_rewind can finish it. After the first has written its label, a second would find nothing to do. */
-export async function rewindState(dataDir: string, work: RewindWork): Promise<'whole' | 'resumable' | 'lost'> {
+export async function rewindState(dataDir: string, work: RewindWork): Promise<'untouched' | 'resumable' | 'lost'> {
   if (!work.boot || work.boot !== (await bootId())) return 'lost'
-  if (work.fingerprint === (await dataFingerprint(dataDir))) return 'whole'
+  if (work.fingerprint === (await dataFingerprint(dataDir))) return 'untouched'
   const isAtEnd =
     (await exists(join(dataDir, 'backup_label'))) || (await peekClusterState(dataDir)) === 'in archive recovery'
   return isAtEnd ? 'lost' : 'resumable'

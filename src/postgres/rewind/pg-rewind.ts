@@ -26,8 +26,8 @@ type RewindContext = Pick<
   'commands' | 'config' | 'files' | 'log' | 'passwordFile' | 'clock' | 'settings'
 >
 
-/** `archiveFault`: it ended because restore_command had delivered nothing in time. It had not begun to write then. */
-export type RewindResult = RunResult & { readonly archiveFault?: string }
+/** `outage`: it failed because of the archive, the source or the connection, which says nothing about the local data. */
+export type RewindResult = RunResult & { readonly outage?: string }
 
 /** More segments than this are no gap in the local WAL but a broken archive. */
 const FETCHED_SEGMENTS_MAX = 100_000
@@ -59,7 +59,7 @@ export async function runPgRewind(
     '--source-server',
     printConninfo({ ...open, target_session_attrs: 'read-write' }, majorOf(version)),
     ...progress,
-    // The agent syncs afterwards, when it has recorded the exit status.
+    // The agent syncs afterwards, when it has put its note back into the data directory.
     ...(majorOf(version) >= 120000 ? ['--no-sync'] : []),
     ...own.args,
   ]
@@ -90,7 +90,7 @@ function fetchLimitMs({ settings }: RewindContext): number | null {
 async function givenUp(context: RewindContext, result: RunResult, segment: string): Promise<RewindResult> {
   await rm(join(walDirectory(context.config().postgresql.dataDir), segment), { force: true })
   const within = `within ${(fetchLimitMs(context) ?? 0) / 1000} s`
-  return { ...result, archiveFault: `pg_rewind needs ${segment}, and restore_command has not delivered it ${within}` }
+  return { ...result, outage: `pg_rewind needs ${segment}, and restore_command has not delivered it ${within}` }
 }
 
 /** pg_rewind waits without limit for a restore_command that it runs itself, and exits when that is killed. */

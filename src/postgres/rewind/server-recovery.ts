@@ -19,6 +19,7 @@ import type { ConnectionKeywords } from '../conninfo.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { rewindUser, upstreamKeywords } from '../credentials.ts'
+import { syncData } from '../data-change/sync-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
 import { readDoubtNote, writeDoubtNote } from '../doubt-note.ts'
@@ -28,7 +29,7 @@ import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { measureWal } from '../measure-wal.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
-import { dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
+import { BEYOND_REPAIR, dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { archiveCommand, archiveSegment } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
@@ -150,7 +151,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       const stopped = await lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, signal)
       if (stopped !== 'stopped') return { kind: 'postponed', reason: 'PostgreSQL is still running' }
     }
-    await guard.tidyUp(signal)
+    await guard.tidyUp()
     const source = upstreamKeywords(upstream, rewindUser(config(), files.majorVersion), config())
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const unready = upstream.kind === 'remote' ? await this.prepareRemote(upstream, signal) : null
@@ -214,9 +215,11 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     )
     if (result.code === 0) {
       await this.#dropOldSlots()
-      // pg_rewind has deleted the note inside. With the new one, an agent that is killed during the sync costs no copy.
-      await note.write(await rewindWork(dataDirectory.path, timeline))
-      await this.#parts.guard.acceptRewind(signal)
+      // pg_rewind has deleted the note inside. A sync is never repeated, because Linux drops the pages that it could not write.
+      // Cancelling it would therefore cost a new copy.
+      await note.write(BEYOND_REPAIR)
+      await syncData(this.#parts, new AbortController().signal)
+      await note.remove()
       await this.writeOn(upstream, signal)
       return { kind: 'done' }
     }
@@ -227,8 +230,8 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
     // pg_rewind may have made the shutdown clean itself: that is no damage
     if (!isHalfDone) await note.remove()
-    // An outage of the archive passes, and must not count as a failure for which the data may be removed.
-    if (result.archiveFault) return { kind: 'postponed', reason: result.archiveFault }
+    // An outage passes, and must not count as a failure for which the data may be removed.
+    if (result.outage) return { kind: 'postponed', reason: result.outage }
     const now = await this.rewindSource(upstream, signal)
     const sourceHealthy = now.kind === 'primary' && now.timeline === timeline
     if (isHalfDone && sourceHealthy && !signal.aborted) return this.#giveUp(reason)
@@ -239,10 +242,12 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   async #giveUp(reason: string): Promise<RewindOutcome> {
     const { dataDirectory, guard, log, server } = this.#parts
     log.error(`${dataDirectory.path} is half rewound and cannot be used any more: ${reason}`)
-    await guard.giveUpRewind().then(
-      () => server.becomes('uninitialized'),
-      (error: unknown) => log.error(errorText(error)),
-    )
+    // With these settings the caller replaces the data, also where there is no room to keep them.
+    if (!this.removeOnRewindFailure && !this.removeOnDivergedTimelines)
+      await guard.giveUpRewind().then(
+        () => server.becomes('uninitialized'),
+        (error: unknown) => log.error(errorText(error)),
+      )
     return { kind: 'failed', reason, sourceHealthy: true }
   }
 
@@ -256,7 +261,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
 
   async recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'> {
     try {
-      await this.#parts.guard.tidyUp(signal)
+      await this.#parts.guard.tidyUp()
       if (await this.#parts.note().read()) throw new Error('pg_rewind was cut off while it was changing the data')
       await this.#parts.backlog.secure(signal)
       await this.#parts.files.removeRecoverySettings()

@@ -4,17 +4,16 @@ import { emptyPlaces } from '../clone/outside-places.ts'
 import type { Context } from '../context.ts'
 import { moveDataDirectoryAside } from '../data-change/move-aside.ts'
 import { removeDataDirectory } from '../data-change/remove.ts'
-import { syncData } from '../data-change/sync-data.ts'
 import { errorText, exists } from '../files.ts'
 import { signalProcess } from '../process-table.ts'
-import { BEYOND_REPAIR, orphanedTools, rewindState } from '../unfinished-work.ts'
+import { orphanedTools, rewindState } from '../unfinished-work.ts'
 
 /** How long a half-rewound directory waits for a second rewind before it is given up in favour of a copy. */
 const PATIENCE_MS = 60_000
 const ORPHAN_LIMIT_MS = 10_000
 const ORPHAN_POLL_MS = 50
 
-type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'commands' | 'problems'>
+type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'problems'>
 
 /** Keeps a data directory from being started that a killed agent left unfinished. */
 export class StartGuard {
@@ -31,9 +30,9 @@ export class StartGuard {
 
   /**
    * Sees to what an earlier agent left behind: ends its tools, removes a partial copy, clears the note of a rewind that
-   * has left the data whole. Cheap when there is nothing. @throws where a step fails; the note then stays
+   * has not written anything. Cheap when there is nothing. @throws where a step fails; the note then stays
    */
-  async tidyUp(signal = new AbortController().signal): Promise<void> {
+  async tidyUp(): Promise<void> {
     const { log, note } = this.#context
     const dataDir = this.#dataDir
     const work = await note().read()
@@ -45,21 +44,10 @@ export class StartGuard {
       await this.#clearAway()
       await emptyPlaces(work.places ?? [], log)
       await note().remove()
-    } else if ((await rewindState(dataDir, work)) === 'whole') {
-      log.info(`pg_rewind had changed nothing in ${dataDir}, or had succeeded`)
-      await this.acceptRewind(signal)
+    } else if ((await rewindState(dataDir, work)) === 'untouched') {
+      log.info(`pg_rewind was cut off before it changed anything in ${dataDir}`)
+      await note().remove()
     }
-  }
-
-  /** For data that pg_rewind has left whole. */
-  async acceptRewind(signal: AbortSignal): Promise<void> {
-    const { note } = this.#context
-    await syncData(this.#context, signal).catch(async (error: unknown) => {
-      // Linux drops the pages that it could not write, so a second sync would succeed.
-      if (!signal.aborted) await note().write(BEYOND_REPAIR)
-      throw error
-    })
-    await note().remove()
   }
 
   /** Makes room for a copy. @throws where the data stay, and their note with them */
