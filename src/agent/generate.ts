@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { promisify } from 'node:util'
 import { isObject, type JsonObject } from '../cluster/json.ts'
+import { SURVEY_OPTIONS } from '../cluster/session-settings.ts'
 import { later } from '../cluster/time.ts'
 import { readEnvironment } from '../config/environment.ts'
 import {
@@ -144,7 +145,7 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
     port: given['port'] ?? env['PGPORT'] ?? '5432',
     dbname: given['dbname'] ?? env['PGDATABASE'] ?? 'postgres',
   }
-  const connection = sqlConnector(systemClock).connection({ ...where, ...keywords })
+  const connection = sqlConnector(systemClock).connection({ options: SURVEY_OPTIONS, ...where, ...keywords })
   try {
     const rows = async (sql: string): Promise<readonly JsonObject[]> => {
       const deadline = later(systemClock.now(), QUERY_MS)

@@ -3,11 +3,12 @@ import { readFile, readlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { JsonObject } from '../cluster/json.ts'
 import { isAlwaysTaken, type ServerSetting } from '../config/generated.ts'
+import { SERVER_SETTINGS } from '../postgres/server-settings.ts'
 
 /** What a running server cannot be asked, or does not tell: a text for the operator. */
 export class UnknownServerError extends Error {}
 
-export const SETTINGS = `SELECT name, pg_catalog.current_setting(name) AS value, source, context, category FROM pg_catalog.pg_settings ORDER BY name`
+export const SETTINGS = `SELECT name, shown AS value, source, context, category FROM ${SERVER_SETTINGS} s ORDER BY name`
 const SOURCES = ['configuration file', 'command line', 'environment variable']
 
 export function settingsIn(rows: readonly JsonObject[]): readonly ServerSetting[] {

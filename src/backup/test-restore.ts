@@ -13,7 +13,7 @@ import {
 } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
-import { withoutTimeoutsOf } from '../pg-tools/timeouts.ts'
+import { sessionEnvironmentOf } from '../pg-tools/session-environment.ts'
 import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
@@ -125,7 +125,7 @@ async function examine(place: CopyPlace, user: string, { signal, onProgress }: W
   // It came with PostgreSQL 14.
   if (!existsSync(amcheck)) return null
   const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', user, '--all', '--install-missing']
-  const env = await withoutTimeoutsOf(place.dataDir)
+  const env = await sessionEnvironmentOf(place.dataDir)
   const outcome = await runTool(argv, { limitMs: DAY_MS, signal, env, inBackground: true })
   return outcome.kind === 'done' ? null : outcome.reason
 }

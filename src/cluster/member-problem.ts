@@ -40,6 +40,12 @@ export const PROBLEMS = {
     remedy:
       'The text has the error. For a refused login or a TLS error, check `postgresql.authentication.superuser`, the certificates and `pg_hba.conf` on that member.',
   },
+  cannot_query: {
+    meaning:
+      "PostgreSQL answers the agent's monitoring query with an error. Health checks fail, and the member cannot take over.",
+    remedy:
+      "The text has PostgreSQL's error. Correct what it names, and check that `postgresql.authentication.superuser` is a superuser.",
+  },
   clients_not_admitted: {
     meaning:
       'A primary that was just started or promoted [refuses clients](replication-modes.md#admission-of-clients) until its synchronous standbys have its WAL.',

@@ -7,7 +7,7 @@ import { inOneLine } from '../cluster/values.ts'
 import type { Clock } from '../ports/clock.ts'
 import { ensureAccessRule } from './copy-access.ts'
 import { printSettings } from './recovery-settings.ts'
-import { withoutTimeoutsOf } from './timeouts.ts'
+import { sessionEnvironmentOf } from './session-environment.ts'
 import { runTool } from './tool.ts'
 
 /** A restored data directory and the server that is started on it. It archives nothing, and follows nobody. */
@@ -150,7 +150,7 @@ export async function askCopy(
   const outcome = await runTool(argv, {
     limitMs: TOOL_LIMIT_MS,
     signal,
-    env: { ...(await withoutTimeoutsOf(dataDir)), ...(password === null ? {} : { PGPASSWORD: password }) },
+    env: { ...(await sessionEnvironmentOf(dataDir)), ...(password === null ? {} : { PGPASSWORD: password }) },
   })
   if (outcome.kind === 'failed') return { problem: outcome.reason }
   return { rows: outcome.output.split('\n').filter((line) => line !== '') }

@@ -20,7 +20,7 @@ export async function askUpstream(
   for (const user of new Set([rewindUser(config, 110000), superuser, replication])) {
     const keywords = upstreamKeywords(upstream, user, config)
     if (!keywords || signal.aborted) return null
-    const session = { connect_timeout: '3', ...keywords, ...database, options: '-c search_path=pg_catalog' }
+    const session = { connect_timeout: '3', ...keywords, ...database }
     const answer = await askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
     if (answer.kind === 'rows') return answer.rows
   }

@@ -5,7 +5,7 @@ import { askOnce, failureText, type SqlOutcome, type SqlRow, textColumn } from '
 import type { SqlSessions } from './sql-sessions.ts'
 
 const LIMIT_MS = 15_000
-const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none -c search_path=pg_catalog'
+const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
 /** Of a login to a database whose locale is not installed. */
 const INVALID_PARAMETER = '22023'
 

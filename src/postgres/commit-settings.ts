@@ -1,17 +1,11 @@
 import type { CommitSettings } from '../ports/postgres-sql.ts'
+import { SERVER_SETTINGS } from './server-settings.ts'
 import { type SqlRow, textColumn } from './sql.ts'
 
-/**
- * Every default of `synchronous_commit` that waits for no standby. A default of the agent's own role or database hides that of the
- * server from its session, which then has to read the files.
- */
+/** Every default of `synchronous_commit` that waits for no standby. */
 export const COMMIT_SETTINGS = `WITH defaults(source, value) AS (
-  SELECT CASE WHEN sourcefile LIKE '%/postgresql.auto.conf' THEN 'ALTER SYSTEM' ELSE 'the configuration' END, setting FROM (
-    SELECT sourcefile, setting FROM pg_catalog.pg_settings
-    WHERE name = 'synchronous_commit' AND source IN ('configuration file', 'command line')
-    UNION ALL SELECT sourcefile, setting FROM pg_catalog.pg_file_settings
-    WHERE pg_catalog.lower(name) = 'synchronous_commit' AND applied AND EXISTS (SELECT FROM pg_catalog.pg_settings
-      WHERE name = 'synchronous_commit' AND source IN ('global', 'database', 'user', 'database user'))) server
+  SELECT CASE WHEN sourcefile LIKE '%/postgresql.auto.conf' THEN 'ALTER SYSTEM' ELSE 'the configuration' END, setting
+  FROM ${SERVER_SETTINGS} s WHERE name = 'synchronous_commit'
   UNION ALL
   SELECT CASE WHEN r.oid IS NULL AND d.oid IS NOT NULL THEN pg_catalog.format('ALTER DATABASE %I', d.datname)
       ELSE 'ALTER ROLE ' || coalesce(pg_catalog.quote_ident(r.rolname), 'ALL')

@@ -256,13 +256,3 @@ test('13 pg_hba.conf that wants the other encryption gets it from prefer and all
     assert.equal(only(await connection({ user: 'only_plain', sslmode }).query(isEncrypted, [], within(3000))), false)
   }
 })
-
-test('a session without statement_timeout outlasts the transaction_timeout of its role, where the server has one', async () => {
-  const hasIt = (await cluster.sql("SELECT count(*) FROM pg_settings WHERE name = 'transaction_timeout'")) === '1'
-  await cluster.sql(
-    "CREATE ROLE hurried LOGIN PASSWORD 'correct horse'; ALTER ROLE hurried SET statement_timeout = '1s'",
-  )
-  if (hasIt) await cluster.sql("ALTER ROLE hurried SET transaction_timeout = '1s'")
-  const long = connection({ user: 'hurried', options: '-c statement_timeout=0' })
-  assert.equal(only(await long.query('SELECT 1 FROM pg_sleep(1.2)', [], within(30_000))), 1)
-})

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net'
 import pg from 'pg'
 import { securityKeywords } from '../cluster/libpq-security.ts'
+import { type SessionTarget, sessionOptions, sessionSettings } from '../cluster/session-settings.ts'
 import { isGivenUp } from '../http/failure.ts'
 import { createClient, LoginRefused } from '../pg-client/client.ts'
 import { aborted, type Budget, budgetOf, type Clock, within } from '../ports/clock.ts'
@@ -14,7 +15,7 @@ import {
 import type { ConnectionKeywords } from './conninfo.ts'
 import { errorText } from './files.ts'
 import type { LoginGuard, SqlConnection, SqlConnector, SqlOutcome, SqlRow } from './sql.ts'
-import { parseVersion, type ServerVersion, UNKNOWN_VERSION } from './version.ts'
+import { majorNumber, parseVersion, type ServerVersion, UNKNOWN_VERSION } from './version.ts'
 
 /** A type of value that JavaScript holds exactly is read; everything else stays the text that PostgreSQL sent. */
 const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
@@ -34,11 +35,32 @@ const identity = (text: string): unknown => text
 /** Why a `START_REPLICATION` that succeeds has no result: the connection ends with its first data. */
 export const SENDS_WAL = 'the server sends WAL'
 
-export function sqlConnector(clock: Clock): SqlConnector {
-  const refusesTls = new Set<string>()
+/** The login named a parameter that the server does not have, or that the user may not set. */
+const SETTING_REFUSED = /^(42704|42501)$/
+
+/** What the agent expects of the servers that it logs in to. */
+export interface OwnSessions {
+  /** Asked only until that server has told its version. */
+  readonly version: () => ServerVersion
+  readonly isSuperuser: (user: string | undefined) => boolean
+}
+
+/** What the connections of one connector share. Servers are named `host:port`. */
+interface Shared {
+  readonly refusesTls: Set<string>
+  readonly versions: Map<string, ServerVersion>
+  readonly own: OwnSessions | undefined
+}
+
+/**
+ * @param own with it, every session gets `sessionSettings`. The keyword `options` then needs only what differs from them, and `inherits`
+ * lists those to leave out.
+ */
+export function sqlConnector(clock: Clock, own?: OwnSessions): SqlConnector {
+  const shared: Shared = { refusesTls: new Set(), versions: new Map(), own }
   return {
     connection: (keywords, guard) =>
-      new PgConnection(typeof keywords === 'function' ? keywords : () => keywords, clock, refusesTls, guard),
+      new PgConnection(typeof keywords === 'function' ? keywords : () => keywords, clock, shared, guard),
   }
 }
 
@@ -50,7 +72,7 @@ interface Session {
 class PgConnection implements SqlConnection {
   readonly #keywords: () => ConnectionKeywords
   readonly #clock: Clock
-  readonly #refusesTls: Set<string>
+  readonly #shared: Shared
   readonly #guard: LoginGuard | undefined
   readonly #lostListeners: (() => void)[] = []
   /** Statements run one after the other: each waits for the one before it. */
@@ -58,10 +80,10 @@ class PgConnection implements SqlConnection {
   #session: Session | null = null
   serverVersion: ServerVersion = UNKNOWN_VERSION
 
-  constructor(keywords: () => ConnectionKeywords, clock: Clock, refusesTls: Set<string>, guard?: LoginGuard) {
+  constructor(keywords: () => ConnectionKeywords, clock: Clock, shared: Shared, guard?: LoginGuard) {
     this.#keywords = keywords
     this.#clock = clock
-    this.#refusesTls = refusesTls
+    this.#shared = shared
     this.#guard = guard
   }
 
@@ -122,12 +144,12 @@ class PgConnection implements SqlConnection {
   }
 
   async #tryHosts(keywords: ConnectionKeywords, signal: AbortSignal): Promise<Unreachable | null> {
-    const found = await connectionAttempts(keywords, this.#refusesTls)
+    const found = await connectionAttempts(keywords, this.#shared.refusesTls)
     if (found.kind === 'impossible') return { kind: 'unreachable', reason: found.reason }
     let failure: Unreachable = { kind: 'unreachable', reason: 'no host to connect to' }
     for (const host of found.hosts) {
       if (signal.aborted) break
-      const result = await this.#tryWays(keywords, host, signal)
+      const result = await this.#logIn(keywords, host, signal)
       if (result.kind === 'unreachable') {
         failure = result
         continue
@@ -143,20 +165,39 @@ class PgConnection implements SqlConnection {
     return failure
   }
 
+  async #logIn(
+    keywords: ConnectionKeywords,
+    host: HostAttempts,
+    signal: AbortSignal,
+  ): Promise<Connected | Unreachable> {
+    const { own, versions } = this.#shared
+    if (!own) return this.#tryWays(keywords, host, null, signal)
+    const key = `${host.host}:${host.port}`
+    const target = { isSuperuser: own.isSuperuser(keywords['user']), inherits: keywords['inherits']?.split(',') ?? [] }
+    const major = majorNumber(versions.get(key) ?? own.version())
+    let result = await this.#tryWays(keywords, host, { ...target, major }, signal)
+    // A wrong expectation must not lock the agent out.
+    if (result.kind === 'unreachable' && result.sourceFile === 'guc.c' && SETTING_REFUSED.test(result.sqlState ?? ''))
+      result = await this.#tryWays(keywords, host, { ...target, major: 0 }, signal)
+    if (result.kind === 'connected') versions.set(key, result.version)
+    return result
+  }
+
   async #tryWays(
     keywords: ConnectionKeywords,
     host: HostAttempts,
+    target: SessionTarget | null,
     signal: AbortSignal,
   ): Promise<Connected | Unreachable> {
     const key = `${host.host}:${host.port}`
     let failure: Unreachable = { kind: 'unreachable', reason: 'no way to connect' }
     for (const way of host.ways) {
-      const result = await connectOnce(keywords, host, way, signal)
+      const result = await connectOnce(keywords, { ...host, way }, target, signal)
       if (result.kind === 'connected') return result
       // That the server speaks no TLS must not hide why it has refused the login in clear.
       if (way === host.ways[0] || !saysNoTls(result.error)) failure = describe(result.error)
-      if (saysNoTls(result.error)) this.#refusesTls.add(key)
-      else if (way === 'plain') this.#refusesTls.delete(key)
+      if (saysNoTls(result.error)) this.#shared.refusesTls.add(key)
+      else if (way === 'plain') this.#shared.refusesTls.delete(key)
       if (signal.aborted || !mayTryNextWay(result.error)) break
     }
     return failure
@@ -238,8 +279,8 @@ interface Connected {
 
 async function connectOnce(
   keywords: ConnectionKeywords,
-  { host, port }: HostAttempts,
-  way: HostAttempts['ways'][number],
+  { host, port, way }: HostAttempts & { readonly way: HostAttempts['ways'][number] },
+  target: SessionTarget | null,
   signal: AbortSignal,
 ): Promise<Connected | { readonly kind: 'failed'; readonly error: unknown }> {
   if (signal.aborted) return { kind: 'failed', error: new Error('no connection in time') }
@@ -249,6 +290,7 @@ async function connectOnce(
   const replication = keywords['replication']
   const client = createClient({
     ...clientOptions(keywords, { host, port, way }, { user, noPassword }),
+    ...(target ? { options: `${sessionOptions(target)} ${keywords['options'] ?? ''}` } : {}),
     stream: () => socket,
     keepAlive: true,
     keepAliveInitialDelayMillis: 3000,
@@ -263,8 +305,8 @@ async function connectOnce(
   try {
     const logIn = async (): Promise<void> => {
       await client.connect()
-      // Not among the options, since an older server would refuse the connection.
-      if (version >= 170000 && isForLongWork(keywords)) await client.query('SET transaction_timeout = 0')
+      const rest = target && !replication ? newerSettings(target.major, majorNumber(version)) : ''
+      if (rest) await client.query(rest)
     }
     await cutAtAbort(socket, signal, logIn, new Error('no connection in time'))
     return { kind: 'connected', session: { client, socket }, version }
@@ -274,9 +316,12 @@ async function connectOnce(
   }
 }
 
-/** A session that lifts statement_timeout must not be ended by a site's transaction_timeout either. */
-function isForLongWork({ options = '', replication }: ConnectionKeywords): boolean {
-  return !replication && /\bstatement_timeout=0\b/.test(options)
+/** Statements that set what the login left out because the server is newer than expected. Any user may run them. */
+function newerSettings(expected: number, major: number): string {
+  const sent = sessionSettings({ major: expected, isSuperuser: false })
+  return Object.entries(sessionSettings({ major, isSuperuser: false }))
+    .flatMap(([name, value]) => (name in sent ? [] : [`SET ${name} = '${value}'`]))
+    .join('; ')
 }
 
 /** `target_session_attrs` of libpq. @returns why this session is not the wanted one, or `null` */

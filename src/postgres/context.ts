@@ -8,10 +8,11 @@ import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { Commands } from './command-runner.ts'
 import { sqlConnector } from './connection.ts'
+import { isSuperuser } from './credentials.ts'
 import { PasswordFile } from './password-file.ts'
-
 import type { SqlConnector } from './sql.ts'
 import { WorkNote } from './unfinished-work.ts'
+import { dataDirectoryVersion } from './version.ts'
 
 /** What the parts of the adapter are made with. Nothing here knows the server; each part names what it needs of it. */
 export interface Context {
@@ -54,7 +55,10 @@ export function createContext({ config, clock, log, problems, notify }: Surround
     problems: problems ?? new MemberProblems(),
     notify: notify ?? (() => {}),
     commands: new Commands(config, clock),
-    connector: sqlConnector(clock),
+    connector: sqlConnector(clock, {
+      version: () => dataDirectoryVersion(config().postgresql.dataDir),
+      isSuperuser: (user) => isSuperuser(config(), user),
+    }),
     passwordFile: new PasswordFile(config, log),
     note: () => new WorkNote(config().postgresql.dataDir, [config().postgresql.configDir, ...home(), '/var/tmp']),
     originalUmask: process.umask(),

@@ -1,7 +1,8 @@
+import { sessionOptions } from '../cluster/session-settings.ts'
 import type { Config, PgUser } from '../config/types.ts'
 import type { Upstream } from '../ports/upstream.ts'
 import { type ConnectionKeywords, parseConninfo } from './conninfo.ts'
-import type { ServerVersion } from './version.ts'
+import { majorNumber, type ServerVersion } from './version.ts'
 
 /** libpq keywords of one of the configured users: `user`, `password` and the TLS and GSS keys. */
 export function userKeywords(user: PgUser): Record<string, string> {
@@ -16,6 +17,20 @@ export function userKeywords(user: PgUser): Record<string, string> {
 /** The user that reads another server's files: the rewind user from 11 on where there is one, else the superuser. */
 export function rewindUser(config: Config, major: ServerVersion): PgUser {
   return major >= 110000 && config.postgresql.rewind ? config.postgresql.rewind : config.postgresql.superuser
+}
+
+/** @param user the libpq keyword */
+export function isSuperuser(config: Config, user: string | undefined): boolean {
+  return (user ?? '') === (config.postgresql.superuser.username ?? '')
+}
+
+/** The environment that gives a tool, which logs in with these keywords, the same session as the agent's own. */
+export function toolSession(
+  config: Config,
+  { user }: ConnectionKeywords,
+  version: ServerVersion,
+): { readonly PGOPTIONS: string } {
+  return { PGOPTIONS: sessionOptions({ major: majorNumber(version), isSuperuser: isSuperuser(config, user) }) }
 }
 
 export function isSameUser(one: PgUser, other: PgUser): boolean {

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net'
 import { connect } from 'node:tls'
 import { type InstanceState, isStarting } from '../cluster/instance.ts'
+import { type SessionTarget, sessionOptions } from '../cluster/session-settings.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { PostmasterFile } from './postmaster-file.ts'
 import type { ServerVersion } from './version.ts'
@@ -33,6 +34,7 @@ export function askReadiness(
   database: string,
   budget: Budget,
   clock: Clock,
+  target: SessionTarget = { major: 0, isSuperuser: false },
 ): Promise<Readiness> {
   return new Promise((resolve) => {
     const socket = new Socket()
@@ -52,7 +54,7 @@ export function askReadiness(
         const readiness = readFirstMessage(answer)
         if (readiness !== null) decide(readiness)
       })
-      stream.write(startupMessage(user, database))
+      stream.write(startupMessage(user, database, sessionOptions(target)))
     }
     const negotiate = (): void => {
       socket.write(SSL_REQUEST)
@@ -75,8 +77,11 @@ export function askReadiness(
 
 const SSL_REQUEST = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f])
 
-function startupMessage(user: string, database: string): Buffer {
-  const parameters = Buffer.from(`user\0${user}\0database\0${database}\0application_name\0Patroni readiness\0\0`)
+/** Where pg_hba.conf asks for no password, PostgreSQL runs the login triggers before it answers. */
+function startupMessage(user: string, database: string, options: string): Buffer {
+  const parameters = Buffer.from(
+    `user\0${user}\0database\0${database}\0application_name\0Patroni readiness\0options\0${options}\0\0`,
+  )
   const head = Buffer.alloc(8)
   head.writeInt32BE(head.length + parameters.length, 0)
   head.writeInt32BE(196608, 4) // protocol 3.0

@@ -26,10 +26,12 @@ import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from './replay-blocke
 import { readSessions, SESSIONS } from './session-list.ts'
 import { askOnce, failureText, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
 import { TimelineSession } from './timeline-session.ts'
-import { dataDirectoryVersion } from './version.ts'
+import { dataDirectoryVersion, majorNumber } from './version.ts'
 import type { WatchedServer } from './watched-server.ts'
 
-const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none -c search_path=pg_catalog'
+const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
+/** These sessions change no table and parse no date, and must see the values that the server has loaded. */
+const MONITOR_INHERITS = 'default_transaction_read_only,DateStyle'
 /** How long a lost heartbeat connection stays away before the next attempt, doubled each time up to the limit. */
 const REOPEN_MS = 500
 const REOPEN_LIMIT_MS = 10_000
@@ -54,7 +56,7 @@ const STARTED_WITH_LESS = `SELECT name
 /** A transaction that writes WAL, waits for no standby, and is allowed to everybody. */
 export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFORM pg_catalog.txid_current(); END;$$`
 
-type Look = ObservationOutcome & { readonly final?: boolean }
+type Look = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
 
 /** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
 export class SqlSessions implements ServerSql {
@@ -109,6 +111,7 @@ export class SqlSessions implements ServerSql {
       this.close()
       this.forgetObservation()
       this.logins.note(null)
+      context.problems.report('cannot_query', null)
     }
   }
 
@@ -193,8 +196,9 @@ export class SqlSessions implements ServerSql {
     if (this.#isShuttingDown) return Promise.resolve('rejecting')
     const { clock, config } = this.#context
     const { superuser, database } = config().postgresql
+    const target = { major: majorNumber(this.serverVersion), isSuperuser: true }
     return withBudget(clock, READINESS_LIMIT_MS, signal, (budget) =>
-      askReadiness(this.address.superuser, superuser.username ?? 'postgres', database, budget, clock),
+      askReadiness(this.address.superuser, superuser.username ?? 'postgres', database, budget, clock, target),
     )
   }
 
@@ -208,7 +212,7 @@ export class SqlSessions implements ServerSql {
   // -- looks
 
   async observe(signal: AbortSignal): Promise<ObservationOutcome> {
-    this.#seen ??= this.#observeNow(signal)
+    this.#seen ??= this.#observeNow(signal).then((look) => this.#reportRefusal(look))
     const seen = await this.#seen
     if (seen.kind !== 'observed') return seen
     this.lastObserved = seen.observation
@@ -227,7 +231,17 @@ export class SqlSessions implements ServerSql {
     return this.#lookWith(this.heartbeat, signal)
   }
 
-  async #observeNow(signal: AbortSignal): Promise<ObservationOutcome> {
+  #reportRefusal({ isQueryRefused, ...look }: Look): ObservationOutcome {
+    const { log, problems } = this.#context
+    const text =
+      isQueryRefused && look.kind === 'unreachable'
+        ? `the agent cannot query its own PostgreSQL: ERROR: ${look.reason}`
+        : null
+    if (problems.report('cannot_query', text) && text) log.error(text)
+    return look
+  }
+
+  async #observeNow(signal: AbortSignal): Promise<Look> {
     const server = this.#server
     // PostgreSQL counts a session a moment before the agent does.
     if (this.#loginCheck && server.role === 'primary')
@@ -288,6 +302,7 @@ export class SqlSessions implements ServerSql {
       kind: 'unreachable',
       reason: failureText(outcome),
       ...(outcome.sqlState === undefined ? { silent: isLate } : { sqlState: outcome.sqlState }),
+      ...(outcome.kind === 'error' && !isCancelled ? { isQueryRefused: true } : {}),
       final: isCancelled || isLate || failureText(outcome) === SHUTTING_DOWN,
     }
   }
@@ -304,9 +319,8 @@ export class SqlSessions implements ServerSql {
    * reason to stop what it was for.
    */
   async checkpoint(signal: AbortSignal, limitMs: number | null = null): Promise<'done' | 'failed'> {
-    const keywords = { ...this.superuserKeywords, options: '-c statement_timeout=0 -c search_path=pg_catalog' }
     const sql = this.heartbeat.serverVersion >= 190000 ? 'CHECKPOINT (FLUSH_UNLOGGED)' : 'CHECKPOINT'
-    const outcome = await askOnce(this.#context, keywords, { sql, limitMs }, signal)
+    const outcome = await askOnce(this.#context, this.superuserKeywords, { sql, limitMs }, signal)
     if (outcome.kind === 'rows') return 'done'
     this.#complain('Exception during CHECKPOINT', outcome, signal)
     return 'failed'
@@ -421,6 +435,7 @@ export class SqlSessions implements ServerSql {
       application_name: `Patroni ${name}`,
       fallback_application_name: 'Patroni',
       options: MONITOR_OPTIONS,
+      inherits: MONITOR_INHERITS,
       connect_timeout: '3',
     })
   }

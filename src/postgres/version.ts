@@ -22,6 +22,11 @@ export function majorOf(version: ServerVersion): ServerVersion {
   return version - (version % 100)
 }
 
+/** 15 for 150018. */
+export function majorNumber(version: ServerVersion): number {
+  return Math.floor(version / 10000)
+}
+
 /** The major version that `PG_VERSION` names; 0 where there is no such file. */
 export function dataDirectoryVersion(dataDir: string): ServerVersion {
   try {

@@ -1,3 +1,5 @@
+import { sessionOptions } from '../cluster/session-settings.ts'
+
 /** Texts as the server sent them. */
 export type Rows = readonly (readonly (string | null)[])[]
 
@@ -27,25 +29,19 @@ export class ServerRefused extends Error {
  * Of every session of an upgrade: it may write to a side that is closed and change definitions, and no statement of it, some of which have a
  * password, gets into the log or the statistics of the server.
  */
-export const SESSION_OPTIONS = [
-  // The owner of a database can set defaults for it, and make functions in it: they must not steer a superuser.
-  'search_path=pg_catalog',
-  'role=none',
-  'standard_conforming_strings=on',
-  'default_transaction_read_only=off',
-  'statement_timeout=0',
-  'idle_in_transaction_session_timeout=0',
-  'matriarch_upgrade.ddl=on',
-  // Event triggers that audit DDL would note the password, and write rows that the other side has too.
-  'session_replication_role=replica',
-  'pgaudit.log=none',
-  'pg_stat_statements.track=none',
-  'log_statement=none',
-  'log_min_duration_statement=-1',
-  'log_min_error_statement=panic',
-]
-  .map((setting) => `-c ${setting}`)
-  .join(' ')
+export const SESSION_OPTIONS = sessionOptions(
+  { major: 0, isSuperuser: true },
+  {
+    'matriarch_upgrade.ddl': 'on',
+    // Event triggers that audit DDL would note the password, and write rows that the other side has too.
+    session_replication_role: 'replica',
+    'pgaudit.log': 'none',
+    'pg_stat_statements.track': 'none',
+    log_statement: 'none',
+    log_min_duration_statement: '-1',
+    log_min_error_statement: 'panic',
+  },
+)
 
 /** These cannot be among the options: a version that does not know one refuses the connection. */
 export const LIFT_TIMEOUTS = `SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings

@@ -2,6 +2,7 @@ import { statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { splitHostPort } from '../../cluster/host-port.ts'
 import type { JsonObject } from '../../cluster/json.ts'
+import { SURVEY_OPTIONS } from '../../cluster/session-settings.ts'
 import { textForm } from '../../cluster/values.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { sqlConnector } from '../../postgres/connection.ts'
@@ -41,7 +42,13 @@ export function connectLocally(dataDir: string, owner: string): SqlConnection {
   const { PGUSER: user = owner, PGPASSWORD: password } = process.env
   const host = file.socketDirectory || (file.listenAddress === '*' ? 'localhost' : file.listenAddress)
   const login = { user, ...(password === undefined ? {} : { password }) }
-  return sqlConnector(systemClock).connection({ host, port: file.port, dbname: 'postgres', ...login })
+  return sqlConnector(systemClock).connection({
+    options: SURVEY_OPTIONS,
+    host,
+    port: file.port,
+    dbname: 'postgres',
+    ...login,
+  })
 }
 
 /** @throws UnknownServerError with the server's reason */

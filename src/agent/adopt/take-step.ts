@@ -2,6 +2,7 @@ import { cp, lstat, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/p
 import { dirname, join } from 'node:path'
 import { tcpHost } from '../../cluster/host-port.ts'
 import type { JsonObject } from '../../cluster/json.ts'
+import { SURVEY_OPTIONS } from '../../cluster/session-settings.ts'
 import { quoteLiteral } from '../../cluster/sql.ts'
 import { textForm } from '../../cluster/values.ts'
 import { printGenerated } from '../../config/generated.ts'
@@ -148,6 +149,7 @@ async function loginFailure(document: JsonObject, { facts }: Means): Promise<str
   const settings = new Map(facts.server?.running.settings.map(({ name, value }) => [name, value]))
   const { password } = at(document, 'postgresql', 'authentication', 'superuser')
   const agent = sqlConnector(systemClock).connection({
+    options: SURVEY_OPTIONS,
     host: tcpHost(settings.get('listen_addresses') ?? ''),
     port: settings.get('port') ?? '5432',
     dbname: 'postgres',
@@ -231,7 +233,13 @@ async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   const { password } = at(file.document, 'postgresql', 'authentication', 'superuser')
   const user = userOf(file.document, 'superuser')
   const login = { user, password: textForm(password ?? '') }
-  const leader = sqlConnector(systemClock).connection({ host, port, dbname: 'postgres', ...login })
+  const leader = sqlConnector(systemClock).connection({
+    options: SURVEY_OPTIONS,
+    host,
+    port,
+    dbname: 'postgres',
+    ...login,
+  })
   const condition = `FROM pg_replication_slots WHERE slot_name = ${quoteLiteral(slot)} AND slot_type = 'physical'`
   try {
     const since = systemClock.now()

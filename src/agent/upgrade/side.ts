@@ -7,7 +7,6 @@ import { did, type Ha } from '../../ha/world.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Routers } from '../../ports/routers.ts'
-import { sqlConnector } from '../../postgres/connection.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
 import { failureText, nullableText, type SqlConnection } from '../../postgres/sql.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
@@ -94,7 +93,7 @@ export function ownLogin({ ports }: LocalPostgres): Login {
 
 /** The server beside this agent: one connection to each database that is asked. */
 export function ownServer({ ha, server }: Pick<Parts, 'ha' | 'server'>): Server {
-  const connector = sqlConnector(ha.clock)
+  const { connector } = server.ports.sql
   const connections = new Map<string, SqlConnection>()
   const connect = (database: string): SqlConnection =>
     connector.connection(() => ({

@@ -2,7 +2,7 @@ import { printLsn } from '../../cluster/lsn.ts'
 import { type Timeline, timeline as timelineOf } from '../../cluster/timeline.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
+import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { parseRepository, printTest, TEST_ANNOTATION } from '../core/repository.ts'
 import { pgBackRestFiles } from './archive-files.ts'
@@ -61,11 +61,11 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       }
       return found
     },
-    createStanza: (source, signal, how = 'create') =>
+    createStanza: async (source, signal, how = 'create') =>
       run([...quiet, ...serverOptions(source), `stanza-${how}`], {
         limitMs: 2 * QUESTION_LIMIT_MS,
         signal,
-        env: password(source),
+        env: { ...password(source), ...(await sessionEnvironmentOf(source.dataDir)) },
       }),
     async backup(type, source, signal, onAmount = () => {}) {
       const words = [...repoOption(target), `--type=${type === 'full' ? 'full' : 'incr'}`, '--start-fast', 'backup']
@@ -78,7 +78,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         },
         limitMs: TRANSFER_LIMIT_MS,
         signal,
-        env: { ...password(source), ...(await withoutTimeoutsOf(source.dataDir)) },
+        env: { ...password(source), ...(await sessionEnvironmentOf(source.dataDir)) },
         inBackground: true,
       })
       const isRefused = outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')

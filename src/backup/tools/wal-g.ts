@@ -8,7 +8,7 @@ import type { Amount } from '../../cluster/work-progress.ts'
 import { whileCountingReads } from '../../pg-tools/bytes-read.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { printSettings, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { withoutTimeoutsOf } from '../../pg-tools/timeouts.ts'
+import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { type Backup, type BackupType, printTest, type Repository } from '../core/repository.ts'
 import type { Histories } from '../core/timelines.ts'
@@ -89,7 +89,7 @@ export class WalG implements BackupTool {
   ): Promise<ToolOutcome> {
     const base = type === 'full' ? null : await this.#deltaBase(source, signal)
     const words = base ? [`--delta-from-name=${base.label}`, `--walg-delta-max-steps=${DELTAS_MAX}`] : ['--full']
-    const env = { ...login(source), ...(await withoutTimeoutsOf(source.dataDir)) }
+    const env = { ...login(source), ...(await sessionEnvironmentOf(source.dataDir)) }
     // WAL-G prints no progress, and how much a delta has to read is not known beforehand.
     const onRead = (doneBytes: number): void => onAmount?.({ doneBytes, totalBytes: null })
     return whileCountingReads(onRead, (onStarted) =>

@@ -5,7 +5,7 @@ import { memberAddress } from '../../cluster/member-rows.ts'
 import { bytesText } from '../../cluster/quantities.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { makeFolder, roomObstacle } from '../../pg-tools/copy.ts'
-import { environmentWithoutTimeouts } from '../../pg-tools/timeouts.ts'
+import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
@@ -122,7 +122,7 @@ export async function rehearse(
             limitMs: DAY_MS,
             signal,
             inBackground: true,
-            env: environmentWithoutTimeouts(target.major),
+            env: sessionEnvironment(target.major),
           })
           return read.kind === 'done' ? null : read.reason
         },

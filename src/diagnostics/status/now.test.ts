@@ -172,6 +172,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     },
     'not-known: n1 has the lock. Its PostgreSQL runs and does not let its agent in; clients may still write.',
   ],
+  'the server of the leader refuses the query of its agent': [
+    { members: { n1: leader({ state: 'unknown', xlog: null, problems: [{ code: 'cannot_query', text: 'denied' }] }) } },
+    'not-known: n1 has the lock. Its PostgreSQL answers its agent with an error; clients may still write.',
+  ],
   'the server of the leader does not answer': [
     { members: { n1: leader({ state: 'unknown', xlog: null }) } },
     'not-writable: n1 has the lock, and its PostgreSQL does not answer its agent.',
@@ -640,6 +644,7 @@ describe('one fault is listed once', () => {
     [replica({ ...behind, ...reports('cannot_reach_leader') }), 'error n3: cannot_reach_leader'],
     [replica(behind), 'warning n3: it gets no WAL from its leader as a stream'],
     [replica({ state: 'unknown', xlog: null, ...reports('cannot_log_in') }), 'error n3: cannot_log_in'],
+    [replica({ state: 'unknown', xlog: null, ...reports('cannot_query') }), 'error n3: cannot_query'],
     [
       replica({ state: 'unknown', xlog: null, ...stalled('not_responding') }, { suspended: true }),
       'error n3: PostgreSQL not responding for 12 s: the evidence',

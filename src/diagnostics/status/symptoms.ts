@@ -28,7 +28,15 @@ const CANNOT_FOLLOW: readonly Topic[] = [
 /** Each symptom with the findings on the same member that explain it. There is no cycle, so a cause is always left. */
 const EXPLAINED_BY: Readonly<Partial<Record<Topic, readonly Topic[]>>> = {
   'not running': [...CANNOT_RUN, 'crash_loop', 'processes_hang', 'shutdown_waits', 'way_back', 'upgrade_stuck'],
-  'no answer': ['connections_full', 'not_responding', 'disk_stalled', 'crash_loop', 'cannot_log_in', 'suspended'],
+  'no answer': [
+    'connections_full',
+    'not_responding',
+    'disk_stalled',
+    'crash_loop',
+    'cannot_log_in',
+    'cannot_query',
+    'suspended',
+  ],
   cannot_log_in: ['login_fails'],
   suspended: ['not_responding'],
   'no stream': [...CANNOT_FOLLOW, 'cannot_start', 'wal_incomplete'],

@@ -110,6 +110,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       : null,
   ),
+  ofLeader('the server of the leader refuses the query of its agent', ({ name, report }) =>
+    report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_query')
+      ? say(
+          'not-known',
+          `${name} has the lock. Its PostgreSQL answers its agent with an error; clients may still write.`,
+        )
+      : null,
+  ),
   ofLeader('the server of the leader does not answer', ({ name, report }) =>
     report.inRecovery === null || report.state === 'unknown'
       ? say('not-writable', `${name} has the lock, and its PostgreSQL does not answer its agent.`)

@@ -1,4 +1,5 @@
 import type { Client, ClientConfig } from 'pg'
+import { sessionOptions } from '../../cluster/session-settings.ts'
 import type { ClientOptions } from '../../pg-client/client.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { certificateSecret } from '../core/names.ts'
@@ -52,18 +53,7 @@ export async function inDatabase<T>(
   }
 }
 
-const SESSION = [
-  'search_path=pg_catalog',
-  'role=none',
-  'default_transaction_read_only=off',
-  'default_transaction_isolation=read\\ committed',
-  'synchronous_commit=local',
-  'local_preload_libraries=',
-  'statement_timeout=0',
-  'lock_timeout=0',
-]
-  .map((setting) => `-c ${setting}`)
-  .join(' ')
+const SESSION = sessionOptions({ major: 0, isSuperuser: true }, { synchronous_commit: 'local' })
 
 const NO_TLS = 'The server does not support SSL connections'
 

@@ -5,8 +5,7 @@ import { failureText, type SqlConnection, textColumn } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 
 /** Connections to other servers that Citus would keep may have ended when they are needed, and it takes that for an error. */
-const OPTIONS =
-  '-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c search_path=pg_catalog -c citus.max_cached_conns_per_worker=0'
+const OPTIONS = '-c citus.max_cached_conns_per_worker=0'
 /** On top of the time that transactions in the way are given: the change is sent to the other servers too. */
 const STATEMENT_LIMIT_MS = 60_000
 

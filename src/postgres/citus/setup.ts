@@ -14,7 +14,7 @@ type Parts = Pick<Context, 'clock' | 'config' | 'connector' | 'log'> & { readonl
 
 type Statement = readonly [sql: string, parameters?: readonly string[]]
 
-const OPTIONS = '-c synchronous_commit=local -c statement_timeout=0 -c search_path=pg_catalog'
+const OPTIONS = '-c synchronous_commit=local'
 const LIMIT_MS = 120_000
 const DUPLICATE_DATABASE = '42P04'
 

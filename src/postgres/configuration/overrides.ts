@@ -1,6 +1,7 @@
 import { roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { errorText } from '../files.ts'
+import { SERVER_SETTINGS } from '../server-settings.ts'
 import { textColumn } from '../sql.ts'
 import { managedLines } from './access-files.ts'
 import type { RunningParts } from './configuration.ts'
@@ -9,7 +10,7 @@ import { valueOf } from './parameters.ts'
 import { configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 
 /** The server resolves `hba_file` and `ident_file` at its start, and pg_settings then forgets where they came from. */
-const ALTERED = `SELECT pg_catalog.lower(name) AS name, setting FROM pg_catalog.pg_settings
+const ALTERED = `SELECT pg_catalog.lower(name) AS name, setting FROM ${SERVER_SETTINGS} s
 WHERE sourcefile LIKE '%/postgresql.auto.conf'
 UNION SELECT name, setting FROM pg_catalog.pg_file_settings
 WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IN ('hba_file', 'ident_file', 'hosts_file') ORDER BY 1`

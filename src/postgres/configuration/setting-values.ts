@@ -10,9 +10,9 @@ export function isEquivalent(type: string, unit: string | null, setting: string,
     case 'bool':
       return equalNumbers(parseBool(setting), parseBool(configured))
     case 'integer':
-      return equalNumbers(parseInteger(setting), parseInteger(configured, unit ?? undefined))
+      return equalNumbers(parseInteger(setting, unit ?? undefined), parseInteger(configured, unit ?? undefined))
     case 'real':
-      return equalNumbers(parseReal(setting), parseReal(configured, unit ?? undefined))
+      return equalNumbers(parseReal(setting, unit ?? undefined), parseReal(configured, unit ?? undefined))
     case 'enum':
       return setting.toLowerCase() === configured.toLowerCase()
     default:

@@ -1,9 +1,11 @@
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { singleUserSettings } from '../../cluster/session-settings.ts'
 import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
 import { fatalLine } from '../lifecycle/fatal-line.ts'
 import { splitShellWords } from '../shell-words.ts'
+import { dataDirectoryVersion, majorNumber } from '../version.ts'
 
 /**
  * Crash recovery in single-user mode, so that a former primary ends with a clean shutdown that pg_rewind accepts
@@ -16,8 +18,9 @@ export async function singleUserRecovery(
   const { dataDir } = config().postgresql
   const restoreMarks = await clearArchiveStatus(dataDir)
   const text = await readFile(join(dataDir, 'postmaster.opts'), 'utf8').catch(() => '')
+  const session = singleUserSettings(majorNumber(dataDirectoryVersion(dataDir)))
   // With no segment marked as archived, the checkpoint recycles none: pg_rewind and the diverged commits need them.
-  const options = { ...parsePostmasterOptions(text), archive_mode: 'on', archive_command: 'false' }
+  const options = { ...parsePostmasterOptions(text), ...session, archive_mode: 'on', archive_command: 'false' }
   const settings = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1))
   const args = ['--single', '-D', dataDir, ...settings.flatMap(([name, value]) => ['-c', `${name}=${value}`])]
   const { code, stdout, stderr } = await commands.tool('postgres', [...args, 'template1'], { signal })

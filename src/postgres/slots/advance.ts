@@ -64,8 +64,7 @@ export class LogicalAdvance {
     for (;;) {
       const [first] = this.#queue.values()
       if (!first || signal.aborted) return
-      const options = '-c statement_timeout=0 -c search_path=pg_catalog'
-      const connection = sql.connector.connection({ ...sql.superuserKeywords, dbname: first.database, options })
+      const connection = sql.connector.connection({ ...sql.superuserKeywords, dbname: first.database })
       try {
         for (const [name, target] of this.#queue) {
           if (target.database !== first.database || signal.aborted) continue

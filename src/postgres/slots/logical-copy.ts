@@ -21,7 +21,7 @@ export interface SlotCopy {
 }
 
 const ANSWER_LIMIT_MS = 3000
-const OPTIONS = '-c statement_timeout=2000 -c search_path=pg_catalog'
+const OPTIONS = '-c statement_timeout=2000'
 
 function positionColumns(version: ServerVersion): string {
   return `restart_lsn::text AS restart_lsn, confirmed_flush_lsn::text AS confirmed_flush_lsn,

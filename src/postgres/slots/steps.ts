@@ -112,7 +112,7 @@ export class SlotSteps {
     const keywords = {
       ...this.#parts.sql.superuserKeywords,
       dbname: database,
-      options: '-c statement_timeout=2000 -c search_path=pg_catalog',
+      options: '-c statement_timeout=2000',
       connect_timeout: '3',
     }
     const context = { clock: this.#parts.clock, connector: this.#parts.sql.connector }

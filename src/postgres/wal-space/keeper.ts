@@ -99,7 +99,7 @@ export class WalKeeper implements GivenUpSlots {
     this.#connection = parts.sql.connector.connection(() => ({
       ...parts.sql.superuserKeywords,
       application_name: 'Patroni wal',
-      options: `-c statement_timeout=${STATEMENT_LIMIT_MS} -c search_path=pg_catalog`,
+      options: `-c statement_timeout=${STATEMENT_LIMIT_MS}`,
       connect_timeout: '3',
     }))
   }

@@ -9,9 +9,9 @@ const SCAN_LIMIT_MS = 60_000
 const OPTIONS = [
   `statement_timeout=${SCAN_LIMIT_MS}`,
   'lock_timeout=1000',
-  'search_path=pg_catalog',
+  // Before PostgreSQL 17 only this keeps event triggers from firing for CREATE FUNCTION.
+  'session_replication_role=replica',
   'work_mem=64MB',
-  'jit=off',
   'pg_stat_statements.track=none',
   'citus.enable_ddl_propagation=off',
 ]

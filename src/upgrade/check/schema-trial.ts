@@ -1,6 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { securityVariables } from '../../cluster/libpq-security.ts'
+import { sessionOptions } from '../../cluster/session-settings.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { printSettings } from '../../pg-tools/recovery-settings.ts'
@@ -27,6 +28,7 @@ const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
 const PORT = '5432'
 const TRIAL_USER = `${OWN_PREFIX}_trial`
+const DUMP_SESSION = sessionOptions({ major: 0, isSuperuser: true }, { session_replication_role: 'replica' })
 const DUMP_OPTIONS = [
   '--schema-only',
   '--binary-upgrade',
@@ -109,7 +111,8 @@ export async function trySchema(
       const file = join(socketDir, 'definitions.sql')
       const { host, port, user } = source
       const dump = [join(binDir, program), '-h', host, '-p', port, '-U', user, '-w', ...args, '-f', file]
-      const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env: loginEnvironment(source) })
+      const env = { ...loginEnvironment(source), PGOPTIONS: DUMP_SESSION }
+      const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env })
       if (dumped.kind === 'failed') return dumped
       const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...own, '-d', into, '-f', file]
       // What does not fit is told as it goes on, and by the one stream that is kept.

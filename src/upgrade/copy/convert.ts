@@ -6,6 +6,7 @@ import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
 import { whileMeasuring } from '../../pg-tools/measuring.ts'
 import { printSettings } from '../../pg-tools/recovery-settings.ts'
+import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { forTemporaryServer, parseSettings, SERVER_SETTINGS } from '../check/server-settings.ts'
@@ -113,7 +114,7 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
     progress?.onLine(line)
     return false
   }
-  const env = { ...run.env, LC_ALL: 'C' }
+  const env = { ...(await sessionEnvironmentOf(old.dataDir)), ...run.env, LC_ALL: 'C' }
   const work = (): Promise<ToolOutcome> =>
     runTool(words, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
   const upgraded = await (watch && progress

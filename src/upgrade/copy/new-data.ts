@@ -4,7 +4,7 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
-import { environmentWithoutTimeouts } from '../../pg-tools/timeouts.ts'
+import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
@@ -116,7 +116,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
         limitMs: DAY_MS,
         signal,
         inBackground: true,
-        env: environmentWithoutTimeouts(target.major),
+        env: sessionEnvironment(target.major),
       })
       return done.kind === 'done' ? null : done.reason
     }

@@ -96,6 +96,7 @@ export async function movedSlots(server: Server, slots: Slots, position: string)
 export async function exemptFromTimeout(server: Server): Promise<void> {
   const sql = `DO $exempt$ BEGIN
   IF EXISTS (SELECT FROM pg_catalog.pg_settings WHERE name = 'transaction_timeout' AND (reset_val <> '0'
+    OR EXISTS (SELECT FROM pg_catalog.pg_file_settings f WHERE lower(f.name) = 'transaction_timeout' AND f.setting <> '0')
     OR EXISTS (SELECT FROM pg_catalog.pg_db_role_setting WHERE setconfig::text ~ '[{,"]transaction_timeout='))) THEN
     ALTER ROLE ${NAME} SET transaction_timeout = 0;
   END IF;
