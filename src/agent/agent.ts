@@ -38,7 +38,6 @@ import { createInsight } from './insight.ts'
 import { LostMembers } from './lost-members.ts'
 import { awaitOwnName, memberKeyExpiryMs } from './name-check.ts'
 import { Observer } from './observer.ts'
-import { olderMembers } from './older-members.ts'
 import type { AgentParts } from './parts.ts'
 import { networkTools } from './routing/network-tools.ts'
 import { isGoodForReaders } from './routing/readers.ts'
@@ -81,7 +80,6 @@ export class Agent {
   readonly #inPlace: InPlaceUpgrade
   readonly #end = new AbortController()
   #api: RestServer | null = null
-  #older: readonly string[] = []
   #reloadAsked = false
   #guardEnded = true
   /** A cycle has ended without ending the agent. */
@@ -172,7 +170,6 @@ export class Agent {
       log: log.log('upgrade'),
       onChange: this.#routing.noticeCluster,
     })
-    server.ports.gate.olderMembers = () => this.#noteOlderMembers()
     server.ports.lifecycle.promotionCheck = {
       applies: () => this.#upgrade.hasOtherSide,
       passes: (signal) => this.#upgrade.allowsPromotion(signal),
@@ -411,15 +408,9 @@ export class Agent {
     const { memory } = this.#ha
     this.#lost.note(memory.store.view, this.#parts.clock.now())
     this.#formerPrimaries.note(memory.store.view, this.#parts.clock.now())
-    this.#noteOlderMembers()
     this.#noteHistory()
     await this.#withDisk(() => this.#followConfiguration())
     await this.#inPlace.notice()
-  }
-
-  #noteOlderMembers(): readonly string[] {
-    this.#older = olderMembers(this.#older, this.#ha.memory.store.view, this.#ha.name)
-    return this.#older
   }
 
   #noteHistory(): void {

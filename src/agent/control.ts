@@ -1,4 +1,5 @@
 import type { DivergedWal } from '../cluster/diverged-wal.ts'
+import { syncMode } from '../cluster/settings.ts'
 import type { Tags } from '../cluster/tags.ts'
 import { bootstrapOnRequest } from '../ha/bootstrap.ts'
 import { isOnDeadTimeline } from '../ha/dead-timeline.ts'
@@ -146,7 +147,7 @@ function memberStatus({
     state: postgres.state,
     holdsLock: isLeader(ha),
     isClosed: isClosed(),
-    awaitsStandbys: (ha.gate?.closedAt ?? null) !== null,
+    awaitsStandbys: syncMode(settings) !== 'off' && postgres.role !== 'primary',
     view,
     dcsLastSeen: store.lastSeen,
     settings,

@@ -48,9 +48,8 @@ export const PROBLEMS = {
   },
   clients_not_admitted: {
     meaning:
-      'A primary that was just started or promoted [refuses clients](replication-modes.md#admission-of-clients) until its synchronous standbys have its WAL.',
-    remedy:
-      'Start or repair a standby. To go on with one copy, set `synchronous_mode_strict` to `false`. If the text names a file, correct that file.',
+      'The leader [stays read-only](replication-modes.md#admission-of-clients) until its synchronous standbys have its WAL.',
+    remedy: 'Start or repair a standby. To go on with one copy, set `synchronous_mode_strict` to `false`.',
   },
   cannot_reach_leader: {
     meaning: 'The replica receives no WAL although the leader runs.',

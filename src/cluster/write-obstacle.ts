@@ -8,6 +8,6 @@ import type { MemberProblem } from './member-problem.ts'
 export function writeObstacle(role: Role | null, problems: readonly MemberProblem[]): string | null {
   const textOf = (wanted: MemberProblem['code']) => problems.find(({ code }) => code === wanted)?.text
   if (role === null || role === 'primary') return textOf('clients_not_admitted') ?? null
-  const archive = textOf('restore_hangs')
-  return `its promotion has not finished${archive === undefined ? '' : `. ${archive}`}`
+  const cause = textOf('clients_not_admitted') ?? textOf('restore_hangs')
+  return `its promotion has not finished${cause === undefined ? '' : `. ${cause}`}`
 }

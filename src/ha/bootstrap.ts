@@ -155,7 +155,7 @@ type Founder = Pick<
   | 'problems'
   | 'journal'
   | 'actions'
-  | 'gate'
+  | 'configuration'
   | 'copies'
   | 'lifecycle'
   | 'log'
@@ -182,8 +182,8 @@ async function raceForInitialize(c: Founder & Pick<Cycle, 'settings' | 'signal'>
     )
   }
   return beginOrBusy(c, longAction('bootstrap'), result('bootstrap'), async (signal) => {
-    // Until it has the lock it may give way to an earlier cluster, and what clients wrote would be lost.
-    if (c.gate?.holdNewCluster) await c.gate.holdNewCluster()
+    // Until it has the lock it may give way to an earlier cluster, so no client's commit may be acknowledged.
+    await setNames({ ...c, signal }, STRICT_PLACEHOLDER)
     if (!(await bootstrap.create(signal))) change(memory, { result: false })
   })
 }
@@ -213,7 +213,6 @@ export async function continueBootstrap(c: Cycle): Promise<CycleResult> {
  */
 async function openNewCluster(c: Cycle): Promise<CycleResult> {
   const { memory, settings, dataDirectory, callbacks, postgres, dcs, log, name, clock } = c
-  await checkpointAfterPromotion(c)
   dataDirectory.forgetSystemIdentifier()
   const identifier = (await dataDirectory.systemIdentifier(c.signal)) ?? ''
   const { initialize } = c.view
@@ -233,11 +232,11 @@ async function openNewCluster(c: Cycle): Promise<CycleResult> {
   if (answer !== 'done') return storeOutage(c)
   change(memory, { active: false })
   await guardLease(c)
-  if (isSynchronous) await setNames(c, minimumSync(settings) > 0 ? STRICT_PLACEHOLDER : null)
-  if (c.gate?.releaseNewCluster) await c.gate.releaseNewCluster(c.signal)
+  await reloadView(c)
+  await setNames(c, isSynchronous && minimumSync(settings) > 0 ? STRICT_PLACEHOLDER : null)
+  await checkpointAfterPromotion(c)
   callbacks.fire('on_start', postgres.role)
   did(c, 'open new cluster', { systemIdentifier: identifier, leader: leaderMember(c.view)?.name ?? name })
-  await reloadView(c)
   c.alarm.set(clock.now())
   return result('initialized')
 }

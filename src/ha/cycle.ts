@@ -1,4 +1,5 @@
 import { EMPTY_VIEW, isLocked, isSystemIdentifier, memberNamed } from '../cluster/view.ts'
+import { endCatchUp } from './admission/catch-up.ts'
 import { continueBootstrap, yieldToEarlierCluster } from './bootstrap.ts'
 import { foreignData, missingData } from './directory.ts'
 import { forgetFailsafe } from './failsafe.ts'
@@ -89,6 +90,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
 async function decideAndAct(c: Cycle): Promise<CycleResult> {
   await prepare(c)
   const decided = await decide(c)
+  if (!decided.rule.startsWith('promotion-postponed')) endCatchUp(c)
   const outcome = (c.storeFailed ? null : await rebuildIfWalIsGone(c)) ?? decided
   return c.storeFailed ? outcome : syncSlotsAndFirstCallback(c, outcome)
 }

@@ -4,6 +4,7 @@ import { type LongAction, longAction } from '../cluster/long-action.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
+import { type StoppedPrimary, startReadOnlyIfAhead } from './admission/stopped-primary.ts'
 import { type DemotionTerms, demote, endLongAction } from './demotion.ts'
 import { objectionToStop } from './gentle-stop.ts'
 import { objectionBeforeStop } from './handover.ts'
@@ -131,7 +132,7 @@ async function stayLeader(c: Refuser, because: string): Promise<void> {
 
 /** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
 async function resume(
-  c: Refuser & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
+  c: Refuser & StoppedPrimary & Pick<Cycle, 'settings' | 'postgres'>,
   because: string,
 ): Promise<void> {
   await stayLeader(c, because)
@@ -139,7 +140,9 @@ async function resume(
   const permission = await permissionToLaunch(c)
   if (!permission || !isLeader(c) || c.signal.aborted) return
   noteStartOrdered(c.memory)
-  await c.lifecycle.startAsPrimary({ timeoutMs: c.settings.primaryStartTimeoutMs || null, ...permission }, c.signal)
+  const timeoutMs = c.settings.primaryStartTimeoutMs || null
+  if (await startReadOnlyIfAhead(c, null, timeoutMs, c.signal)) return
+  await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, c.signal)
 }
 
 async function dismiss(

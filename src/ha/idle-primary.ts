@@ -16,7 +16,8 @@ export const NOT_IDLE: Idleness = { since: null }
 export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   const { memory, settings, postgres, clock } = c
   const isExempt = settings.paused || settings.standbyCluster !== null || isStarting(postgres.state)
-  if (isExempt || !((await observation(c))?.inRecovery ?? isUnpromoted(c))) {
+  // The wait for standbys has limits of its own, and a successor would lack WAL.
+  if (isExempt || memory.sync.catchUp !== null || !((await observation(c))?.inRecovery ?? isUnpromoted(c))) {
     memory.idleness = NOT_IDLE
     return null
   }

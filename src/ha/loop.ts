@@ -4,7 +4,6 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { isLocked, lockOwner } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
-import { watchAdmission } from './admission/watch.ts'
 import { archiveNeed } from './archive-need.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lease.ts'
@@ -51,7 +50,6 @@ export class Loop {
     const unsubscribe = [
       dcs.onChange((event) => void this.#onStoreEvent(ha, event, signal)),
       postgres.onEnded(this.wake),
-      ...(ha.gate ? [watchAdmission({ ...ha, gate: ha.gate }, signal)] : []),
     ]
     void ha.archiveWatch?.run(() => archiveNeed(ha), signal)
     this.nextRunAt = clock.now()

@@ -97,6 +97,7 @@ const TEXTS = {
   'pre-promote-failed': () => 'Promotion cancelled because the pre-promote script failed',
   'promotion-postponed-sync': () =>
     'Postponing promotion because synchronous replication state was updated by somebody else',
+  'promotion-postponed-standbys': (reason: string) => `Postponing promotion: ${reason}`,
   'promotion-postponed-votes': (reason: string) => `Postponing promotion: ${reason}`,
   'lock-released-votes': (reason: string) => `released the leader key before the promotion: ${reason}`,
   'promotion-postponed-timeline': () => 'Postponing promotion because its timeline could not be reserved in DCS',

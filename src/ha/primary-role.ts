@@ -1,3 +1,4 @@
+import { letStandbysCatchUp } from './admission/catch-up.ts'
 import { notePrimaryRecord } from './archive-need.ts'
 import { swapObjectionToPromotion } from './cluster-swap.ts'
 import { forgetFailsafe } from './failsafe.ts'
@@ -88,6 +89,11 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   if (lifecycle.hasPrePromoteScript() && memory.promotion.prePromote !== 'passed') {
     await staysStandby()
     return beginPrePromote(c, reasons.promoting)
+  }
+  const lag = await letStandbysCatchUp(c)
+  if (lag !== null) {
+    await staysStandby()
+    return result('promotion-postponed-standbys', lag)
   }
   // In this order: whoever is the leader of the sync key has taken a number above every timeline of before.
   const begins = await reserveTimeline(c)

@@ -4,7 +4,8 @@ import { isVoter } from '../cluster/sync-state.ts'
 import { isNosync } from '../cluster/tags.ts'
 import { later } from '../cluster/time.ts'
 import { lockOwner } from '../cluster/view.ts'
-import type { StartOutcome } from '../ports/postgres.ts'
+import type { RestartRequest, StartOutcome } from '../ports/postgres.ts'
+import { type StoppedPrimary, startReadOnlyIfAhead } from './admission/stopped-primary.ts'
 import { missingRouters, objectionToStop } from './gentle-stop.ts'
 import { stopStallLimitMs } from './handover.ts'
 import type { Begun } from './long-action.ts'
@@ -52,7 +53,7 @@ export function serverVersionNumber(text: string): number | null {
 export type LeavingSync = OwnMember & StoreReader & Pick<Ha, 'lifecycle'>
 
 /** What a restart takes. */
-export type RestartScope = LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'coordinator'>
+export type RestartScope = LeavingSync & StoppedPrimary & Pick<Ha, 'coordinator'>
 
 /** Begins a restart beside the loop; the loop keeps the lock meanwhile. Call it under the mutex. */
 export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<StartOutcome | undefined> {
@@ -67,7 +68,12 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
       if (objection === null)
         return whileClientsWait(ha, 'restart', (hook) =>
           lifecycle.restart(
-            { timeoutMs: limitMs, stallLimitMs: stopStallLimitMs(memory.settings), ...permission, ...hook },
+            {
+              timeoutMs: limitMs,
+              stallLimitMs: stopStallLimitMs(memory.settings),
+              ...permission,
+              ...withCatchUp(ha, hook, limitMs),
+            },
             signal,
           ),
         )
@@ -80,6 +86,23 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
     noteStartOrdered(memory, limitMs)
   }
   return begun
+}
+
+type RestartHooks = Pick<RestartRequest, 'beforeSignal' | 'startInstead'>
+
+/** A start as a standby empties unlogged tables. So a primary takes that way only if its stop interrupts a commit. */
+function withCatchUp(ha: RestartScope, hook: RestartHooks, timeoutMs: number): RestartHooks {
+  if (ha.postgres.role !== 'primary' || syncMode(ha.memory.settings) === 'off') return hook
+  let interruptsCommit = true
+  return {
+    async beforeSignal(signal) {
+      await hook.beforeSignal?.(signal)
+      const seen = await ha.sql.look(signal)
+      interruptsCommit = seen.kind !== 'observed' || seen.observation.commitsWaitFor !== null
+    },
+    startInstead: async (signal) =>
+      interruptsCommit ? startReadOnlyIfAhead(ha, null, timeoutMs || null, signal) : null,
+  }
 }
 
 /** Steps down as a synchronous standby first, so that no commit waits for a server that is away (spec ha.md 13.1). */

@@ -45,11 +45,12 @@ export async function whileBusy(c: Cycle, action: LongAction): Promise<CycleResu
 }
 
 async function crashRecoveryIsTooSlow(
-  c: SuccessorSearch & Pick<Cycle, 'actions'>,
+  c: SuccessorSearch & Pick<Cycle, 'actions' | 'postgres'>,
   { kind }: LongAction,
 ): Promise<boolean> {
   const { since } = c.actions
-  if (kind !== 'single-user-recovery' || since === null) return false
+  const isRecovering = kind === 'single-user-recovery' || (kind === 'start-primary' && c.postgres.state === 'crashed')
+  if (!isRecovering || since === null) return false
   if (elapsedMs(since, c.clock.now()) < c.settings.primaryStartTimeoutMs) return false
   return isFailoverPossible(c)
 }

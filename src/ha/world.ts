@@ -14,7 +14,6 @@ import type { Log } from '../ports/log.ts'
 import type { FastFailoverHooks } from '../ports/peer-lease.ts'
 import type { Peers } from '../ports/peers.ts'
 import type { PostgresPorts } from '../ports/postgres.ts'
-import type { ClientGate } from '../ports/postgres-settings.ts'
 import type { Routers } from '../ports/routers.ts'
 import type { Alarm } from './alarm.ts'
 import type { LongActions } from './long-action.ts'
@@ -29,8 +28,6 @@ export interface World extends PostgresPorts {
   readonly dcs: Dcs
   readonly peers: Peers
   readonly fence: Fence
-  /** Absent where no clients connect, as in a replay of an older recording. */
-  readonly gate?: ClientGate
   /** Absent where no `restore_command` can hang, as in a simulation. */
   readonly archiveWatch?: ArchiveWatch
   readonly routers: Routers

@@ -49,7 +49,7 @@ export interface MemberStatus {
   readonly holdsLock: boolean
   /** This cluster is the side of an upgrade that takes no clients now. */
   readonly isClosed?: boolean
-  /** This new primary admits no clients before its standbys have its WAL. */
+  /** In a synchronous mode the lock does not mean a prompt promotion: the standbys catch up first. */
   readonly awaitsStandbys?: boolean
   /** The last read of the store; `null` after a failed read, or when it is older than the ttl. */
   readonly view: ClusterView | null

@@ -1,7 +1,6 @@
 import type { SlotRecords, SlotStates, UnrecordedSlots } from '../cluster/logical-slots.ts'
 import type { Member } from '../cluster/member.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
-import type { Instant } from '../cluster/time.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import type { Observation } from './postgres-sql.ts'
 import type { Upstream } from './upstream.ts'
@@ -17,19 +16,6 @@ export interface ServerConfiguration {
   forgetSyncOverride(): void
   /** Replaces synchronous_standby_names and reloads; `null` removes it (the user's own value, if any, comes back). */
   setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void>
-}
-
-/** Keeps clients out of a new primary. In synchronous modes each start as a primary and each promotion closes it. */
-export interface ClientGate {
-  /** `null`: it is open. It stays closed across a restart of the agent. */
-  readonly closedAt: Instant | null
-  /** Does nothing if it was closed anew since `closedAt`. @returns why it stays closed; `null`: nothing has failed */
-  open(closedAt: Instant, signal: AbortSignal): Promise<string | null>
-  /** From the next start until `releaseNewCluster`, no other host can connect. Absent where clients have no address. */
-  holdNewCluster?(): Promise<void>
-  releaseNewCluster?(signal: AbortSignal): Promise<void>
-  /** @returns what ends the subscription */
-  onChange(listener: () => void): () => void
 }
 
 export type PendingRestart = Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>

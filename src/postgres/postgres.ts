@@ -4,7 +4,6 @@ import { ClusterBootstrap } from './bootstrap/bootstrap.ts'
 import { CallbackRunner } from './callbacks.ts'
 import { CitusNodeTable } from './citus/node-table.ts'
 import { ReplicaCopies } from './clone/clone.ts'
-import { HbaGate } from './configuration/client-gate.ts'
 import { Configuration } from './configuration/configuration.ts'
 import { ConfigurationFiles } from './configuration/configuration-files.ts'
 import { type Context, createContext, type Surroundings } from './context.ts'
@@ -53,7 +52,6 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       } catch (error) {
         context.log.error(`What an earlier agent left behind could not be cleaned up: ${errorText(error)}`)
       }
-      await ports.gate.adopt()
       await lifecycle.adopt(signal)
       await configuration.adopt(signal)
       void ports.backlog.copies.archive()
@@ -74,8 +72,7 @@ function createPorts(context: Context, guard: StartGuard) {
   const sql = new SqlSessions(context, server)
   const slotWitness = new SlotWitness(context)
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
-  const gate = new HbaGate({ ...context, server, sql })
-  const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard, gate })
+  const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
   const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
@@ -86,10 +83,7 @@ function createPorts(context: Context, guard: StartGuard) {
     newestTimeline: () => timelines.newest,
     inherit: (left) => void backlog.inherit(left),
   }
-  lifecycle.preparePromotion = async (signal) => {
-    await restoreCalls.look(signal)
-    await files.preparePromotion(signal)
-  }
+  lifecycle.preparePromotion = (signal) => restoreCalls.look(signal)
   lifecycle.beforeFollowing = (signal) => backlog.beforeFollowing(signal)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
   const walKeeper = new WalKeeper(parts)
@@ -107,7 +101,6 @@ function createPorts(context: Context, guard: StartGuard) {
     slots: new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper }),
     walKeeper,
     configuration,
-    gate,
     archiveWatch,
   }
 }

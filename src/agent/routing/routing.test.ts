@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import { ManualClock, settle } from '../../api/testing/clocks.ts'
 import { primarySeen, replicaSeen } from '../../api/testing/fake-agent.ts'
 import type { InstanceState, Role } from '../../cluster/instance.ts'
-import type { Instant } from '../../cluster/time.ts'
 import { Routing } from './routing.ts'
 
 const NEVER = new AbortController().signal
@@ -29,35 +28,19 @@ function member() {
     epoch: 0,
     isClosed: false,
   }
-  const gate = { closedAt: null as Instant | null, onChange: () => () => {} }
   const routing = new Routing({
     clock,
     random: { next: () => 0.5 },
     postgres: server,
     sql: server,
-    gate,
     facts: () => facts,
     isLedByAnother: () => false,
     virtualAddress: null,
   })
   const ask = (since: string | null = null, signal = NEVER, router = 'app1') =>
     routing.picture({ router, scope: 's', since, waitMs: 25_000 }, signal)
-  return { clock, server, routing, ask, gate }
+  return { clock, server, routing, ask }
 }
-
-test('a primary that admits no clients yet is not offered to routers', async () => {
-  const { clock, routing, ask, gate } = member()
-  gate.closedAt = clock.now()
-  const first = ask()
-  await settle()
-  await clock.advance(2000)
-  const before = await first
-  assert.equal(before.server, 'away')
-  const next = ask(before.seq)
-  gate.closedAt = null
-  routing.noticeServer()
-  assert.equal((await next).server, 'writable')
-})
 
 test('a router is answered at once the first time, then when something changes, then when its time is over', async () => {
   const { clock, server, routing, ask } = member()

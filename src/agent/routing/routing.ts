@@ -2,7 +2,6 @@ import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } fr
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
 import { News } from '../../ports/news.ts'
-import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
 import { RouterRoster } from './roster.ts'
 import { RouterWatch } from './router-watch.ts'
@@ -16,7 +15,6 @@ export interface RoutingFacts extends Omit<RoutingPicture, 'seq' | 'server' | 't
 }
 
 export interface RoutingParts extends Pick<ServerWatchParts, 'clock' | 'postgres' | 'sql'> {
-  readonly gate: Pick<ClientGate, 'closedAt' | 'onChange'>
   readonly random: Random
   readonly facts: () => RoutingFacts
   /** Another member has the lock: what clients write here, say after a promotion by hand, is discarded. */
@@ -63,7 +61,7 @@ export class Routing implements Routers, RoutingDesk {
   readonly #watch = new RouterWatch()
 
   constructor(parts: RoutingParts) {
-    const { clock, random, postgres, sql, gate } = parts
+    const { clock, random, postgres, sql } = parts
     this.#parts = parts
     this.#roster = new RouterRoster(clock)
     this.#news = new News(clock)
@@ -72,7 +70,6 @@ export class Routing implements Routers, RoutingDesk {
       clock,
       postgres,
       sql,
-      gate,
       isWanted: () =>
         parts.virtualAddress !== null || this.present.length > 0 || elapsedMs(this.#polledAt, clock.now()) < POLLED_MS,
       onChange: () => {
@@ -81,7 +78,6 @@ export class Routing implements Routers, RoutingDesk {
       },
       onLooked: () => this.#news.tell(),
     })
-    gate.onChange(this.noticeServer)
   }
 
   async picture(

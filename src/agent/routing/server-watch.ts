@@ -3,7 +3,6 @@ import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { News } from '../../ports/news.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
-import type { ClientGate } from '../../ports/postgres-settings.ts'
 import type { ServerSql } from '../../ports/postgres-sql.ts'
 
 export interface SeenServer {
@@ -16,7 +15,6 @@ export interface ServerWatchParts {
   readonly clock: Clock
   readonly postgres: Pick<LocalServer, 'role' | 'state' | 'isAlive'>
   readonly sql: Pick<ServerSql, 'look'>
-  readonly gate: Pick<ClientGate, 'closedAt'>
   /** Nobody is asked while nobody wants to know. */
   readonly isWanted: () => boolean
   readonly onChange: () => void
@@ -107,7 +105,6 @@ export class ServerWatch {
       // A server that is too busy to answer us has not gone.
       if (look.kind !== 'observed') return null
       const { inRecovery, timeline } = look.observation
-      if (!inRecovery && this.#parts.gate.closedAt !== null) return AWAY
       return inRecovery ? { server: 'standby', timeline: null } : { server: 'writable', timeline }
     } finally {
       done()

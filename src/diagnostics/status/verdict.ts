@@ -139,6 +139,10 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? say('not-writable', `${name} has the lock. Its promotion cannot finish while WAL replay is stuck.`)
       : null,
   ),
+  ofLeader('the leader waits until its standbys have its WAL', ({ name, report }) => {
+    const wait = report.problems.find(({ code }) => code === 'clients_not_admitted')
+    return wait ? say('not-writable', `${name} leads. ${wait.text}.`) : null
+  }),
   ofLeader('the leader is being promoted', ({ name, report }) =>
     report.inRecovery ? say('not-writable', `${name} has the lock and is being promoted.`) : null,
   ),
@@ -154,8 +158,6 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     isDataDiskFull(report) ? say('not-writable', `${name} leads, and its data disk is full: no table can grow.`) : null,
   ),
   ofLeader('commits wait for a synchronous standby', ({ name, report }) => {
-    const refusal = report.problems.find(({ code }) => code === 'clients_not_admitted')
-    if (refusal) return say('not-writable', `${name} leads. ${refusal.text}.`)
     return report.stuck?.on === 'standby'
       ? say(
           'commits-wait',

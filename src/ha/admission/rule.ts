@@ -1,60 +1,106 @@
 /**
- * Visible means replicated. A server that becomes a primary shows every commit in its WAL, also those that were still waiting for
- * a standby. So it admits clients only when a commit at the end of that WAL would be acknowledged.
+ * Visible means replicated. A primary shows every commit in its WAL, also those that were still waiting for a standby. So in the
+ * synchronous modes a leader stays a hot standby until the other members have its WAL.
+ *
+ * No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. That is why it ends whenever it could
+ * keep a standby from returning, as one that needs a primary for its rewind.
  */
 import type { Lsn } from '../../cluster/lsn.ts'
-import { type ClusterSettings, syncMode } from '../../cluster/settings.ts'
-import { parseStandbyNames } from '../../cluster/standby-names.ts'
+import { type ClusterSettings, minimumSync, wantedSync } from '../../cluster/settings.ts'
+import { isSyncLeader, isVoter } from '../../cluster/sync-state.ts'
 import { isNosync } from '../../cluster/tags.ts'
-import type { ClusterView } from '../../cluster/view.ts'
-import type { ObservationOutcome } from '../../ports/postgres-sql.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import type { ClusterFacts } from '../leadership/facts.ts'
+import type { WalPosition } from '../leadership/lost-bytes.ts'
+import { isSyncActive } from '../sync/active.ts'
 
-export interface AdmissionFacts {
-  readonly settings: ClusterSettings
-  readonly look: ObservationOutcome
-  readonly isBootstrapping: boolean
-  readonly isPromoting: boolean
-  /** Where the WAL ended when the server was first seen as a primary; `null`: it was not yet. */
-  readonly endOfWal: Lsn | null
-  readonly waitedMs: number
+export interface Leader extends ClusterFacts {
+  readonly name: string
 }
 
-export interface Admission {
-  readonly admits: boolean
+/** Another member that is there and could be a synchronous standby. `null`: not known. */
+export interface Standby {
+  readonly name: string
+  readonly lsn: Lsn | null
+  readonly timeline: Timeline | null
+}
+
+export interface CatchUpFacts extends Leader {
+  /** Of the leader's WAL; `null`: not known yet. */
+  readonly end: (Omit<WalPosition, 'lsn'> & { readonly lsn: Lsn }) | null
+  readonly standbys: readonly Standby[]
+  readonly waitedMs: number
+  /** Since a standby last appeared or received WAL. */
+  readonly stalledMs: number
+}
+
+export interface CatchUpVerdict {
+  readonly kind: 'replicated' | 'wait' | 'give up'
   readonly because: string
 }
 
-/** SQLSTATE class of a refused login. */
-const INVALID_AUTHORIZATION = '28'
+/** For members that commits could do without. */
+export const GRACE_MS = 1000
 
-export function judgeAdmission(facts: AdmissionFacts): Admission {
-  const { settings, look, isBootstrapping, isPromoting, endOfWal, waitedMs } = facts
-  const admit = (because: string): Admission => ({ admits: true, because })
-  const wait = (because: string): Admission => ({ admits: false, because })
-  if (isBootstrapping) return admit('the cluster is new')
-  if (syncMode(settings) === 'off') return admit('synchronous mode is off')
-  // Normally the sync key and the names give way after half of this time. They cannot without the DCS.
-  if (!settings.synchronousModeStrict && waitedMs >= 2 * settings.retryTimeoutMs)
-    return admit('the standbys did not confirm its WAL in time, and strict mode is off')
-  if (look.kind === 'unreachable')
-    return look.sqlState?.startsWith(INVALID_AUTHORIZATION)
-      ? admit('the agent cannot log in to check the standbys')
-      : wait(`the agent cannot query PostgreSQL: ${look.reason}`)
-  const { inRecovery, synchronousStandbyNames, walSenders } = look.observation
-  if (inRecovery || endOfWal === null)
-    return isPromoting ? wait('its promotion has not ended') : admit('it is a standby')
-  const needed = parseStandbyNames(synchronousStandbyNames)?.count ?? 0
-  if (needed === 0) return admit('commits wait for no standby')
-  const holders = walSenders.filter(
-    ({ syncState, flushLsn }) => ['sync', 'quorum'].includes(syncState) && flushLsn !== null && flushLsn >= endOfWal,
+export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
+  const { view, settings, name, end, standbys, waitedMs, stalledMs } = facts
+  const holders = standbys.filter(({ lsn, timeline }) => timeline === end?.timeline && lsn !== null && lsn >= end.lsn)
+  const voters = view.sync.voters.filter((voter) => voter.toLowerCase() !== name.toLowerCase())
+  const needed = Math.max(1, Math.min(view.sync.voters.length - view.sync.quorum, voters.length))
+  const counted = holders.filter(
+    (one) => voters.length === 0 || isVoter(view.sync, one.name) || isSyncLeader(view.sync, one.name),
   )
-  const text = `${holders.length} of ${needed} synchronous standbys have its WAL`
-  return holders.length >= needed ? admit(text) : wait(text)
+  const count = `${counted.length} of ${needed} synchronous standbys have its WAL`
+  if (counted.length >= needed) return { kind: 'replicated', because: count }
+  if (holders.length > 0 && stalledMs >= GRACE_MS)
+    return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
+  if (standbys.length > 0 && standbys.every((one) => hasDiverged(one, end)))
+    return { kind: 'give up', because: `${names(standbys)} must first be rewound from a primary` }
+  const behind = names(standbys.filter((one) => !holders.includes(one)))
+  const because = `${count}; ${behind ? `it is missing on ${behind}` : 'no further standby answers'}`
+  return { kind: isOverdue(settings, standbys.length > 0, waitedMs, stalledMs) ? 'give up' : 'wait', because }
 }
 
-/** Whether waiting can bring a standby. A member that still calls itself a running primary is the leader that was lost. */
-export function expectsStandby(view: ClusterView, self: string): boolean {
-  return view.members.some(
+/** Without any standby a strict primary could not commit either, so that wait has no limit. */
+function isOverdue(settings: ClusterSettings, hasStandby: boolean, waitedMs: number, stalledMs: number): boolean {
+  if (minimumSync(settings) > 0) return hasStandby && stalledMs >= settings.ttlMs
+  return waitedMs >= (hasStandby ? settings.retryTimeoutMs : GRACE_MS)
+}
+
+function hasDiverged({ lsn, timeline }: Standby, end: CatchUpFacts['end']): boolean {
+  if (lsn === null || timeline === null || !end?.timeline || timeline === end.timeline) return false
+  if (end.cameBy === null) return timeline > end.timeline
+  return !end.cameBy.some((left) => left.timeline === timeline && lsn <= left.switchpoint)
+}
+
+function names(standbys: readonly Standby[]): string {
+  return standbys.map(({ name }) => name).join(', ')
+}
+
+export function standbysAmong(answers: readonly PeerStatus[]): readonly Standby[] {
+  return answers.flatMap((peer): readonly Standby[] => {
+    const { name } = peer
+    if (peer.kind === 'reachable') return peer.inRecovery ? [{ name, lsn: peer.lsn, timeline: peer.timeline }] : []
+    const hasAnswered = peer.stopped || peer.unproven || peer.startsFrom !== undefined
+    return hasAnswered ? [{ name, lsn: null, timeline: null, ...peer.startsFrom }] : []
+  })
+}
+
+/** Whether a failover could go to another member, and so lose what only this leader has. */
+export function needsStandbys(leader: Leader): boolean {
+  const { sync } = leader.view
+  const namesAnother = sync.voters.length > 0 || !isSyncLeader(sync, leader.name)
+  return isSyncActive(leader) && !leader.settings.paused && namesAnother && keepsStandbys(leader)
+}
+
+/**
+ * Whether a new primary keeps the synchronous standbys of before, although none of them is connected yet. A member that still calls
+ * itself a running primary is the leader that was lost.
+ */
+export function keepsStandbys({ name: self, view, settings }: Leader): boolean {
+  const mayReturn = view.members.some(
     ({ name, data }) => name !== self && !isNosync(data.tags) && !(data.role === 'primary' && data.state === 'running'),
   )
+  return minimumSync(settings) > 0 || (wantedSync(settings) > 0 && mayReturn)
 }

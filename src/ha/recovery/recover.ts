@@ -4,6 +4,7 @@ import { syncMode } from '../../cluster/settings.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { isLocked } from '../../cluster/view.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
+import { type StoppedPrimary, startReadOnlyIfAhead } from '../admission/stopped-primary.ts'
 import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { isFailoverPossible, type SuccessorSearch } from '../leadership/successors.ts'
@@ -82,7 +83,10 @@ async function recover(c: Cycle): Promise<CycleResult> {
     case 'start in place':
       return startInPlace(c, facts.primaryStartTimeoutMs)
     case 'crash recovery':
-      return startSingleUserRecovery(c, (signal) => checkWalBeforeStart(c, 'crash recovery', signal))
+      return startSingleUserRecovery(
+        c,
+        async (signal) => (await checkWalBeforeStart(c, 'crash recovery', signal)).mayRecover,
+      )
     case 'start as standby':
       await reloadView(c)
       return startAsStandby(c, facts.holdsLock ? facts.primaryStartTimeoutMs : null)
@@ -127,13 +131,11 @@ async function recoveryFacts(
   }
 }
 
-function startInPlace(
-  c: WalCheckScope & Pick<Cycle, 'actions' | 'dataDirectory' | 'fence' | 'lifecycle'>,
-  timeoutMs: number,
-): CycleResult {
+function startInPlace(c: WalCheckScope & StoppedPrimary & Pick<Cycle, 'actions'>, timeoutMs: number): CycleResult {
   noteStartOrdered(c.memory)
   return beginOrBusy(c, longAction('start-primary'), result('start-in-place'), async (signal) => {
-    if (!(await checkWalBeforeStart(c, 'in place', signal))) return
+    const { mayRecover, wal } = await checkWalBeforeStart(c, 'in place', signal)
+    if (!mayRecover || (await startReadOnlyIfAhead(c, wal, timeoutMs, signal))) return
     const permission = await permissionToLaunch(c)
     if (permission) await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, signal)
   })

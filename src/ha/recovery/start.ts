@@ -6,6 +6,7 @@ import type { ControlData } from '../../ports/postgres-data.ts'
 import { guardLease, isLeader } from '../lease.ts'
 import type { Memory } from '../memory.ts'
 import type { ServerStart } from '../state/server-start.ts'
+import { noteAwaited } from '../sync/readiness.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
 export const NO_START: ServerStart = {
@@ -103,6 +104,7 @@ export async function permissionToLaunch(
   if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
+  noteAwaited(memory, c.clock.now())
   const guarded = fence.isRunning
   return {
     mayLaunch: () => isLeader(c) && (!guarded || fence.isRunning),

@@ -1,4 +1,5 @@
 import { withBudget } from '../../ports/clock.ts'
+import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { otherMembers } from '../leadership/known-members.ts'
 import type { Cycle } from '../world.ts'
@@ -15,22 +16,22 @@ const MEASURE_LIMIT_MS = 60_000
 
 /**
  * Measures the WAL of the stopped server and compares it with what is known of it elsewhere. It runs as part of a long action.
- * @returns whether the server may recover as a primary
+ * @returns whether the server may recover as a primary, and its WAL if that could be measured
  */
 export async function checkWalBeforeStart(
   c: WalCheckScope,
   start: PlannedStart,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<{ readonly mayRecover: boolean; readonly wal: MeasuredWal | null }> {
   const { view, settings, name, memory, recovery, clock, log } = c
   // A backup that was restored by hand, or a copy whose agent was killed before it noted that. pg_rewind leaves a label too.
   const isCopy = memory.divergence.state !== 'done' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
   if (isCopy) {
     await setDoubt(c, NEW_COPY)
-    return false
+    return { mayRecover: false, wal: null }
   }
   const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) => recovery.measureWal(null, budget.signal))
-  if (wal === null) return true
+  if (wal === null) return { mayRecover: true, wal }
   noteWalOnDisk(memory, wal)
   const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
   // A lock that this agent has held without a break means that the host has not rebooted.
@@ -41,9 +42,9 @@ export async function checkWalBeforeStart(
   const { objection, doubt } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
   const before = memory.wal.doubt?.kind
   if (before !== 'unreadable primary' && (doubt !== null || before === 'unreadable')) await setDoubt(c, doubt)
-  if (objection === null || start === 'standby') return true
+  if (objection === null || start === 'standby') return { mayRecover: true, wal }
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
   // A standby may recycle segments that the archive lacks.
   await recovery.archiveBacklog(signal)
-  return false
+  return { mayRecover: false, wal }
 }

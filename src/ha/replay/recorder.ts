@@ -39,8 +39,7 @@ export class CycleRecorder {
     }
     const actions = this.#recorded('actions', ha.actions)
     const hooks = ha.fastFailover && { fastFailover: this.#recorded('fastFailover', ha.fastFailover) }
-    const gate = ha.gate && { gate: this.#recorded('gate', ha.gate) }
-    this.ha = { ...ha, ...(ports as Partial<World>), ...hooks, ...gate, actions, identity }
+    this.ha = { ...ha, ...(ports as Partial<World>), ...hooks, actions, identity }
   }
 
   /** @param result how the cycle ended, for comparison */

@@ -135,7 +135,6 @@ function replayedWorld(recording: CycleRecording, answers: Answers): World {
     ...(answers.kindOf('probes.read') === null ? { probes: NO_PROBES } : {}),
     // Earlier versions recorded the effect of these hooks as answers of `dcs`, `peers` and `recovery`.
     ...(answers.hasPort('fastFailover') ? { fastFailover: port('fastFailover') } : {}),
-    ...(answers.hasPort('gate') ? { gate: port('gate') } : {}),
     routers: NO_ROUTERS,
     coordinator: NO_COORDINATOR,
     name: typeof recording['name'] === 'string' ? recording['name'] : '',

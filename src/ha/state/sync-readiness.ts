@@ -21,4 +21,15 @@ export interface SyncReadiness {
   readonly nameUses: ReadonlyMap<string, NameUse>
   /** When this member last began a promotion, or saw it unfinished. */
   readonly promotingAt: Instant | null
+  readonly catchUp: CatchUp | null
+  /** When this member began to open a primary to which no standby has connected yet. */
+  readonly awaitedSince: Instant | null
+}
+
+/** A leader's wait for its standbys, before its promotion. */
+export interface CatchUp {
+  readonly since: Instant
+  /** When a standby last appeared or received WAL. */
+  readonly movedAt: Instant
+  readonly reached: Readonly<Record<string, Lsn>>
 }

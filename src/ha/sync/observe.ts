@@ -31,10 +31,7 @@ export interface SyncObservation {
 
 /** What the steps of synchronous replication see and change. */
 export type SyncScope = Look &
-  Pick<
-    Cycle,
-    'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration' | 'identity' | 'gate'
-  >
+  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration' | 'identity'>
 
 interface Candidate {
   readonly member: Member

@@ -1,7 +1,7 @@
 import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Memory } from '../memory.ts'
-import type { SyncReadiness } from '../state/sync-readiness.ts'
+import type { CatchUp, SyncReadiness } from '../state/sync-readiness.ts'
 import type { ReplicationProgress } from './standby-progress.ts'
 
 export const NO_READINESS: SyncReadiness = {
@@ -13,6 +13,8 @@ export const NO_READINESS: SyncReadiness = {
   progress: null,
   nameUses: new Map(),
   promotingAt: null,
+  catchUp: null,
+  awaitedSince: null,
 }
 
 type Known = Pick<Memory, 'sync'>
@@ -52,6 +54,14 @@ export function noteNameUses(memory: Known, nameUses: SyncReadiness['nameUses'])
 
 export function notePromoting(memory: Known, promotingAt: Instant): void {
   change(memory, { promotingAt })
+}
+
+export function noteCatchUp(memory: Known, catchUp: CatchUp | null): void {
+  change(memory, { catchUp })
+}
+
+export function noteAwaited(memory: Known, awaitedSince: Instant | null): void {
+  change(memory, { awaitedSince })
 }
 
 /** Every standby has to show again that it has all commits. */

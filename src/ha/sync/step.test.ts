@@ -7,6 +7,7 @@ import { timeline } from '../../cluster/timeline.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
 import { newCycle } from '../view-loading.ts'
+import { noteAwaited } from './readiness.ts'
 import { prepareSyncForPromotion } from './step.ts'
 
 /** The primary `a` with standbys that do what synchronous_standby_names asks of them. Positions by name; 1000 is the end. */
@@ -265,7 +266,7 @@ test('without strict mode a new primary keeps absent standbys for retry_timeout,
     const s = new Synchronous({ synchronous_mode: mode }).key('a', 'b', quorum)
     Object.assign(s, { live: names, streaming: {} })
     Object.assign(s.ha.postgres, { stateSince: s.nowMs })
-    Object.assign(s.ha, { gate: { closedAt: s.nowMs } })
+    noteAwaited(s.ha.memory, s.ha.clock.now())
     await s.step()
     assert.equal(s.live, names)
     s.nowMs += 10_000

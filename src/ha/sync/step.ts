@@ -1,7 +1,8 @@
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings.ts'
 import { printStandbyNames } from '../../cluster/standby-names.ts'
-import { keepsStandbys } from '../admission/hold.ts'
+import { later } from '../../cluster/time.ts'
+import { keepsStandbys } from '../admission/rule.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumActive } from './active.ts'
 import { excludeForeignSenders } from './foreign-senders.ts'
@@ -12,6 +13,10 @@ import { revokeAfterOverride } from './override.ts'
 import { priorityStep } from './priority.ts'
 import { quorumStep } from './quorum.ts'
 import { watchStandbys } from './stalled-standbys.ts'
+import { awaitedMs } from './strict.ts'
+
+const POLL_MS = 30
+const POLL_MAX_MS = 500
 
 /** Keeps `sync` and synchronous_standby_names in step with the replicas, once a cycle (spec ha.md 16.1). */
 export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
@@ -19,7 +24,11 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<voi
   if (mode === 'off') return disable(c)
   if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
-  return mode === 'quorum' ? quorumStep(c) : priorityStep(c)
+  await (mode === 'quorum' ? quorumStep(c) : priorityStep(c))
+  // No event tells that a standby has begun to stream, and commits may wait until it is named.
+  const waitedMs = awaitedMs(c)
+  if (waitedMs !== null && keepsStandbys(c))
+    c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
 }
 
 /** Makes sure that no commit is acknowledged under rules of the leader before (spec ha.md 16.5, 17.3). */

@@ -1,19 +1,23 @@
 import { NameSet } from '../../cluster/name-set.ts'
-import { minimumSyncNow } from '../admission/hold.ts'
+import { minimumSync } from '../../cluster/settings.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { keepsStandbys } from '../admission/rule.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { isSiteExcluded } from './by-site.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
 import { assignNames, setNames } from './names.ts'
 import { type SyncObservation, type SyncScope, sitePolicy } from './observe.ts'
-import { noteTooFewStandbys } from './readiness.ts'
+import { noteAwaited, noteTooFewStandbys } from './readiness.ts'
 
 /**
  * Too few standbys for strict mode: commits go on waiting for those that were promised, who stay electable
  * (spec ha.md 16.4). @returns whether that ends the step
  */
 export async function holdInStrictMode(c: SyncScope, observed: SyncObservation): Promise<boolean> {
-  const minimum = minimumSyncNow(c)
+  if (observed.active.size > 0 && c.postgres.role === 'primary') noteAwaited(c.memory, null)
+  const isNew = awaitedMs(c) !== null && c.view.sync.voters.length > 0 && keepsStandbys(c)
+  const minimum = isNew ? 1 : minimumSync(c.settings)
   if (observed.active.size < minimum && !(await dropExcludedVoters(c))) return true
   const voters = votersOf(knownSync(c))
   if (observed.active.size >= minimum) {
@@ -29,6 +33,16 @@ export async function holdInStrictMode(c: SyncScope, observed: SyncObservation):
   if (c.settings.synchronousModeStrict) warnOnce(c, same && voters.size > 0 ? observed.liveText : null)
   if (!same) await assignNames(c, { kind, count, names: voters })
   return true
+}
+
+/**
+ * A new primary is strict for `retry_timeout` after its start or promotion, so that its standbys can reconnect.
+ * @returns how long it has waited for the first; `null`: it does not wait
+ */
+export function awaitedMs({ memory, postgres, clock, settings }: SyncScope): number | null {
+  const since = memory.sync.awaitedSince
+  const ms = since === null ? null : elapsedMs(since > postgres.stateSince ? since : postgres.stateSince, clock.now())
+  return ms !== null && ms < settings.retryTimeoutMs ? ms : null
 }
 
 /** A voter in a site that `synchronous_cross_site` excludes would go on acknowledging commits. @returns false: the key was not written */

@@ -3,6 +3,7 @@ import { isTruthy, textForm } from '../../cluster/values.ts'
 import type { Config } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { Bootstrap } from '../../ports/postgres-data.ts'
+import type { ServerConfiguration } from '../../ports/postgres-settings.ts'
 import { setUpCitus } from '../citus/setup.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { printConninfo } from '../conninfo.ts'
@@ -15,6 +16,7 @@ import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
 import { runInitdb } from './initdb.ts'
+import { releasingLocalCommits } from './local-commits.ts'
 import {
   QUIET_STATEMENTS,
   RESET_STATEMENTS,
@@ -30,6 +32,7 @@ interface BootstrapParts extends Context {
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
   readonly files: ConfigurationFiles
+  readonly configuration: ServerConfiguration
 }
 
 const ROLE_LIMIT_MS = 60_000
@@ -181,9 +184,10 @@ export class ClusterBootstrap implements Bootstrap {
     if (!words) return false
     const argv = [...words, printConninfo(open, files.majorVersion)]
     const withHost = { ...keywords, host: keywords['host'] || 'localhost' }
-    const { code, failure, stderr } = await passwordFile.lend(withHost, (env) =>
+    const script = passwordFile.lend(withHost, (env) =>
       commands.run(argv, { env: { PGOPTIONS: OPTIONS, ...env }, inheritOutput: true, signal }),
     )
+    const { code, failure, stderr } = await releasingLocalCommits(this.#parts, script, signal)
     if (code === null) log.error(`post_init script ${command} failed: ${failure ?? stderr}`)
     else if (code !== 0) log.error(`post_init script ${command} returned non-zero code ${code}`)
     return code === 0

@@ -84,7 +84,7 @@ export async function trustLines(config: Config, address: LocalAddress): Promise
 }
 
 /** What a name of this host stands for, and where this host's connections to it come from. */
-export async function addressesAt(host: string): Promise<readonly string[]> {
+async function addressesAt(host: string): Promise<readonly string[]> {
   const targets = (await lookup(host, { all: true }).catch(() => [])).map((one) => one.address)
   return [...new Set([...targets, ...(await Promise.all(targets.map(sourceAddress)))])]
 }

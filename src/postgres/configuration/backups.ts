@@ -2,7 +2,6 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { PostgresqlConfig } from '../../config/types.ts'
 import { dataDirectoryModes, errorCode, exists, fileModeFor, replaceFile } from '../files.ts'
-import { withoutGate } from './gate-rules.ts'
 
 /** Which configuration files belong to a server, by what is redirected elsewhere (spec postgres.md 2.1). */
 export interface ConfigurationFileSet {
@@ -31,8 +30,7 @@ export async function backupConfiguration(files: ConfigurationFileSet): Promise<
   const { dataDir, configDir } = files.postgresql
   const { file: mode } = await dataDirectoryModes(dataDir)
   for (const name of fileNames(files)) {
-    const found = await readOrNull(join(configDir, name))
-    const text = found && Buffer.from(withoutGate(found.toString('latin1')), 'latin1')
+    const text = await readOrNull(join(configDir, name))
     const copy = join(dataDir, `${name}.backup`)
     if (text !== null && !(await readOrNull(copy))?.equals(text)) await replaceFile(copy, text, mode)
   }

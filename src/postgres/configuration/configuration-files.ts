@@ -27,11 +27,11 @@ import {
 } from './access-files.ts'
 import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } from './backups.ts'
 import { type BinaryFacts, binaryFacts, refusedParameters } from './binary-facts.ts'
-import type { HbaGate } from './client-gate.ts'
 import { checkDirectories } from './directories.ts'
 import { InstalledVersion } from './installed-version.ts'
 import { LastGoodParameters } from './last-good.ts'
 import { parseRecoveryFile, printAccessFile } from './layout.ts'
+import { removeLeftoverBlock } from './leftover-block.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 import { putRecoveryFiles, removeRecoveryFiles } from './recovery-files.ts'
@@ -53,7 +53,6 @@ export interface ConfigurationParts extends Context {
   readonly sql: SqlSessions
   readonly dataDirectory: LocalDataDirectory
   readonly guard: StartGuard
-  readonly gate: HbaGate
 }
 
 /**
@@ -174,7 +173,7 @@ export class ConfigurationFiles implements ServerFiles {
     await this.writeServerConfiguration(signal, role)
     if (this.trust === 'accepted only') await this.#leaveOutRefused(role, signal)
     await this.writeAccess(role)
-    await this.#parts.gate.beforeStart(this.#hbaPath, this.#isSynchronousPrimary(role) && !this.custom)
+    await this.removeLeftoverBlock()
     return { options: commandLineOptions(parameters), ...listeningBy(parameters) }
   }
 
@@ -193,24 +192,6 @@ export class ConfigurationFiles implements ServerFiles {
     this.lastGood.end()
   }
 
-  async preparePromotion(signal: AbortSignal): Promise<void> {
-    if (!this.#isSynchronousPrimary('primary')) return
-    await this.#setCrashRestart(signal).catch((error: unknown) =>
-      this.#parts.log.warning(`restart_after_crash could not be set before the promotion: ${errorText(error)}`),
-    )
-    await this.#parts.gate.beforePromotion(this.#hbaPath, signal)
-  }
-
-  /** The other parameters of a primary follow only after the cycle that promotes. */
-  async #setCrashRestart(signal: AbortSignal): Promise<void> {
-    const wanted = valueOf(this.compute('primary').parameters, 'restart_after_crash')
-    const before = this.inForce
-    if (wanted === undefined || wanted === valueOf(before.parameters, 'restart_after_crash')) return
-    this.effective = { ...before, parameters: withParameters(before.parameters, { restart_after_crash: wanted }) }
-    await this.writeServerConfiguration(signal)
-    this.#parts.server.reload()
-  }
-
   /** An agent that could not ask its primary yet must not drop the standbys that the last one made it wait for. */
   async recallSyncNames(role = this.#parts.server.role): Promise<void> {
     if (this.syncNames !== undefined || !this.#isSynchronousPrimary(role)) return
@@ -223,8 +204,14 @@ export class ConfigurationFiles implements ServerFiles {
     return roleClass(role) === 'primary' && syncMode(this.#parts.settings()) !== 'off'
   }
 
-  get #hbaPath(): string {
-    return valueOf(this.inForce.parameters, 'hba_file') ?? accessPath('pg_hba.conf', this.config())
+  async removeLeftoverBlock(): Promise<void> {
+    const { log, server } = this.#parts
+    const path = valueOf(this.compute().parameters, 'hba_file') ?? accessPath('pg_hba.conf', this.config())
+    try {
+      if (await removeLeftoverBlock(this.dataDir, path)) server.reload()
+    } catch (error) {
+      log.error(`The block of Matriarch 5.1 could not be removed from ${path}: ${errorText(error)}`)
+    }
   }
 
   /** A standby starts with no less than its primary had. */
@@ -291,8 +278,7 @@ export class ConfigurationFiles implements ServerFiles {
       }
       const wanted = printAccessFile(lines)
       const text = provisional ? wanted : await this.#usableRules(file, config, wanted)
-      const write = (whole: string): Promise<boolean> => writeAccessFile(file, config, whole, originalUmask)
-      isNew = (await this.#parts.gate.keeping(accessPath(file, config), text, write)) || isNew
+      isNew = (await writeAccessFile(file, config, text, originalUmask)) || isNew
     }
     return isNew
   }
@@ -411,7 +397,7 @@ export class ConfigurationFiles implements ServerFiles {
     }
     await this.writeServerConfiguration(signal)
     await this.writeAccess()
-    await this.#parts.gate.afterRestore(this.#hbaPath)
+    await this.removeLeftoverBlock()
     return files.hbaIsForeign || wasRaised || wasCold ? 'restart' : 'reload'
   }
 }

@@ -3,7 +3,6 @@ import { errorText, readText, replaceFile } from '../files.ts'
 import { nullableText, type SqlRow, textColumn } from '../sql.ts'
 import { type AccessFile, acceptedPath, accessFilesOf, accessPath, lastAccepted, managedLines } from './access-files.ts'
 import type { RunningParts } from './configuration.ts'
-import { withoutGate } from './gate-rules.ts'
 import { HEADER } from './layout.ts'
 import { mainFilePath } from './main-file.ts'
 import { checkServerParameters } from './parameter-rules.ts'
@@ -95,8 +94,6 @@ export class Refusals {
     const refused = await this.#parts.sql.rows(sql, [], signal)
     // Whatever stands there now may be another file than the one that was judged.
     if (!refused || text === null || text !== (await readText(accessPath(file, config)))) return
-    // The rules are judged at the reload that opens the gate.
-    if (text !== withoutGate(text)) return
     if (refused.length === 0) {
       if (text !== (await readText(acceptedPath(file, config)))) await this.#write(acceptedPath(file, config), text)
       return

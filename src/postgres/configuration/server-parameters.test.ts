@@ -195,11 +195,8 @@ test('synchronized_standby_slots follows the synchronous standbys where it is ma
   assert.equal(slots({ dynamic, syncNames: 'n2', parameters: {}, version: 160000 }), undefined)
 })
 
-test('only a synchronous primary without failsafe mode leaves the restart after a crash to the agent', () => {
+test('restart_after_crash is left to the user', () => {
   const dynamic = { synchronous_mode: true }
-  for (const role of ['primary', 'promoted'] as const)
-    assert.equal(value('restart_after_crash', { dynamic, role }), 'off')
-  for (const role of ['replica', 'demoted', 'standby_leader'] as const)
-    assert.equal(value('restart_after_crash', { dynamic, role }), undefined, role)
-  assert.equal(value('restart_after_crash', { dynamic: { ...dynamic, failsafe_mode: true } }), undefined)
+  assert.equal(value('restart_after_crash', { dynamic, role: 'primary' }), undefined)
+  assert.equal(value('restart_after_crash', { dynamic, parameters: { restart_after_crash: 'off' } }), 'off')
 })

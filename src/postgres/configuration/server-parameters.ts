@@ -46,7 +46,6 @@ export function serverParameters(input: ParametersInput): ServerParameters {
   const configured = withDefaults(parametersFrom(config.postgresql.parameters))
   let parameters = withParameters(configured, { ...derivedParameters(config), ...syncNames(configured, input) })
   parameters = withParameters(parameters, standbySlots(configured, input))
-  parameters = withParameters(parameters, crashRestart(configured, input))
   parameters = withParameters(parameters, walLevel(parameters, major))
   parameters = withParameters(parameters, walKeep(parameters, major))
   if (config.citus) parameters = withParameters(parameters, citusParameters(parameters, config))
@@ -73,21 +72,15 @@ function syncNames(configured: Parameters, input: ParametersInput): Record<strin
   const isPrimary = roleClass(role) === 'primary'
   if (syncMode(settings) === 'off') {
     // Until the loop has closed the synchronous chapter, a primary keeps waiting for its standbys.
-    const kept = isPrimary && managed ? managed : (valueOf(configured, 'synchronous_standby_names') ?? null)
+    // A new cluster has the placeholder until it has the lock, also while it recovers from a backup.
+    const kept =
+      managed && (isPrimary || managed === STRICT_PLACEHOLDER)
+        ? managed
+        : (valueOf(configured, 'synchronous_standby_names') ?? null)
     return { synchronous_standby_names: kept }
   }
   const strict = settings.synchronousModeStrict && isPrimary ? STRICT_PLACEHOLDER : null
   return { synchronous_standby_names: managed === undefined ? strict : managed }
-}
-
-/**
- * A primary that recovers by itself would admit clients at once. But the agent starts nothing in pause, nor without the DCS,
- * which a primary in failsafe mode has to outlast.
- */
-function crashRestart(configured: Parameters, { settings, role }: ParametersInput): Record<string, string> {
-  const isGated = syncMode(settings) !== 'off' && roleClass(role) === 'primary'
-  const isOurs = isGated && !settings.paused && !settings.failsafeMode && !configured.has('restart_after_crash')
-  return isOurs ? { restart_after_crash: 'off' } : {}
 }
 
 function walLevel(parameters: Parameters, major: ServerVersion): Record<string, string> {

@@ -87,7 +87,8 @@ export class Lifecycle implements ServerLifecycle {
       )
       const outcome =
         stopped === 'stopped' && !launch.cancelled
-          ? await startServer(this.#parts, this.#startup, { ...request, callback: false }, launch, signal)
+          ? ((await request.startInstead?.(signal)) ??
+            (await startServer(this.#parts, this.#startup, { ...request, callback: false }, launch, signal)))
           : 'failed'
       if (outcome === 'failed') server.enters('restart failed')
       return outcome

@@ -10,7 +10,7 @@ import { isSlotOfCitus } from '../citus/own-slots.ts'
 import { type FailoverSlotFacts, isOwnFailoverSlot, onPrimary, ownSlotFate } from './failover-slots.ts'
 import { isAcknowledged, isConfigured } from './gaps.ts'
 import { isGapPublished } from './unmanaged.ts'
-import type { LogicalSlot, SlotSituation, WantedSlot } from './wanted.ts'
+import { awaitsPromotion, type LogicalSlot, type SlotSituation, type WantedSlot } from './wanted.ts'
 
 /** One thing to do about one slot. */
 export type SlotStep =
@@ -76,6 +76,7 @@ function hasOtherLeader({ view, name }: SlotSituation): boolean {
 function unwanted(slot: SlotFact, input: PlanInput): SlotStep[] {
   const { situation, wanted, observation } = input
   const { settings, version } = situation
+  if (slot.type === 'logical' && observation.inRecovery && awaitsPromotion(situation)) return []
   const isFailover = slot.type === 'logical' && slot.failover && version >= 170000
   if (isFailover && observation.inRecovery && givesUpLogicalSlots(settings))
     return settings.paused
@@ -213,7 +214,9 @@ function logicalOnStandby(want: Logical, slot: SlotFact | undefined, input: Plan
   // During a gap a copy stays where it is: it may be the only way to the missing changes.
   if (situation.version < 110000 || want.lsn === null || isInterrupted(record)) return []
   if (slot) return isSameSlot(want, slot) && !isSyncedByServer(slot) ? advanced(slot, want.lsn, input) : []
-  return record?.failover || roleClass(situation.role) === 'primary' ? [] : [{ kind: 'copy-logical', name: want.name }]
+  return record?.failover || roleClass(situation.role) === 'primary' || awaitsPromotion(situation)
+    ? []
+    : [{ kind: 'copy-logical', name: want.name }]
 }
 
 function advanced(slot: SlotFact, published: Lsn | undefined, { observation, situation }: PlanInput): SlotStep[] {

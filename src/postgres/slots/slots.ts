@@ -31,7 +31,7 @@ import { StandbyCopies } from './standby-copies.ts'
 import { SlotSteps } from './steps.ts'
 import { UnmanagedSlots, withExpired } from './unmanaged.ts'
 import { withPresumed, withReported } from './unrecorded.ts'
-import { needsFeedback, type SlotSituation, type WantedSlot, wantedSlots } from './wanted.ts'
+import { awaitsPromotion, needsFeedback, type SlotSituation, type WantedSlot, wantedSlots } from './wanted.ts'
 
 export interface SlotParts extends Context {
   readonly server: WatchedServer
@@ -154,7 +154,7 @@ export class ServerSlots implements ReplicationSlots {
     await configuration.forceForSlots(forced, signal)
     const steps = planSlots(input)
     const kept = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
-    unmanaged.note(kept, situation, observation)
+    if (!awaitsPromotion(situation)) unmanaged.note(kept, situation, observation)
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))

@@ -60,10 +60,16 @@ function actsAsLeader(role: Role): boolean {
   return roleClass(role) === 'primary' || role === 'standby_leader'
 }
 
+/** The members stream from a leader before its promotion. If it was the primary a moment ago, its slots are the originals. */
+export function awaitsPromotion({ view, name, role, settings }: SlotSituation): boolean {
+  return role !== 'primary' && lockOwner(view) === name && !settings.standbyCluster
+}
+
 /** Whether this member should stream from here, not from somebody else. */
-function isExpectedHere(member: Member, { view, name, role }: SlotSituation): boolean {
+function isExpectedHere(member: Member, situation: SlotSituation): boolean {
+  const { view, name, role } = situation
   const from = replicatefrom(member.data.tags)
-  if (!actsAsLeader(role)) return from === name && member.name !== lockOwner(view)
+  if (!actsAsLeader(role) && !awaitsPromotion(situation)) return from === name && member.name !== lockOwner(view)
   return from === null || from === name || !view.members.some((one) => one.name === from)
 }
 

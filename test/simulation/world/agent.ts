@@ -21,7 +21,6 @@ import { Process } from '../engine/process.ts'
 import { siteOf } from '../faults/sites.ts'
 import { type SimPostgres, simPostgres } from '../pg/adapter.ts'
 import { createSimDcs } from '../store/dcs.ts'
-import { SimGate } from './gate.ts'
 import { NO_FENCE, SimFence } from './guard.ts'
 import { apiUrlOf, connUrlOf, type Host } from './host.ts'
 import { MINIMUM_TIMING } from './options.ts'
@@ -62,7 +61,6 @@ export class Agent {
     this.dcs = createSimDcs(client, this.#log())
     const local = { process: this.process, clock: host.clock, server: host.server, around: world.around }
     this.postgres = simPostgres(local)
-    const gate = new SimGate(local, this.postgres.lifecycle, () => this.ha.memory.settings)
     const dynamicConfig = host.dynamicConfig ?? world.options.dynamicConfig
     const { timing: inForce } = adjustedTiming(dynamicConfig, MINIMUM_TIMING)
     this.dcs.configure({
@@ -81,7 +79,6 @@ export class Agent {
         random: world.rng.fork(`agent/${host.name}/${host.incarnations}`),
         dcs: world.filters.dcs(this.dcs, host),
         ...world.filters.postgres(this.postgres, host),
-        gate,
         peers: world.filters.peers(peers, host),
         routers: this.routers,
         coordinator: NO_COORDINATOR,

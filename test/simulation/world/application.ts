@@ -5,7 +5,6 @@ import { step } from '../../../src/router/core/step.ts'
 import { Process } from '../engine/process.ts'
 import type { Rng } from '../engine/random.ts'
 import type { Timer } from '../engine/scheduler.ts'
-import { admitsClients } from './gate.ts'
 import type { Host } from './host.ts'
 import type { World } from './world.ts'
 
@@ -155,7 +154,7 @@ export class Application {
 function pictureOf(host: Host, handover: Handover | null): RoutingPicture {
   const { server } = host
   const { postmaster } = server
-  const isWritable = admitsClients(server)
+  const { isWritable } = server
   return {
     seq: '',
     scope: 'sim',

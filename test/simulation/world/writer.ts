@@ -3,7 +3,6 @@ import type { SingleWriter } from '../checks/single-writer.ts'
 import type { Rng } from '../engine/random.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 import type { PgServer } from '../pg/server.ts'
-import { admitsClients } from './gate.ts'
 
 /** Clients that commit rows on every server that takes them, and remember what was acknowledged. */
 export class Writer {
@@ -43,7 +42,7 @@ export class Writer {
 
   write(server: PgServer, bytes = Math.ceil(this.#rowBytes * this.#rng.between(0.5, 1.5))): void {
     const { postmaster } = server
-    if (!postmaster || !admitsClients(server) || !postmaster.process.isRunning) return
+    if (!postmaster || !server.isWritable || !postmaster.process.isRunning) return
     if (server.portBlocked && !server.hasLocalClients) return
     server.clientStatements++
     const { branch } = postmaster.files.position

@@ -1,0 +1,29 @@
+import type { Member } from '../../cluster/member.ts'
+import { isSyncMember } from '../../cluster/sync-state.ts'
+import { isNostream, isNosync } from '../../cluster/tags.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { askMembersUntil } from '../leadership/ask-members.ts'
+import { addressesOf } from '../leadership/known-members.ts'
+import type { Cycle } from '../world.ts'
+import { type Leader, type Standby, standbysAmong } from './rule.ts'
+
+export type Asker = Leader & Pick<Cycle, 'clock' | 'signal' | 'journal' | 'peers'>
+
+export function possibleStandbys({ view, name: self }: Leader): readonly Member[] {
+  return view.members.filter(
+    ({ name, data }) =>
+      name !== self && (isSyncMember(view.sync, name) || !(isNosync(data.tags) || isNostream(data.tags))),
+  )
+}
+
+/** @returns those whose agents have answered within the limit, or until they were enough */
+export async function askStandbys(
+  c: Asker,
+  limitMs: number,
+  isEnough: (standbys: readonly Standby[]) => boolean,
+): Promise<readonly Standby[]> {
+  const answers = await withBudget(c.clock, limitMs, c.signal, ({ signal }) =>
+    askMembersUntil({ ...c, signal }, addressesOf(possibleStandbys(c)), (some) => isEnough(standbysAmong(some))),
+  )
+  return standbysAmong(answers)
+}

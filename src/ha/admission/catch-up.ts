@@ -1,0 +1,111 @@
+import { ZERO_LSN } from '../../cluster/lsn.ts'
+import { isSyncLeader } from '../../cluster/sync-state.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import type { Timeline } from '../../cluster/timeline.ts'
+import { ownPosition, type PositionSources } from '../leadership/own-position.ts'
+import { observation } from '../local-server.ts'
+import type { CatchUp } from '../state/sync-readiness.ts'
+import { memberNames } from '../sync/names.ts'
+import { noteAwaited, noteCatchUp } from '../sync/readiness.ts'
+import { insideCycleMs } from '../waiting.ts'
+import type { Cycle } from '../world.ts'
+import { type Asker, askStandbys, possibleStandbys } from './ask-standbys.ts'
+import { type CatchUpFacts, type CatchUpVerdict, judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
+
+type Scope = Asker & PositionSources & Pick<Cycle, 'alarm' | 'problems' | 'slots'>
+
+const POLL_MS = 5
+const IN_CYCLE_MS = 1000
+/** A shorter wait is part of many failovers, and needs no operator. */
+const REPORT_MS = 2000
+
+/** Lets the standbys stream from a leader that is not promoted yet. @returns why it goes on waiting; `null`: it may be promoted */
+export async function letStandbysCatchUp(c: Scope): Promise<string | null> {
+  const { memory, clock, log } = c
+  const { since } = waitOf(c)
+  const verdict = mustCatchUp(c) ? await pollStandbys(c) : null
+  const waitedMs = Math.round(elapsedMs(since, clock.now()))
+  if (verdict?.kind === 'wait') {
+    const text = `PostgreSQL stays read-only: ${verdict.because}`
+    if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
+    c.alarm.set(later(clock.now(), waitedMs < c.settings.ttlMs ? 0 : IN_CYCLE_MS))
+    return verdict.because
+  }
+  const gaveUp = verdict?.kind === 'give up'
+  if (verdict) log[gaveUp ? 'warning' : 'info'](`The wait for standbys ends after ${waitedMs} ms: ${verdict.because}`)
+  noteAwaited(memory, gaveUp ? null : clock.now())
+  return null
+}
+
+/** For every cycle that does not postpone a promotion. */
+export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problems'>): void {
+  if (memory.sync.catchUp === null) return
+  noteCatchUp(memory, null)
+  problems.report('clients_not_admitted', null)
+}
+
+/** After a planned stop the old primary has all of this WAL. An operator's order is carried out with the copies that there are. */
+function mustCatchUp(c: Scope): boolean {
+  const { view, name, memory } = c
+  const isPlanned = view.status.shutdownLsn !== undefined || (memory.lease.taken && memory.freeLock.win === 'order')
+  return needsStandbys(c) && (isSyncLeader(view.sync, name) || !isPlanned)
+}
+
+/** Polls for a part of the cycle. The agents are asked once, and a silent one does not delay the polls of the WAL senders. */
+async function pollStandbys(c: Scope): Promise<CatchUpVerdict> {
+  const { clock, signal } = c
+  const end = await ownPosition(c)
+  let answered: readonly Standby[] = []
+  const poll = async (): Promise<CatchUpVerdict> =>
+    judge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
+  let verdict = await poll()
+  if (verdict.kind === 'replicated') return verdict
+  const limitMs = insideCycleMs(c, IN_CYCLE_MS)
+  const until = later(clock.now(), limitMs)
+  const done = new AbortController()
+  const asking = askStandbys({ ...c, signal: done.signal }, limitMs, (standbys) => {
+    answered = standbys
+    return false
+  })
+  // With `member_slots_ttl: 0` only a leader has the members' slots.
+  await c.slots.sync(c.view, c.settings, signal)
+  for (let ms = POLL_MS; verdict.kind !== 'replicated' && clock.now() < until && !signal.aborted; ms *= 1.3) {
+    await clock.sleep(ms, signal)
+    c.sql.forgetObservation()
+    verdict = await poll()
+  }
+  done.abort()
+  await asking
+  // A standby that returns gets the whole time again.
+  if (answered.length === 0 && (await streamingStandbys(c, null)).length === 0)
+    noteCatchUp(c.memory, { ...waitOf(c), reached: {} })
+  return verdict
+}
+
+function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
+  return memory.sync.catchUp ?? { since: clock.now(), movedAt: clock.now(), reached: {} }
+}
+
+/** @param reports may name a member twice: its highest position counts */
+function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]): CatchUpVerdict {
+  const { name, view, settings } = c
+  const rising = reports.toSorted((a, b) => (a.lsn ?? 0) - (b.lsn ?? 0))
+  const standbys = view.members.flatMap((member) => rising.findLast((one) => one.name === member.name) ?? [])
+  const now = c.clock.now()
+  let wait = waitOf(c)
+  for (const one of standbys)
+    if ((one.lsn ?? 0) > (wait.reached[one.name] ?? -1))
+      wait = { ...wait, movedAt: now, reached: { ...wait.reached, [one.name]: one.lsn ?? ZERO_LSN } }
+  noteCatchUp(c.memory, wait)
+  const times = { waitedMs: elapsedMs(wait.since, now), stalledMs: elapsedMs(wait.movedAt, now) }
+  return judgeCatchUp({ name, view, settings, end, standbys, ...times })
+}
+
+/** This also shows a new copy and a standby that is still starting, whose agents report no position. */
+async function streamingStandbys(c: Scope, timeline: Timeline | null): Promise<readonly Standby[]> {
+  const nameOf = memberNames(c)
+  const possible = possibleStandbys(c).map(({ name }) => name)
+  return ((await observation(c))?.walSenders ?? [])
+    .map(({ applicationName, flushLsn }) => ({ name: nameOf(applicationName), lsn: flushLsn, timeline }))
+    .filter(({ name, lsn }) => lsn !== null && possible.includes(name))
+}

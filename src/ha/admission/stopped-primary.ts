@@ -1,0 +1,48 @@
+import { EMPTY_VIEW } from '../../cluster/view.ts'
+import type { StartOutcome } from '../../ports/postgres.ts'
+import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
+import { endOfShutdown } from '../handover.ts'
+import { hasCrashed } from '../recovery/recovery-plan.ts'
+import type { Ha } from '../world.ts'
+import { askStandbys } from './ask-standbys.ts'
+import { type CatchUpVerdict, GRACE_MS, judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
+
+export type StoppedPrimary = Pick<
+  Ha,
+  'name' | 'memory' | 'clock' | 'journal' | 'log' | 'peers' | 'dataDirectory' | 'recovery' | 'fence' | 'lifecycle'
+>
+
+/**
+ * Starts a stopped primary as a hot standby if the standbys lack its WAL. It keeps the lock, and is promoted when they have caught up.
+ * @param wal where it ends after a crash; `null`: not measured
+ * @returns `null`: the caller starts it as a primary, on its timeline
+ */
+export async function startReadOnlyIfAhead(
+  ha: StoppedPrimary,
+  wal: MeasuredWal | null,
+  timeoutMs: number | null,
+  signal: AbortSignal,
+): Promise<StartOutcome | null> {
+  const { memory, name } = ha
+  const leader = { name, view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }
+  if (!needsStandbys(leader)) return null
+  const control = await ha.dataDirectory.controlData(signal)
+  const shutdown = await endOfShutdown(ha, signal)
+  const last = shutdown ? { lsn: shutdown.previous, timeline: control?.checkpointTimeline ?? null } : wal
+  const end = last && { lsn: last.lsn, timeline: last.timeline, cameBy: null }
+  const judge = (standbys: readonly Standby[], waitedMs: number): CatchUpVerdict =>
+    judgeCatchUp({ ...leader, end, standbys, waitedMs, stalledMs: waitedMs })
+  const answered = await askStandbys(
+    { ...ha, ...leader, signal },
+    GRACE_MS,
+    (some) => judge(some, 0).kind === 'replicated',
+  )
+  const { kind, because } = judge(answered, GRACE_MS)
+  if (kind !== 'wait') return null
+  // Without the shutdown checkpoint of a crash recovery, open subtransactions can keep a standby from ever accepting connections.
+  if (hasCrashed(control) && (await ha.recovery.recoverAlone(signal)) === 'failed') return null
+  if (signal.aborted) return 'failed'
+  ha.log.warning(`PostgreSQL starts read-only: ${because}`)
+  await ha.fence.disable()
+  return ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false, holdsLock: true }, signal)
+}

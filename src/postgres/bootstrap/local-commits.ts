@@ -1,0 +1,37 @@
+import { networkInterfaces } from 'node:os'
+import type { ServerConfiguration } from '../../ports/postgres-settings.ts'
+import type { Context } from '../context.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
+
+const POLL_MS = 250
+const WAITING = `SELECT pid FROM pg_catalog.pg_stat_activity WHERE wait_event = 'SyncRep'
+  AND (client_addr IS NULL OR client_addr = ANY($1::pg_catalog.inet[]))`
+
+interface Parts extends Pick<Context, 'clock' | 'log'> {
+  readonly sql: SqlSessions
+  readonly configuration: ServerConfiguration
+}
+
+/**
+ * Commits wait until a new cluster has the lock. PGOPTIONS exempts those of `post_bootstrap`, but `sudo` or a JDBC driver ignores
+ * that variable, and the script would never end. So the first commit from this host that waits ends the wait for all.
+ */
+export async function releasingLocalCommits<T>(
+  { clock, log, sql, configuration }: Parts,
+  script: Promise<T>,
+  signal: AbortSignal,
+): Promise<T> {
+  const ended = new AbortController()
+  const release = async (): Promise<void> => {
+    const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
+    while (!ended.signal.aborted) {
+      if ((await sql.rows(WAITING, [own], signal))?.length) {
+        log.info('post_bootstrap does not use PGOPTIONS, so commits no longer wait for the leader lock')
+        return configuration.setSynchronousStandbyNames(null, signal)
+      }
+      await clock.sleep(POLL_MS, ended.signal)
+    }
+  }
+  const [result] = await Promise.all([script.finally(() => ended.abort()), release()])
+  return result
+}
