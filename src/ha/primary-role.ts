@@ -97,8 +97,16 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
   }
   // In this order: whoever is the leader of the sync key has taken a number above every timeline of before.
   const begins = await reserveTimeline(c)
-  if (begins === null || (await prepareSyncForPromotion(c)) === 'refused') {
+  const sync = begins === null ? 'refused' : await prepareSyncForPromotion(c)
+  if (begins === null || sync !== 'ready') {
     await staysStandby()
+    if (sync === 'not enforced') {
+      c.alarm.set(c.clock.now())
+      return result(
+        'promotion-postponed-standbys',
+        'commits would not wait for a standby until the running restartpoint ends',
+      )
+    }
     return result(begins === null ? 'promotion-postponed-timeline' : 'promotion-postponed-sync')
   }
   forgetFailsafe(c)

@@ -95,6 +95,11 @@ export interface Observation {
   /** Pages that were read with a wrong checksum since the statistics were reset. Absent: none, or not known. */
   readonly checksumFailures?: number
   readonly synchronousStandbyNames: string
+  /**
+   * Why commits may not wait although there are names. `reload pending`: the server has run without names, and its checkpointer may
+   * not know of them yet. `unproven`: this agent has never seen it without.
+   */
+  readonly syncDoubt?: 'reload pending' | 'unproven'
   readonly synchronousCommit: string
   readonly hasRestoreCommand: boolean
   /** `null`: the server did not say. */
@@ -112,6 +117,7 @@ export interface ServerActivity {
   /** Wait event of the process that replays WAL. */
   readonly startupWait: string | null
   readonly checkpointerPid: number | null
+  readonly checkpointerWait?: string | null
   /** Changes when a transaction that has written ends, except the agent's own. */
   readonly nextXid: string
   /** Changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. The agent's login check is no client. */

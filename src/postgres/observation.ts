@@ -73,6 +73,7 @@ FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_sta
       - ${since(160000, "pg_catalog.current_setting('reserved_connections')::int", '0')} - pg_catalog.count(*)::int AS free_connections
     FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') clients,
   (SELECT pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_wait,
+    pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_wait,
     pg_catalog.max(pid) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_pid
     FROM pg_catalog.pg_stat_get_activity(NULL)) others`
 }
@@ -151,6 +152,7 @@ function activity(row: SqlRow, own: OwnActivity): ServerActivity {
     waitsForIo: row['waits_for_io'] === true,
     startupWait: text(row['startup_wait']),
     checkpointerPid: Number(row['checkpointer_pid']) || null,
+    checkpointerWait: text(row['checkpointer_wait']),
     nextXid: without(row['next_xid'], own.transactions),
     clientMark: `${text(row['last_statement_at'])} ${without(row['sessions'], own.sessions)}`,
   }

@@ -21,10 +21,12 @@ import { Forks } from './fork-gap.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
 import { Logins } from './logins.ts'
 import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from './observation.ts'
+import { processStat } from './process-table.ts'
 import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
 import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from './replay-blockers.ts'
 import { readSessions, SESSIONS } from './session-list.ts'
 import { askOnce, failureText, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
+import { SyncEnforcement } from './sync-enforcement.ts'
 import { TimelineSession } from './timeline-session.ts'
 import { dataDirectoryVersion, majorNumber } from './version.ts'
 import type { WatchedServer } from './watched-server.ts'
@@ -71,6 +73,7 @@ export class SqlSessions implements ServerSql {
   readonly timelines: TimelineSession
   readonly logins: Logins
   readonly #forks: Forks
+  readonly #enforcement = new SyncEnforcement((pid) => processStat(pid)?.state === 'S')
   /** Aborted when the login check that is under way ends. */
   #loginCheck: AbortController | null = null
   readonly #own = { sessions: 0, transactions: 0 }
@@ -293,7 +296,10 @@ export class SqlSessions implements ServerSql {
     if (outcome.kind === 'rows') {
       const observation = outcome.rows[0] ? readObservation(outcome.rows[0], startedAt, this.#own) : null
       if (!observation) return hopeless('the answer of the server cannot be understood')
-      return { kind: 'observed', observation: await this.#forks.correct(observation) }
+      return {
+        kind: 'observed',
+        observation: await this.#forks.correct(this.#enforcement.mark(observation, this.#context.clock.now())),
+      }
     }
     // Asking again would not help: the server is slow, or refuses the statement itself.
     const isCancelled = outcome.kind === 'error' && outcome.sqlState === QUERY_CANCELLED

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
@@ -10,6 +10,7 @@ import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 90_000
+const WAITING = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 const PASSWORD = 'of-the-application'
 
 let cluster: Cluster
@@ -19,8 +20,11 @@ const value = async (member: Member, sql: string) => Object.values((await member
 const code = async (member: Member, path: string) => (await member.rest('GET', path))?.status
 const hba = (member: Member) => readFileSync(join(member.dataDir, 'pg_hba.conf'), 'utf8')
 const asClient = (member: Member) =>
-  query({ ...member.server, user: 'app', password: PASSWORD }, 'SELECT count(*)::int AS n FROM orders').then(
-    ([row]) => `sees ${String(row?.['n'])}`,
+  query(
+    { ...member.server, user: 'app', password: PASSWORD },
+    'SELECT count(*)::int AS n, pg_is_in_recovery() AS r FROM orders',
+  ).then(
+    ([row]) => (row?.['r'] ? 'read-only' : `sees ${String(row?.['n'])}`),
     (error: Error) => error.message,
   )
 const admitted = (member: Member) =>
@@ -30,9 +34,9 @@ const admitted = (member: Member) =>
     async () => (await asClient(member)).startsWith('sees') && (await code(member, '/')) === 200,
   )
 
-/** A frozen WAL receiver confirms nothing and does not connect again, while its agent goes on. */
-async function freezeReceiver(standby: Member): Promise<() => void> {
-  const pid = Number(await value(standby, 'SELECT pid FROM pg_stat_wal_receiver'))
+/** A frozen WAL receiver confirms nothing and does not connect again, while its agent goes on. A frozen checkpointer stands for one that syncs files. */
+async function freeze(member: Member, type: string): Promise<() => void> {
+  const pid = Number(await value(member, `SELECT pid FROM pg_stat_activity WHERE backend_type = '${type}'`))
   process.kill(pid, 'SIGSTOP')
   return () => process.kill(pid, 'SIGCONT')
 }
@@ -47,13 +51,12 @@ async function pair(): Promise<readonly [leader: Member, standby: Member]> {
 /** Kills the backend of a commit that waits for the standby, and waits for the end of crash recovery. */
 async function crashDuringCommit(leader: Member): Promise<void> {
   const commit = leader.sql('INSERT INTO orders DEFAULT VALUES').catch(() => null)
-  const waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-  process.kill(Number(await until('the commit waits', LIMIT_MS, () => value(leader, waiting))), 'SIGKILL')
+  process.kill(Number(await until('the commit waits', LIMIT_MS, () => value(leader, WAITING))), 'SIGKILL')
   await commit
   await until(
     'recovery ends',
     LIMIT_MS,
-    async () => await value(leader, `SELECT NOT EXISTS (${waiting})`).catch(() => null),
+    async () => await value(leader, `SELECT NOT EXISTS (${WAITING})`).catch(() => null),
   )
 }
 
@@ -66,8 +69,8 @@ before(async () => {
     members: ['n1', 'n2'],
     timing: { ttl: 30, loopWait: 1, retryTimeout: 8 },
     purpose: 'admission',
-    dcs: { synchronous_mode: true, synchronous_mode_strict: true },
-    parameters: { wal_retrieve_retry_interval: '200ms' },
+    dcs: { synchronous_mode: true, synchronous_mode_strict: true, member_slots_ttl: 0 },
+    parameters: { wal_retrieve_retry_interval: '200ms', restart_after_crash: 'off', wal_level: 'logical' },
   })
   try {
     await cluster.bootstrap(LIMIT_MS)
@@ -80,31 +83,81 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('after a backend crash no client sees a commit that the standby lacks, also across a killed agent', async () => {
+told('after a backend crash no primary shows a commit that the standby lacks, also across a killed agent', async () => {
   const [leader, standby] = await pair()
   const rules = hba(leader)
-  const thaw = await freezeReceiver(standby)
+  await leader.sql("SELECT pg_create_logical_replication_slot('consumer', 'pgoutput')")
+  const thaw = await freeze(standby, 'walreceiver')
   try {
     await crashDuringCommit(leader)
-    assert.match(await asClient(leader), /pg_hba.conf rejects/)
+    assert.equal(await asClient(leader), 'read-only')
     leader.signalAgent('SIGKILL')
     await leader.agentEnd()
     await leader.start()
     await until('the reason is shown', LIMIT_MS, async () =>
       /clients_not_admitted.*0 of 1 synchronous standbys/.test((await leader.rest('GET', '/patroni'))?.text ?? ''),
     )
-    assert.match(await asClient(leader), /pg_hba.conf rejects/)
+    assert.equal(await asClient(leader), 'read-only')
     assert.match((await leader.rest('GET', '/dashboard/member'))?.text ?? '', /"commit_settings": ?\{"fsync": ?false/)
+    assert.equal(hba(leader), rules)
     assert.deepEqual([await code(leader, '/primary'), await code(leader, '/leader')], [503, 200])
   } finally {
     thaw()
   }
   await admitted(leader)
   assert.equal(await asClient(leader), 'sees 1')
+  await leader.sql("SELECT pg_drop_replication_slot('consumer')")
   assert.equal(hba(leader), rules)
 })
 
-told('without strict mode a primary admits clients after a bounded wait; its own pg_hba.conf is kept', async () => {
+told(
+  'a clean restart keeps the timeline and unlogged tables, unless it interrupts a commit that no standby has',
+  async () => {
+    const [leader, standby] = await pair()
+    const state = "SELECT (SELECT count(*) FROM cache) || ' on ' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
+    const restart = async () => assert.equal((await leader.rest('POST', '/restart', {}, LIMIT_MS))?.status, 200)
+    await leader.sql('CREATE UNLOGGED TABLE cache AS SELECT 1')
+    const before = await value(leader, state)
+    await standby.killHost()
+    await restart()
+    assert.equal(await value(leader, state), before)
+    const commit = leader.sql('INSERT INTO orders DEFAULT VALUES').catch(() => null)
+    await until('the commit waits', LIMIT_MS, () => value(leader, WAITING))
+    await restart()
+    await commit
+    assert.equal(await asClient(leader), 'read-only')
+    // The only standby comes back without its data, and copies the leader that waits for it.
+    rmSync(standby.dataDir, { recursive: true })
+    await standby.start()
+    await admitted(leader)
+    assert.equal(await asClient(leader), 'sees 2')
+  },
+)
+
+told('commits wait after a promotion although the checkpointer handles no reload', async () => {
+  const [leader, standby] = await pair()
+  await until('the copy may lead', LIMIT_MS, async () =>
+    /"wal_end": ?\d/.test((await standby.rest('GET', '/patroni'))?.text ?? ''),
+  )
+  const thaw = await freeze(standby, 'checkpointer')
+  try {
+    await leader.stop(LIMIT_MS)
+    await until('the promotion', LIMIT_MS, () => value(standby, 'SELECT NOT pg_is_in_recovery()'))
+    let outcome: string | null = null
+    void standby.sql('INSERT INTO orders DEFAULT VALUES').then(() => (outcome = 'acknowledged'), String)
+    const seen = await until(
+      'the commit',
+      LIMIT_MS,
+      async () => outcome ?? ((await value(standby, WAITING)) && 'waits'),
+    )
+    assert.equal(seen, 'waits')
+  } finally {
+    thaw()
+  }
+  await leader.start()
+})
+
+told('without strict mode a leader is promoted after a bounded wait; its own pg_hba.conf is kept', async () => {
   const [leader, standby] = await pair()
   for (const member of cluster.members) {
     delete (member.config['postgresql'] as Record<string, unknown>)['pg_hba']
@@ -113,12 +166,16 @@ told('without strict mode a primary admits clients after a bounded wait; its own
   }
   await leader.rest('PATCH', '/config', { synchronous_mode_strict: false })
   const rules = hba(leader)
-  const thaw = await freezeReceiver(standby)
+  const thaw = await freeze(standby, 'walreceiver')
   try {
     await crashDuringCommit(leader)
-    assert.match(await asClient(leader), /pg_hba.conf rejects/)
+    assert.equal(await asClient(leader), 'read-only')
     await admitted(leader)
-    assert.equal(await value(leader, 'SHOW synchronous_standby_names'), '')
+    await until(
+      'commits wait for no standby',
+      LIMIT_MS,
+      async () => (await value(leader, 'SHOW synchronous_standby_names')) === '',
+    )
     assert.equal(hba(leader), rules)
   } finally {
     thaw()
@@ -135,4 +192,23 @@ told('after a switchover no commit is acknowledged without a standby', async () 
   assert.equal(names['names'], leader.name)
   await switchover
   await admitted(standby)
+})
+
+told('a returning standby enters the sync key only when commits really wait for it', async () => {
+  const [leader, standby] = await pair()
+  await standby.stop(LIMIT_MS)
+  await leader.sql('INSERT INTO orders DEFAULT VALUES')
+  const thaw = await freeze(leader, 'checkpointer')
+  try {
+    await standby.start()
+    await until('the name is shown', LIMIT_MS, () =>
+      value(leader, "SELECT sync_state = 'sync' FROM pg_stat_replication"),
+    )
+    const from = leader.logSize()
+    await until('three cycles', LIMIT_MS, () => leader.logSince(from).split('the leader with the lock').length > 3)
+    assert.equal(await code(standby, '/sync'), 503)
+  } finally {
+    thaw()
+  }
+  await pair()
 })

@@ -22,15 +22,16 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-async function logInFromOtherHost({ server }: Member): Promise<string> {
+async function commitFromOtherHost({ server }: Member): Promise<string> {
   const socket = new Socket()
   const connect = socket.connect.bind(socket)
   Object.assign(socket, { connect: (port: number, host: string) => connect({ port, host, localAddress: OTHER_HOST }) })
   const client = new pg.Client({ ...server, database: 'postgres', stream: () => socket })
   try {
     await client.connect()
+    await client.query('CREATE TABLE orders ()')
     await client.end()
-    return 'admitted'
+    return 'acknowledged'
   } catch (error) {
     socket.destroy()
     return String(error)
@@ -38,7 +39,7 @@ async function logInFromOtherHost({ server }: Member): Promise<string> {
 }
 
 story(
-  'until a new cluster has the lock it rejects the superuser from other hosts, while post_bootstrap logs in as any role',
+  'until a new cluster has the lock commits from other hosts wait, and post_bootstrap commits with or without PGOPTIONS',
   () => cluster,
   async () => {
     const member = cluster.member('n1')
@@ -51,6 +52,7 @@ story(
       `PGPASSWORD=app ${psql} -X "$1 user=app" -c 'SELECT 1'`,
       `touch ${waits}`,
       `until [ -e ${goOn} ]; do sleep 0.1; done`,
+      `env -u PGOPTIONS ${psql} -X "$1" -c 'CREATE TABLE migrations ()'`,
     ]
     writeFileSync(script, steps.join('\n'), { mode: 0o755 })
     Object.assign(member.config['bootstrap'] as ConfigDocument, { post_bootstrap: script })
@@ -58,10 +60,18 @@ story(
     postgresql.pg_hba.push(`host all all ${OTHER_HOST}/32 md5`)
     await member.start()
     await until('post_bootstrap has logged in', LIMIT_MS, () => existsSync(waits))
-    assert.match(await logInFromOtherHost(member), /pg_hba\.conf rejects connection for host "127\.0\.0\.9"/)
+    const commit = commitFromOtherHost(member)
+    const waiting = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+    await until('the commit waits', LIMIT_MS, async () => (await member.sql(waiting)).length === 1)
 
     writeFileSync(goOn, '')
-    await cluster.writable(LIMIT_MS)
-    await until('the other host is admitted', LIMIT_MS, async () => (await logInFromOtherHost(member)) === 'admitted')
+    const first = await until(
+      'the lock',
+      LIMIT_MS,
+      async () => (await member.rest('GET', '/leader'))?.status === 200 && member.rest('GET', '/'),
+    )
+    assert.equal(first.status, 200)
+    assert.match(first.text, /"state": ?"running"/)
+    assert.equal(await commit, 'acknowledged')
   },
 )

@@ -4,8 +4,8 @@ import { observation, walPosition } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { speaksFor } from './foreign-senders.ts'
-import { memberNames } from './names.ts'
-import { confirmedLsn } from './observe.ts'
+import { memberNames, noteNamesChanged } from './names.ts'
+import { confirmedLsn, isEnforced } from './observe.ts'
 
 /** Usually the standbys confirm within a moment; else the key waits for a later cycle. */
 const CONFIRM_MS = 1000
@@ -26,6 +26,7 @@ export async function quorumHoldsAllCommits(
   const nameOf = memberNames(c)
   const limit = clock.now() + insideCycleMs(c, CONFIRM_MS)
   for (;;) {
+    await noteNamesChanged(c)
     const seen = await observation(c)
     if (!seen || seen.inRecovery) return false
     const upTo = c.memory.sync.changedAtLsn ?? walPosition(seen)
@@ -39,7 +40,7 @@ export async function quorumHoldsAllCommits(
             (confirmedLsn(seen, sender) ?? ZERO_LSN) >= upTo,
         ),
       )
-    if (holders.length >= needed) return true
+    if (needed <= 0 || (isEnforced(c, seen) && holders.length >= needed)) return true
     if (clock.now() >= limit || c.signal.aborted) return false
     await clock.sleep(LOOK_MS, c.signal)
     sql.forgetObservation()

@@ -1,7 +1,9 @@
 import { applicationName } from '../../cluster/application-name.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
-import { observation, walPosition } from '../local-server.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { type Look, observation, walPosition } from '../local-server.ts'
+import { insideCycleMs } from '../waiting.ts'
 import { type Cycle, did } from '../world.ts'
 import { noteNames } from './readiness.ts'
 
@@ -49,15 +51,39 @@ export async function assignNames(
   if (!text?.includes(STRICT_PLACEHOLDER)) await noteNamesChanged(c)
 }
 
+/** Whether this standby's commits will wait from the moment of its promotion. */
+export function isEnforcing(seen: Observation | null): boolean {
+  return seen !== null && seen.synchronousStandbyNames !== '' && seen.syncDoubt !== 'reload pending'
+}
+
+/** For a standby that has run without names: in a standby cluster, in asynchronous mode, or under another agent. */
+export async function awaitEnforcement(c: Look & Pick<Cycle, 'clock'>): Promise<boolean> {
+  const { sql, clock } = c
+  const limit = clock.now() + insideCycleMs(c, RELOAD_MS)
+  for (;;) {
+    sql.forgetObservation()
+    const seen = await observation(c)
+    if (isEnforcing(seen)) return true
+    if (clock.now() >= limit || c.signal.aborted) return false
+    await clock.sleep(LOOK_MS, c.signal)
+  }
+}
+
 /** Forgets who was ready under the names before, and makes standbys report under the new ones (spec ha.md 16.2). */
 export async function noteNamesChanged(
   c: Pick<Cycle, 'view' | 'memory' | 'signal' | 'postgres' | 'sql'>,
 ): Promise<void> {
   const seen = await observation(c)
-  const text = seen?.synchronousStandbyNames
-  if (!seen || seen.inRecovery || text === undefined || text === c.memory.sync.names) return
+  if (!seen || seen.inRecovery) return
+  const text = seen.synchronousStandbyNames
+  // The end of a doubt counts as a change: commits up to then may be on no standby.
+  const state = seen.syncDoubt ? `${text} (${seen.syncDoubt})` : text
+  if (state === c.memory.sync.names) return
+  // Before 14 a spread checkpoint shows no wait event, so the proof would have to wait for its end.
+  if (seen.syncDoubt && c.sql.serverVersion < 140000 && seen.activity?.checkpointerWait === null)
+    void c.sql.checkpoint(c.signal)
   const listed = new NameSet(parseStandbyNames(text)?.members.map(memberNames(c)))
-  noteNames(c.memory, text, walPosition(seen), (name) => listed.has(name))
+  noteNames(c.memory, state, walPosition(seen), (name) => listed.has(name))
   await c.sql.nudgeWal(c.signal)
   c.sql.forgetObservation()
 }

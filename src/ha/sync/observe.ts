@@ -54,7 +54,9 @@ export async function observeSync(
   const wanted = wantedSync(c.settings)
   const candidates = orderBySite(policy, withinLag(c, seen, usable).map(withSite))
   const chosen = isQuorumMode(c) ? forQuorum(c, votersBySite(policy, candidates, wanted)) : candidates.slice(0, wanted)
-  const confirmed = chosen.filter((candidate) => isConfirmed(c, live, candidate))
+  const confirmed = chosen
+    .filter(({ member }) => isEnforced(c, seen) || isVoter(c.view.sync, member.name))
+    .filter((candidate) => isConfirmed(c, live, candidate))
   return {
     live,
     liveText: seen.synchronousStandbyNames,
@@ -62,6 +64,11 @@ export async function observeSync(
     active: new NameSet(chosen.map(({ member }) => member.name)),
     confirmed: new NameSet(confirmed.map(({ member }) => member.name)),
   }
+}
+
+/** Whether every commit after `changedAtLsn` has waited under the names that the server shows. */
+export function isEnforced({ memory }: Pick<Cycle, 'memory'>, seen: Observation): boolean {
+  return !seen.syncDoubt && memory.sync.names === seen.synchronousStandbyNames
 }
 
 export function sitePolicy(c: Pick<Cycle, 'settings' | 'identity'>): SitePolicy {

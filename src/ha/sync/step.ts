@@ -3,11 +3,12 @@ import { minimumSync, syncMode } from '../../cluster/settings.ts'
 import { printStandbyNames } from '../../cluster/standby-names.ts'
 import { later } from '../../cluster/time.ts'
 import { keepsStandbys } from '../admission/rule.ts'
+import { observation } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumActive } from './active.ts'
 import { excludeForeignSenders } from './foreign-senders.ts'
 import { deleteSync, knownSync, votersOf, writeSync } from './key.ts'
-import { setNames } from './names.ts'
+import { awaitEnforcement, isEnforcing, setNames } from './names.ts'
 import type { SyncScope } from './observe.ts'
 import { revokeAfterOverride } from './override.ts'
 import { priorityStep } from './priority.ts'
@@ -31,8 +32,10 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<voi
     c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
 }
 
+type Preparation = 'ready' | 'refused' | 'not enforced'
+
 /** Makes sure that no commit is acknowledged under rules of the leader before (spec ha.md 16.5, 17.3). */
-export async function prepareSyncForPromotion(c: SyncScope): Promise<'ready' | 'refused'> {
+export async function prepareSyncForPromotion(c: SyncScope): Promise<Preparation> {
   switch (syncMode(c.settings)) {
     case 'off':
       await disable(c)
@@ -49,7 +52,7 @@ export async function prepareSyncForPromotion(c: SyncScope): Promise<'ready' | '
  * before that: whom it names needs no votes, and the leader of yesterday may be back before the new one has written it; and
  * without any key everybody may take over, whatever was acknowledged.
  */
-async function prepareQuorum(c: SyncScope): Promise<'ready' | 'refused'> {
+async function prepareQuorum(c: SyncScope): Promise<Preparation> {
   const sync = knownSync(c)
   const everybody = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   const quorum = isQuorumActive(c) ? sync.quorum : 0
@@ -57,28 +60,28 @@ async function prepareQuorum(c: SyncScope): Promise<'ready' | 'refused'> {
   if (sync.leader !== c.name && (await writeSync(c, c.name, others, quorum)) !== 'done') return 'refused'
   const outsider = others.size === everybody.size ? 1 : 0
   const count = Math.max(everybody.size - quorum - 1 + outsider, minimumSync(c.settings))
-  await announce(c, 'quorum', others, Math.min(count, Math.max(others.size, minimumSync(c.settings))))
-  return 'ready'
+  return announce(c, 'quorum', others, Math.min(count, Math.max(others.size, minimumSync(c.settings))))
 }
 
-async function preparePriority(c: SyncScope): Promise<'ready' | 'refused'> {
+async function preparePriority(c: SyncScope): Promise<Preparation> {
   const sync = knownSync(c)
   const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   // Any one voter of a quorum may lack commits, and in this key it could lead without votes.
   const names = keepsStandbys(c) && sync.quorum === 0 ? before.without([c.name]) : new NameSet()
   if ((await writeSync(c, c.name, names, 0)) !== 'done') return 'refused'
-  await announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
-  return 'ready'
+  return announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
 }
 
 async function announce(
-  c: Pick<Cycle, 'signal' | 'configuration' | 'sql'>,
+  c: SyncScope,
   kind: 'priority' | 'quorum',
   names: NameSet,
   count: number,
-): Promise<void> {
+): Promise<Preparation> {
   const text = printStandbyNames({ kind, count, members: names.names() }, c.sql.serverVersion)
-  await setNames(c, text)
+  const hadNames = isEnforcing(await observation(c))
+  await setNames(c, text ?? '')
+  return text === null || hadNames || (await awaitEnforcement(c)) ? 'ready' : 'not enforced'
 }
 
 /**

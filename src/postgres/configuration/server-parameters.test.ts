@@ -200,3 +200,10 @@ test('restart_after_crash is left to the user', () => {
   assert.equal(value('restart_after_crash', { dynamic, role: 'primary' }), undefined)
   assert.equal(value('restart_after_crash', { dynamic, parameters: { restart_after_crash: 'off' } }), 'off')
 })
+
+test('a standby in a synchronous mode has standby names until its promotion asks for none', () => {
+  const names = (syncNames: string | null | undefined, mode: boolean) =>
+    value('synchronous_standby_names', { dynamic: { synchronous_mode: mode }, role: 'replica', syncNames })
+  assert.deepEqual([names(undefined, true), names(null, true)], [STRICT_PLACEHOLDER, STRICT_PLACEHOLDER])
+  assert.deepEqual([names('n2', true), names('', true), names(null, false)], ['n2', '', undefined])
+})

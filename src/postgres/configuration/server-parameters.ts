@@ -18,6 +18,7 @@ import { standbySlots } from './standby-slots.ts'
 
 /**
  * Text of synchronous_standby_names that the agent maintains. `undefined`: it has none yet; `null`: it decided on none.
+ * A standby has none only with an empty text, which prepares its promotion.
  * Kept apart from the user's value, which only counts without synchronous mode.
  */
 export type ManagedSyncNames = string | null | undefined
@@ -79,6 +80,8 @@ function syncNames(configured: Parameters, input: ParametersInput): Record<strin
         : (valueOf(configured, 'synchronous_standby_names') ?? null)
     return { synchronous_standby_names: kept }
   }
+  // Names that come only with the promotion would take effect after the running restartpoint: see sync-enforcement.ts.
+  if (role === 'replica') return { synchronous_standby_names: managed ?? STRICT_PLACEHOLDER }
   const strict = settings.synchronousModeStrict && isPrimary ? STRICT_PLACEHOLDER : null
   return { synchronous_standby_names: managed === undefined ? strict : managed }
 }
