@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync, rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
@@ -211,4 +211,19 @@ told('a returning standby enters the sync key only when commits really wait for 
     thaw()
   }
   await pair()
+})
+
+told('an agent removes the block that release 5.1 left in the pg_hba.conf of a running primary', async () => {
+  const [leader] = await pair()
+  const rules = hba(leader)
+  leader.signalAgent('SIGKILL')
+  await leader.agentEnd()
+  const begin =
+    '# BEGIN Matriarch: no clients until the synchronous standbys have the WAL. The agent removes this block.'
+  writeFileSync(join(leader.dataDir, 'pg_hba.conf'), `${begin}\nhost all app all reject\n# END Matriarch\n${rules}`)
+  await leader.sql('SELECT pg_reload_conf()')
+  await until('the block works', LIMIT_MS, async () => (await asClient(leader)).includes('pg_hba.conf rejects'))
+  await leader.start()
+  await admitted(leader)
+  assert.equal(hba(leader), rules)
 })

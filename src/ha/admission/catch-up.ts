@@ -1,7 +1,8 @@
-import { ZERO_LSN } from '../../cluster/lsn.ts'
+import { maxLsn } from '../../cluster/lsn.ts'
 import { isSyncLeader } from '../../cluster/sync-state.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
+import { memberNamed } from '../../cluster/view.ts'
 import { ownPosition, type PositionSources } from '../leadership/own-position.ts'
 import { observation } from '../local-server.ts'
 import type { CatchUp } from '../state/sync-readiness.ts'
@@ -44,11 +45,17 @@ export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problem
   problems.report('clients_not_admitted', null)
 }
 
-/** After a planned stop the old primary has all of this WAL. An operator's order is carried out with the copies that there are. */
+/**
+ * An old primary that has stopped in good order, or runs on as a member, has all of its successor's WAL. An operator's order is
+ * carried out with the copies that there are.
+ */
 function mustCatchUp(c: Scope): boolean {
   const { view, name, memory } = c
-  const isPlanned = view.status.shutdownLsn !== undefined || (memory.lease.taken && memory.freeLock.win === 'order')
-  return needsStandbys(c) && (isSyncLeader(view.sync, name) || !isPlanned)
+  if (!needsStandbys(c)) return false
+  if (isSyncLeader(view.sync, name)) return true
+  const role = memberNamed(view, view.sync.leader)?.data.role
+  const isOnOldPrimary = view.status.shutdownLsn !== undefined || role === 'demoted' || role === 'replica'
+  return !isOnOldPrimary && !(memory.lease.taken && memory.freeLock.win === 'order')
 }
 
 /** Polls for a part of the cycle. The agents are asked once, and a silent one does not delay the polls of the WAL senders. */
@@ -76,9 +83,6 @@ async function pollStandbys(c: Scope): Promise<CatchUpVerdict> {
   }
   done.abort()
   await asking
-  // A standby that returns gets the whole time again.
-  if (answered.length === 0 && (await streamingStandbys(c, null)).length === 0)
-    noteCatchUp(c.memory, { ...waitOf(c), reached: {} })
   return verdict
 }
 
@@ -90,12 +94,20 @@ function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
 function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]): CatchUpVerdict {
   const { name, view, settings } = c
   const rising = reports.toSorted((a, b) => (a.lsn ?? 0) - (b.lsn ?? 0))
-  const standbys = view.members.flatMap((member) => rising.findLast((one) => one.name === member.name) ?? [])
+  const standbys = possibleStandbys(c).map(
+    (member): Standby =>
+      rising.findLast((one) => one.name === member.name) ?? {
+        name: member.name,
+        lsn: null,
+        timeline: null,
+        isSilent: true,
+      },
+  )
   const now = c.clock.now()
-  let wait = waitOf(c)
-  for (const one of standbys)
-    if ((one.lsn ?? 0) > (wait.reached[one.name] ?? -1))
-      wait = { ...wait, movedAt: now, reached: { ...wait.reached, [one.name]: one.lsn ?? ZERO_LSN } }
+  const before = waitOf(c)
+  const reached = Object.fromEntries(standbys.map((one) => [one.name, maxLsn(one.lsn, before.reached[one.name])]))
+  const hasMoved = standbys.some((one) => reached[one.name] !== before.reached[one.name])
+  const wait = { since: before.since, movedAt: hasMoved ? now : before.movedAt, reached }
   noteCatchUp(c.memory, wait)
   const times = { waitedMs: elapsedMs(wait.since, now), stalledMs: elapsedMs(wait.movedAt, now) }
   return judgeCatchUp({ name, view, settings, end, standbys, ...times })

@@ -6,7 +6,7 @@
  * keep a standby from returning, as one that needs a primary for its rewind.
  */
 import type { Lsn } from '../../cluster/lsn.ts'
-import { type ClusterSettings, minimumSync, wantedSync } from '../../cluster/settings.ts'
+import { minimumSync, wantedSync } from '../../cluster/settings.ts'
 import { isSyncLeader, isVoter } from '../../cluster/sync-state.ts'
 import { isNosync } from '../../cluster/tags.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
@@ -19,11 +19,13 @@ export interface Leader extends ClusterFacts {
   readonly name: string
 }
 
-/** Another member that is there and could be a synchronous standby. `null`: not known. */
+/** Another member that has a key in the DCS and could be a synchronous standby. `null`: not known. */
 export interface Standby {
   readonly name: string
   readonly lsn: Lsn | null
   readonly timeline: Timeline | null
+  /** It does not stream, and its agent has said nothing about its server. */
+  readonly isSilent?: true
 }
 
 export interface CatchUpFacts extends Leader {
@@ -44,7 +46,8 @@ export interface CatchUpVerdict {
 export const GRACE_MS = 1000
 
 export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
-  const { view, settings, name, end, standbys, waitedMs, stalledMs } = facts
+  const { view, settings, name, end, waitedMs, stalledMs } = facts
+  const standbys = facts.standbys.filter(({ isSilent }) => !isSilent)
   const holders = standbys.filter(({ lsn, timeline }) => timeline === end?.timeline && lsn !== null && lsn >= end.lsn)
   const voters = view.sync.voters.filter((voter) => voter.toLowerCase() !== name.toLowerCase())
   const needed = Math.max(1, Math.min(view.sync.voters.length - view.sync.quorum, voters.length))
@@ -59,13 +62,12 @@ export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
     return { kind: 'give up', because: `${names(standbys)} must first be rewound from a primary` }
   const behind = names(standbys.filter((one) => !holders.includes(one)))
   const because = `${count}; ${behind ? `it is missing on ${behind}` : 'no further standby answers'}`
-  return { kind: isOverdue(settings, standbys.length > 0, waitedMs, stalledMs) ? 'give up' : 'wait', because }
-}
-
-/** Without any standby a strict primary could not commit either, so that wait has no limit. */
-function isOverdue(settings: ClusterSettings, hasStandby: boolean, waitedMs: number, stalledMs: number): boolean {
-  if (minimumSync(settings) > 0) return hasStandby && stalledMs >= settings.ttlMs
-  return waitedMs >= (hasStandby ? settings.retryTimeoutMs : GRACE_MS)
+  // Without any other member a strict primary could not commit either, so that wait has no limit.
+  const isOverdue =
+    minimumSync(settings) > 0
+      ? facts.standbys.length > 0 && stalledMs >= settings.ttlMs
+      : waitedMs >= (standbys.length > 0 ? settings.retryTimeoutMs : GRACE_MS)
+  return { kind: isOverdue ? 'give up' : 'wait', because }
 }
 
 function hasDiverged({ lsn, timeline }: Standby, end: CatchUpFacts['end']): boolean {

@@ -12,6 +12,7 @@ const LAST_LEADER = { conn_url: 'postgres://a/', api_url: 'http://a:8008/', vers
 function quorum(leader = 'b', voters = 'a,c'): Scene {
   const s = new Scene().config({ synchronous_mode: 'quorum' })
   s.keys.set('sync', printJson({ leader, sync_standby: voters, quorum: 1 }))
+  s.caughtUp = ['c']
   return s
 }
 

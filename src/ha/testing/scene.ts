@@ -5,6 +5,7 @@ import { type Lsn, lsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import { MemberProblems } from '../../cluster/member-problem.ts'
 import type { WalSearch } from '../../cluster/missing-wal.ts'
 import { DEFAULT_TIMING, MINIMUM_TIMING } from '../../cluster/settings.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { type StoredValue, version } from '../../cluster/stored.ts'
 import type { Tags } from '../../cluster/tags.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -92,6 +93,8 @@ export class Scene {
   readonly keys = new Map<string, string>()
   readonly peers = new Map<string, PeerStatus>()
   tags: Tags = {}
+  /** Members that stream from this one and have all its WAL. */
+  caughtUp: readonly string[] = []
   fenceWorks = true
   fenceHealthy = true
   nowMs = 1_000_000
@@ -432,9 +435,21 @@ export class Scene {
               sender: { host: 'b', port: '5432' },
             }
           : null,
-      walSenders: [],
+      walSenders: this.caughtUp.map((applicationName, pid) => ({
+        pid,
+        applicationName,
+        userName: null,
+        clientAddr: null,
+        state: 'streaming',
+        syncState: 'async',
+        syncPriority: 0,
+        repliedAt: null,
+        writeLsn: null,
+        flushLsn: lsn(this.server.lsn),
+        replayLsn: null,
+      })),
       slots: [],
-      synchronousStandbyNames: '',
+      synchronousStandbyNames: this.server.inRecovery ? STRICT_PLACEHOLDER : '',
       synchronousCommit: 'on',
       hasRestoreCommand: false,
       archiver: this.server.archiver,

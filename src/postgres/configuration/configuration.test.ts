@@ -44,6 +44,7 @@ function found() {
     config: () => ({ postgresql: { configDir: '/data' } }),
     compute: () => parameters,
     inForce: parameters,
+    removeLeftoverBlock: async () => {},
     writeAccess: async () => false,
     writeServerConfiguration: async () => {},
   }

@@ -136,7 +136,7 @@ export class Configuration implements ServerConfiguration {
   /** Takes over a server that ran before this agent (spec 1.4 step 2), and looks after the configuration from now on. */
   async adopt(signal: AbortSignal): Promise<void> {
     const { log, server, sql } = this.#parts
-    if (server.isAlive()) await this.#files.removeLeftoverBlock()
+    await this.#files.removeLeftoverBlock()
     try {
       if (server.state === 'running') await this.#joinRunning(signal)
     } catch (error) {

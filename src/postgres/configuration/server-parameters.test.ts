@@ -124,10 +124,10 @@ const SYNC: readonly (readonly [JsonObject, Role, ManagedSyncNames, string | nul
   [{}, 'primary', null, null, undefined],
   [{ synchronous_mode: true }, 'primary', undefined, 'a', undefined],
   [{ synchronous_mode: true }, 'primary', 'x', 'a', 'x'],
-  [{ synchronous_mode: true }, 'replica', null, 'a', undefined],
+  [{ synchronous_mode: true }, 'replica', null, 'a', STRICT_PLACEHOLDER],
   [{ synchronous_mode: true, synchronous_mode_strict: true }, 'primary', undefined, 'a', STRICT_PLACEHOLDER],
   [{ synchronous_mode: true, synchronous_mode_strict: true }, 'promoted', undefined, null, STRICT_PLACEHOLDER],
-  [{ synchronous_mode: true, synchronous_mode_strict: true }, 'replica', undefined, null, undefined],
+  [{ synchronous_mode: true, synchronous_mode_strict: true }, 'replica', undefined, null, STRICT_PLACEHOLDER],
   [{ synchronous_mode: true, standby_cluster: { host: 'h' } }, 'standby_leader', undefined, 'a', 'a'],
 ]
 

@@ -121,6 +121,7 @@ export const candidateDies: Scenario = {
     const { world, leader } = stage
     const [candidate] = stage.standbys
     if (!candidate) return
+    await stage.run(10_000)
     requestSwitchover(world, leader, candidate)
     await stage.until('the primary has stopped', () => !leader.server.isWritable)
     crashHost(world, candidate)

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { lsn } from '../../cluster/lsn.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import { EMPTY_VIEW } from '../../cluster/view.ts'
+import { judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
+
+const at = (name: string, position: number, on = 2) => ({ name, lsn: lsn(position), timeline: timeline(on) })
+const SILENT: Standby = { name: 'b', lsn: null, timeline: null, isSilent: true }
+
+function leader({ strict = true, voters = ['b', 'c'], quorum = 1, keyOf = 'a' }) {
+  const settings = clusterSettings({ synchronous_mode: 'quorum', synchronous_mode_strict: strict }, DEFAULT_TIMING)
+  return { name: 'a', settings, view: { ...EMPTY_VIEW, sync: { ...EMPTY_VIEW.sync, leader: keyOf, voters, quorum } } }
+}
+
+/** The leader's WAL ends at 1000 on timeline 2, which began at 500. */
+function verdict(standbys: readonly Standby[], ms = 0, cluster = {}, stalledMs = ms) {
+  const end = { ...at('a', 1000), cameBy: [{ timeline: timeline(1), switchpoint: lsn(500), reason: '' }] }
+  return judgeCatchUp({ ...leader(cluster), end, standbys, waitedMs: ms, stalledMs }).kind
+}
+
+test('nothing waits where as many standbys have the WAL as a commit needs', () => {
+  assert.equal(verdict([at('b', 1000), at('c', 900)]), 'replicated')
+  assert.equal(verdict([at('b', 999), at('c', 900)]), 'wait')
+  assert.equal(verdict([at('b', 1000), at('c', 900)], 0, { quorum: 0 }), 'wait')
+  assert.equal(verdict([at('c', 1000)], 0, { keyOf: 'b', voters: ['a'], quorum: 0 }), 'replicated')
+})
+
+test('one copy is enough when the other standbys stand still for a second', () => {
+  assert.equal(verdict([at('b', 1000), at('c', 900)], 1000, { quorum: 0 }), 'replicated')
+  assert.deepEqual([verdict([at('d', 1000)]), verdict([at('d', 1000)], 1000)], ['wait', 'replicated'])
+})
+
+test('a standby that needs a rewind is not waited for, and one before the fork is', () => {
+  assert.equal(verdict([at('b', 2000, 1)]), 'give up')
+  assert.equal(verdict([at('b', 100, 3)]), 'give up')
+  assert.equal(verdict([at('b', 500, 1)]), 'wait')
+  assert.equal(verdict([at('b', 2000, 1), at('c', 900)]), 'wait')
+})
+
+test('strict mode waits while there is no other member or one makes progress, and else for ttl', () => {
+  assert.equal(verdict([], 3_600_000), 'wait')
+  assert.equal(verdict([at('b', 900)], 3_600_000, {}, 29_999), 'wait')
+  for (const standby of [at('b', 900), SILENT]) assert.equal(verdict([standby], 30_000), 'give up')
+})
+
+test('without strict mode the wait ends after retry_timeout, or a second if no standby answers', () => {
+  const after = (standby: Standby, ms: number) => verdict([standby], ms, { strict: false }, 0)
+  assert.deepEqual([after(at('b', 900), 9999), after(at('b', 900), 10_000)], ['wait', 'give up'])
+  assert.deepEqual([after(SILENT, 999), after(SILENT, 1000)], ['wait', 'give up'])
+})
+
+test('a leader that no other member could replace needs no standby', () => {
+  assert.deepEqual([needsStandbys(leader({})), needsStandbys(leader({ voters: [], quorum: 0 }))], [true, false])
+})
