@@ -145,6 +145,8 @@ export interface StopRequest {
    * a moment while it answers `false`.
    */
   readonly onShutdownCheckpoint?: (positions: ShutdownPositions) => Promise<boolean>
+  /** The role that `on_stop` is told. Default: the role at the end of the stop. */
+  readonly callbackRole?: Role
   /** A restart: the state stays `restarting`, no callback is fired. */
   readonly forRestart?: boolean
 }

@@ -69,8 +69,13 @@ before(async () => {
     members: ['n1', 'n2'],
     timing: { ttl: 30, loopWait: 1, retryTimeout: 8 },
     purpose: 'admission',
-    dcs: { synchronous_mode: true, synchronous_mode_strict: true, member_slots_ttl: 0 },
-    parameters: { wal_retrieve_retry_interval: '200ms', restart_after_crash: 'off', wal_level: 'logical' },
+    dcs: {
+      synchronous_mode: true,
+      synchronous_mode_strict: true,
+      member_slots_ttl: 0,
+      postgresql: { use_pg_rewind: true, parameters: { wal_level: 'logical' } },
+    },
+    parameters: { wal_retrieve_retry_interval: '200ms', restart_after_crash: 'off' },
   })
   try {
     await cluster.bootstrap(LIMIT_MS)

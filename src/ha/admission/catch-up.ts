@@ -29,7 +29,8 @@ export async function letStandbysCatchUp(c: Scope): Promise<string | null> {
   if (verdict?.kind === 'wait') {
     const text = `PostgreSQL stays read-only: ${verdict.because}`
     if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
-    c.alarm.set(later(clock.now(), waitedMs < c.settings.ttlMs ? 0 : IN_CYCLE_MS))
+    // The key of a member that returns wakes the loop.
+    if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
     return verdict.because
   }
   const gaveUp = verdict?.kind === 'give up'

@@ -193,6 +193,7 @@ export const staleView: Scenario = {
     killAgent(world, old, true)
     old.server.kill()
     const undo = [world.network.cutBothWays(first.name, second.name), world.network.cutBothWays(old.name, first.name)]
+    undo.push(world.store.trouble(first.name, { kind: 'slow', delayMs: 200 }))
     // While the one asks members that do not answer, the other has taken the lock: what it read is old by then.
     await stage.until('a new primary', () => second.server.isWritable || first.server.isWritable)
     await stage.run(15_000)
