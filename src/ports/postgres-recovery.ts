@@ -21,6 +21,8 @@ export interface Recovery {
   /** Why this data directory may lack WAL that its member has confirmed; `null`: nothing suggests it. */
   readDoubt(): Promise<WalDoubt | null>
   writeDoubt(doubt: WalDoubt | null): Promise<void>
+  /** A relation file of the stopped server that a crash may have left. With one it must neither follow nor be rewound. */
+  suspectFile(signal: AbortSignal): Promise<string | null>
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
   /** The last record of a stopped primary that is more than its own bookkeeping; `null`: cannot be known. */

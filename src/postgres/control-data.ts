@@ -43,7 +43,7 @@ export function parseControlData(text: string): ControlData | null {
 }
 
 /** DBState of PostgreSQL's pg_control.h, as pg_controldata prints it. */
-export const CLUSTER_STATES = [
+const CLUSTER_STATES = [
   'starting up',
   'shut down',
   'shut down in recovery',
@@ -55,7 +55,7 @@ export const CLUSTER_STATES = [
 export type ClusterState = (typeof CLUSTER_STATES)[number]
 
 /** Which 4 bytes of `global/pg_control` hold the state. */
-export const STATE_WORD = 4
+const STATE_WORD = 4
 
 /**
  * The cluster state straight from the file `global/pg_control`: cheap enough to be asked every few milliseconds while

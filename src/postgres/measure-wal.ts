@@ -1,8 +1,6 @@
-import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn, parseLsn, printLsn } from '../cluster/lsn.ts'
-import type { Timeline } from '../cluster/timeline.ts'
 import { walEnd } from '../cluster/wal-end.ts'
-import type { MeasuredWal } from '../ports/postgres-recovery.ts'
+import type { LastChange, MeasuredWal } from '../ports/postgres-recovery.ts'
 import type { Commands } from './command-runner.ts'
 import { C_LOCALE } from './control-data.ts'
 import type { LocalDataDirectory } from './data-directory.ts'
@@ -61,39 +59,22 @@ export async function measureWal(
   }
 }
 
-/** Where the recovery of a crashed primary will end. */
-export interface CrashedWal {
-  /** Of the last complete record. */
-  readonly end: Lsn
-  readonly timeline: Timeline
-  /** The path of the segment in which it ends. */
-  readonly lastSegment: string
-  /** The OID counter there; `null`: that of the last checkpoint. */
-  readonly nextOid: number | null
-  /** Whether it may truncate this relation file. It reads the WAL again. @param path from the data directory */
-  readonly truncates: (path: string) => Promise<boolean>
-}
-
-/** @returns `null`: it could not be measured, or is damaged */
-export async function readCrashedWal(parts: WalParts, signal: AbortSignal): Promise<CrashedWal | null> {
-  let nextOid: number | null = null
+/** The OID counter where the recovery of a crashed primary will end. @returns `null`: the WAL is unreadable or damaged */
+export async function nextOidInWal(parts: WalParts, atCheckpoint: number, signal: AbortSignal): Promise<number | null> {
+  let nextOid = atCheckpoint
   const onRecord = (line: string): void => {
     const found = /desc: (?:NEXTOID|CHECKPOINT_SHUTDOWN .*; oid) (\d+)/.exec(line)
     if (found) nextOid = Number(found[1])
   }
   const read = await readToEnd(parts, null, { resourceManager: 'XLOG', onRecord }, signal)
-  if (!read || read.beyond !== null) return null
-  const { wal, reader, runs } = read
-  // pg_waldump does not complain about a record that is torn where the last segment ends.
-  const end = read.end % wal.segmentBytes === 0 ? await reader.lastRecordEnd(runs) : read.end
-  const segment = runs.flatMap((run) => run.segments).findLast(({ begin }) => end !== null && begin < end)
-  if (end === null || !segment) return null
-  const truncates = async (path: string): Promise<boolean> => {
-    let isFound = false
-    const look = (line: string): void => void (isFound ||= line.includes(`TRUNCATE ${path} `))
-    return (await readToEnd(parts, null, { resourceManager: 'Storage', onRecord: look }, signal)) === null || isFound
-  }
-  return { end, timeline: wal.timeline, lastSegment: join(wal.path, segment.name), nextOid, truncates }
+  return read?.beyond === null ? nextOid : null
+}
+
+/** The last complete record of a stopped server. @returns `null`: the WAL is unreadable or damaged */
+export async function lastWalRecord(parts: WalParts, signal: AbortSignal): Promise<LastChange | null> {
+  const redo = (await parts.dataDirectory.controlData(signal))?.redoLsn ?? null
+  const read = await readToEnd(parts, redo, { resourceManager: 'XLOG', onRecord: () => {} }, signal)
+  return read?.beyond === null ? read.reader.lastRecord(read.runs) : null
 }
 
 interface ReadWal {
@@ -170,7 +151,7 @@ class WalReader {
   }
 
   /** Prints every record, so it goes back only as many segments as it must. */
-  async lastRecordEnd(runs: readonly SegmentRun[]): Promise<Lsn | null> {
+  async lastRecord(runs: readonly SegmentRun[]): Promise<LastChange | null> {
     for (const run of runs.toReversed())
       for (const { begin } of run.segments.toReversed()) {
         let last = ''
@@ -179,7 +160,7 @@ class WalReader {
         })
         if (code !== 0 && !STOPPED_AFTER.test(stderr) && !FOUND_NONE.test(stderr)) return null
         const record = parseRecordSize(last)
-        if (record) return recordEnd(record, this.#pageBytes, this.#wal.segmentBytes)
+        if (record) return { begin: record.begin, end: recordEnd(record, this.#pageBytes, this.#wal.segmentBytes) }
       }
     return null
   }

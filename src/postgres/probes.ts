@@ -9,7 +9,7 @@ import { askReadiness } from './readiness.ts'
 import type { SqlSessions } from './sql-sessions.ts'
 import type { WatchedServer } from './watched-server.ts'
 
-/** pg_basebackup and pg_rewind do not copy files with this prefix. */
+/** pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
 const CONNECTION_LIMIT_MS = 5000
 /** A postmaster that has been silent for so long will not let the agent in either. */

@@ -50,6 +50,11 @@ export function processUse(pid: number): ProcessUse | null {
   return { cpuMs: (ticks * 1000) / TICKS_PER_SECOND, memoryBytes: own === undefined ? null : Number(own) * 1024 }
 }
 
+/** A text that changes while the process works. Context switches count because fsync uses almost no CPU. */
+export function processActivity(pid: number): string {
+  return `${/^voluntary_ctxt_switches:.*/m.exec(read(`${pid}/status`) ?? '')?.[0]} ${processUse(pid)?.cpuMs}`
+}
+
 export function processIds(): readonly number[] {
   return (attempt(() => readdirSync('/proc')) ?? []).filter((name) => /^\d+$/.test(name)).map(Number)
 }

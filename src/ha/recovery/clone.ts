@@ -86,11 +86,13 @@ export async function obstacleToCopy(
 export function fateOfOldData(
   ha: Pick<Ha, 'memory' | 'copies'>,
   source: Upstream,
-  options: CloneOptions,
+  { keepsOldData = false, ...options }: CloneOptions & { readonly keepsOldData?: boolean },
   signal: AbortSignal,
 ): Promise<OldDataFate> {
   const { divergence, wal } = ha.memory
-  const doubt = { mayHoldRealData: mayHoldRealData(divergence.judged?.verdict) || isWalUnreadable(wal.doubt) }
+  const doubt = {
+    mayHoldRealData: keepsOldData || mayHoldRealData(divergence.judged?.verdict) || isWalUnreadable(wal.doubt),
+  }
   return ha.copies.fateOfOldData({ ...cloneRequest(ha, source, options), ...doubt }, signal)
 }
 

@@ -204,3 +204,30 @@ test('remove_data_directory_on_rewind_failure acts when it is set after the rewi
     assert.equal(await removes(), true)
   }
 })
+
+function withSuspectFile(canRewind: boolean): Scene {
+  const s = diverged()
+  Object.assign(s.server, { canRewind, starts: false })
+  s.ha.recovery.suspectFile = async () => (s.did('set data aside') ? null : 'base/5/50003')
+  return s
+}
+
+for (const canRewind of [true, false])
+  test(`a suspect file leads to a new copy that keeps the old data, ${canRewind ? 'with' : 'without'} use_pg_rewind`, async () => {
+    const s = withSuspectFile(canRewind)
+    for (let i = 0; i < 4 && !s.did('set data aside'); i++) await s.cycle()
+    assert.deepEqual([s.did('set data aside as kept'), s.did('rewind')], [true, false])
+  })
+
+test('suspect data stay while the leader is not promoted, and a refused copy is not asked for in each cycle', async () => {
+  const s = withSuspectFile(false)
+  const primary = s.server.rewindSource
+  let asked = 0
+  s.ha.copies.fateOfOldData = async () => ({ kind: 'refused', reason: `no room at attempt ${++asked}` })
+  s.server.rewindSource = { kind: 'in-recovery' }
+  for (let i = 0; i < 4; i++) await s.cycle()
+  assert.equal(asked, 0)
+  s.server.rewindSource = primary
+  for (let i = 0; i < 4; i++) await s.cycle()
+  assert.deepEqual([asked, s.did('set data aside')], [1, false])
+})

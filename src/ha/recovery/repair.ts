@@ -27,6 +27,7 @@ import { isRepairDue, planRepair, type RepairFacts, type RepairMeans } from './r
 import { type ReplaceScope, replaceData } from './replace-data.ts'
 import { saveDivergedWal } from './save-wal.ts'
 import { noteCrashRecovery } from './start.ts'
+import { replaceSuspectData } from './suspect-data.ts'
 
 /** What taking back data that have left the leader's history takes. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
@@ -44,6 +45,10 @@ export async function repairDivergence(c: RepairScope): Promise<CycleResult | nu
     reopenFailedRepair(c.memory, removalSetting(c) !== null, c.clock.now())
   await keepVerdictCurrent(c, source)
   if (c.memory.divergence.state === 'check') await compareWith(c, source)
+  // The search reads every directory, so it waits for a refused start or a rewind that is due.
+  const isStuck = !c.postgres.isAlive() && (c.memory.start.failed || c.memory.divergence.state === 'needed')
+  const suspect = isStuck ? await c.recovery.suspectFile(c.signal) : null
+  if (suspect) return replaceSuspectData(c, source, suspect)
   const facts = repairFacts(c)
   if (!isRepairDue(facts)) return null
   const repair = planRepair(facts, await repairMeans(c))

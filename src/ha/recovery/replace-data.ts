@@ -8,6 +8,8 @@ export type ReplaceScope = CopyScope & Pick<Ha, 'recovery'>
 
 interface ReplaceOptions {
   readonly basebackupOnly?: boolean
+  /** For good. Where that is impossible, no copy is made. */
+  readonly keepsOldData?: boolean
   /** Asked just before the server is stopped: the checks before that may take as long as a base backup. */
   readonly isStillDue?: () => Promise<boolean>
 }
@@ -22,11 +24,11 @@ export async function replaceData(
   ha: ReplaceScope,
   source: Upstream,
   signal: AbortSignal,
-  { basebackupOnly = false, isStillDue }: ReplaceOptions,
+  { basebackupOnly = false, keepsOldData = false, isStillDue }: ReplaceOptions,
 ): Promise<Replacement> {
   const obstacle = await obstacleToCopy(ha, source, { basebackupOnly }, signal)
   if (obstacle !== null) return { kind: 'obstacle', reason: obstacle }
-  const fate = await fateOfOldData(ha, source, { basebackupOnly }, signal)
+  const fate = await fateOfOldData(ha, source, { basebackupOnly, keepsOldData }, signal)
   if (signal.aborted) return { kind: 'called off' }
   if (fate.kind === 'refused') return fate
   if (isStillDue && (!(await isStillDue()) || signal.aborted)) return { kind: 'called off' }

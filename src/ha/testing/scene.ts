@@ -604,6 +604,7 @@ export class Scene {
             lsn: walEnd(server.lsn),
             timeline: timeline(server.timeline),
           },
+        suspectFile: async () => null,
         readDoubt: async () => server.doubt,
         writeDoubt: async (doubt) => {
           server.doubt = doubt

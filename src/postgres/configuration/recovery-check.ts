@@ -1,6 +1,7 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
+import { isUnprepared } from '../former-primary/prepare-standby.ts'
 import { passwordLines } from '../password-file.ts'
 import type { ServerVersion } from '../version.ts'
 import type { RunningParts } from './configuration.ts'
@@ -49,6 +50,7 @@ export class RecoveryCheck {
   ): Promise<RecoveryDifference | 'unknown'> {
     const { files, passwordFile } = this.#parts
     if (!(await hasStandbySignal(files.dataDir, version))) return 'restart'
+    if (wanted.primaryConninfo && (await isUnprepared(files.dataDir))) return 'restart'
     const current = await files.watch.current(files.config(), version, signal)
     if (current === 'restart' || current === 'unknown') return current
     const lines = wanted.primaryConninfo ? passwordLines(wanted.primaryConninfo) : []

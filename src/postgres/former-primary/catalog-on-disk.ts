@@ -2,19 +2,6 @@ import { open, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { ControlData } from '../../ports/postgres-data.ts'
 
-/** The relation files that a database of a stopped server may use. */
-export interface CatalogOnDisk {
-  /** From every row of `pg_class`, whether it is committed or not, and from the map of the system catalogs. */
-  readonly numbers: ReadonlySet<number>
-  /**
-   * No page was written after the last checkpoint began, so each relation of that time is in `numbers`. Otherwise a crash may have
-   * come when a row's old version was gone from the disk, and its new version was only in the WAL.
-   */
-  readonly isAsOfCheckpoint: boolean
-  /** The name of the file of `pg_class`, whose truncation takes old versions from the disk without writing a page. `global` has none. */
-  readonly file?: string
-}
-
 const MAP_MAGIC = 0x592717
 const PG_CLASS = 1259
 const PAGES_PER_READ = 128
@@ -23,6 +10,8 @@ const AT = { lower: 12, linePointers: 24, headerLength: 22, relfilenode: 88 } as
 const LP_NORMAL = 1
 
 /**
+ * The file numbers in every row of `pg_class`, committed or not, and in the map of the system catalogs. After a crash a row may be
+ * only in the WAL, or on a torn page, so a missing number is no proof.
  * @param folder of a database in its default tablespace, or `global`
  * @returns `null`: the files are encrypted, big-endian, damaged or of an unknown layout
  */
@@ -30,24 +19,19 @@ export async function readCatalog(
   folder: string,
   names: readonly string[],
   control: ControlData,
-): Promise<CatalogOnDisk | null> {
+): Promise<ReadonlySet<number> | null> {
   try {
     const mapped = parseMap(await readFile(join(folder, 'pg_filenode.map')))
     if (mapped.size === 0) return null
     // The shared catalogs are all in the map, which is synced whenever it changes.
-    if (basename(folder) === 'global') return { numbers: new Set(mapped.values()), isAsOfCheckpoint: true }
+    if (basename(folder) === 'global') return new Set(mapped.values())
     const numbers = new Set<number>()
     const file = String(mapped.get(PG_CLASS))
-    let isAsOfCheckpoint = true
     for (const name of names.filter((one) => one.split('.')[0] === file))
-      for await (const page of pagesOf(join(folder, name), Number(control.items['Database block size']))) {
-        const changedAt = page.readUInt32LE(0) * 2 ** 32 + page.readUInt32LE(4)
-        const isWritten = page.readUInt16LE(AT.lower) > 0
-        isAsOfCheckpoint &&= isWritten && changedAt <= (control.redoLsn ?? 0)
+      for await (const page of pagesOf(join(folder, name), Number(control.items['Database block size'])))
         for (const number of fileNumbersIn(page)) numbers.add(number)
-      }
     if (!names.some((name) => numbers.has(Number(name)))) return null
-    return { numbers: new Set([...numbers, ...mapped.values()]), isAsOfCheckpoint, file }
+    return new Set([...numbers, ...mapped.values()])
   } catch {
     return null
   }

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
-import { follow, Herd, hasReplayed } from '../../../test/support/pair.ts'
-import { leaveRoot } from '../../../test/support/postgres.ts'
-import { systemClock } from '../../system/clock.ts'
-import { Commands } from '../command-runner.ts'
-import { prepareStandby } from './prepare-standby.ts'
+import { follow, Herd, hasReplayed, until } from '../../../test/support/pair.ts'
+import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
 const CRASH = { mode: 'immediate', checkpoint: false, limitMs: null } as const
 const ALONE = { upstream: null, role: 'replica', timeoutMs: null, reload: false } as const
+const REPLAYS = /opens for reads when it has replayed/
+const NO_TARGET = ['lsn', 'name', 'time', 'xid'].map((kind) => `--recovery_target_${kind}=`)
 const PARAMETERS = {
   autovacuum: 'off',
   restart_after_crash: 'off',
@@ -72,7 +72,7 @@ test('a primary that crashed before its first checkpoint opens for reads only af
   await crashAfterPromotion(member, () => deleteOrders(member))
   // The delay applies only once PostgreSQL takes the data for consistent.
   const delayed = await nextAgent(member, { recovery_min_apply_delay: '1h' })
-  assert.equal(await delayed.lifecycle.follow({ ...ALONE, holdsLock: true }, never), 'running')
+  assert.equal(await delayed.lifecycle.follow(ALONE, never), 'running')
   assert.equal(await delayed.ask('SELECT count(*)::int FROM public.ballast'), 50_000)
 })
 
@@ -124,19 +124,66 @@ test('a crashed primary that follows keeps its minimum recovery point ahead of t
   assert.ok(high * 2 ** 32 + low <= (control?.minRecoveryLsn ?? 0), 'the page is newer than the minimum recovery point')
 })
 
-test('a record that the crash has torn at the end of a segment is not waited for; the holder of the lock is left as it is', async () => {
+test('a record that the crash has torn at the end of a segment is not waited for', async () => {
   const member = await primaryWithOrders()
-  await member.ask('SELECT pg_switch_wal()')
-  await member.ask('DELETE FROM public.orders')
-  const last = await member.ask(`SELECT pg_walfile_name(pg_logical_emit_message(true, 'test', repeat('x', 1500000)))`)
-  await member.lifecycle.stop(CRASH, never)
+  await restartAsStandby(member)
+  let last: unknown
+  await crashAfterPromotion(member, async () => {
+    await member.ask('SELECT pg_switch_wal()')
+    await member.ask('DELETE FROM public.orders')
+    last = await member.ask(`SELECT pg_walfile_name(pg_logical_emit_message(true, 'test', repeat('x', 1500000)))`)
+  })
   await rm(join(member.dataDir, 'pg_wal', String(last)))
-  const parts = { ...member, commands: new Commands(member.config, systemClock) }
-  await prepareStandby(parts, { upstream: null, holdsLock: true }, never)
-  assert.equal((await member.dataDirectory.controlData(never))?.minRecoveryLsn, 0)
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
   assert.equal(await member.ask('SELECT count(*)::int FROM public.orders'), 0)
-  assert.match(member.log.lines.join('\n'), /opens for reads when it has replayed/)
+  assert.match(member.log.lines.join('\n'), REPLAYS)
+})
+
+test('the replay goes past a checkpoint that the control file lacks, also when the first attempt hangs and is killed', async () => {
+  const member = await primaryWithOrders()
+  const controlFile = join(member.dataDir, 'global', 'pg_control')
+  await restartAsStandby(member)
+  await crashAfterPromotion(member, () => deleteOrders(member))
+  const control = await readFile(controlFile)
+  assert.equal(await member.lifecycle.startAsPrimary({ timeoutMs: null }, never), 'running')
+  await member.ask(`SELECT pg_logical_emit_message(true, 'test', 'changes no page')`)
+  const end = Number(await member.ask(`SELECT pg_current_wal_flush_lsn() - '0/0'`))
+  await member.lifecycle.stop(CRASH, never)
+  await writeFile(controlFile, control)
+
+  // Opening a named pipe blocks, like a disk that hangs.
+  const pipe = join(member.dataDir, 'pg_logical', 'replorigin_checkpoint')
+  await rm(pipe)
+  execFileSync('mkfifo', [pipe])
+  member.change({ postgresql: { pgCtlTimeoutMs: 2000 } })
+  assert.equal(await member.lifecycle.follow(ALONE, never), 'failed')
+  assert.match(member.log.lines.join('\n'), /replay of its own WAL made no progress for 2 s/)
+  await rm(pipe)
+  // As if the attempt had come further: the control file is that of a standby, with a point that is too early.
+  const early = ['-c', 'recovery_target=immediate', '-c', 'recovery_target_action=shutdown']
+  await until(
+    async () =>
+      spawnSync(join(await postgresBinDir(), 'postgres'), ['-D', member.dataDir, ...NO_TARGET, ...early]).status === 0,
+    'it has replayed a part',
+  )
+  assert.equal((await member.dataDirectory.controlData(never))?.clusterState, 'shut down in recovery')
+
+  const next = await nextAgent(member, {})
+  assert.equal(await next.lifecycle.follow(ALONE, never), 'running')
+  assert.ok(((await next.dataDirectory.controlData(never))?.minRecoveryLsn ?? 0) >= end)
+})
+
+test('without an upstream a crashed primary replays once, and is restarted before it gets one', async () => {
+  const crashed = await primaryWithOrders()
+  const { upstream } = await herd.replicaOf(crashed, 'node-2', SETTINGS)
+  await crashed.lifecycle.stop(CRASH, never)
+  assert.equal(await crashed.lifecycle.follow(ALONE, never), 'running')
+  assert.equal(await crashed.configuration.recoveryDifference(null, never), 'none')
+  const member = await nextAgent(crashed, {})
+  assert.equal(await member.configuration.recoveryDifference(upstream, never), 'restart')
+  assert.equal(await member.lifecycle.follow({ ...ALONE, upstream }, never), 'running')
+  assert.equal(await member.configuration.recoveryDifference(upstream, never), 'none')
+  assert.doesNotMatch([...crashed.log.lines, ...member.log.lines].join('\n'), REPLAYS)
 })
 
 test('a damaged segment in the archive does not replace the WAL that only the crashed primary has', async () => {

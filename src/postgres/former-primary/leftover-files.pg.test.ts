@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
+import { systemClock } from '../../system/clock.ts'
+import { Commands } from '../command-runner.ts'
 import { exists } from '../files.ts'
+import { examineFormerPrimary, isUnprepared } from './prepare-standby.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -71,12 +74,24 @@ async function crashAmidCreation(member: TestMember, standby?: TestMember): Prom
   }
 }
 
-async function setAside(member: TestMember): Promise<readonly string[]> {
-  const names = await readdir(join(member.dataDir, 'base'), { recursive: true })
-  return names.flatMap((name) => /matriarch_leftover\.(.*)/.exec(name)?.[1] ?? []).sort()
+async function suspectsOf(member: TestMember): Promise<readonly string[]> {
+  const parts = { ...member, clock: systemClock, commands: new Commands(member.config, systemClock) }
+  return (await examineFormerPrimary(parts, never)).suspects.toSorted()
 }
 
-test('files of a lost transaction do not become part of the tables that get their numbers; older tables with higher numbers stay', async () => {
+function each(statement: string, times = 200): string {
+  return `DO $$ BEGIN FOR i IN 1..${times} LOOP EXECUTE format('${statement}', i); END LOOP; END $$`
+}
+
+async function followsAsNewCopy(old: TestMember, current: TestMember): Promise<void> {
+  assert.equal(await old.lifecycle.follow({ ...ALONE, upstream: current.upstream }, never), 'failed')
+  assert.match(old.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? '', /may be left over/)
+  await old.copies.setOldDataAside('kept')
+  assert.ok(await old.copies.make({ source: current.upstream, systemIdentifier: null }, never))
+  await follow(old, current)
+}
+
+test('files of a lost transaction do not become part of the tables that get their numbers; older tables with higher numbers are not suspect', async () => {
   const old = await primaryWithSource()
   await restartAtOid(old, 60_000)
   await run(
@@ -93,17 +108,17 @@ test('files of a lost transaction do not become part of the tables that get thei
   await run(current, 'CREATE TABLE public.a AS SELECT 1 AS i', 'CREATE TABLE public.b AS SELECT 1 AS i', 'CHECKPOINT')
   assert.deepEqual([await pathOf(current, 'a'), await pathOf(current, 'b')], lost)
 
-  await follow(old, current)
+  assert.deepEqual(await suspectsOf(old), [`${lost[0]}_init`, lost[1]])
+  await followsAsNewCopy(old, current)
   await hasReplayed(old, current)
   assert.equal(await old.ask(`SELECT pg_relation_size('public.b')::int`), 8192)
   // A promotion empties every table that has an init fork.
   assert.equal(await old.lifecycle.promote(30_000, never), 'promoted')
   for (const table of ['a', 'b', 'earlier']) assert.equal(await old.ask(`SELECT sum(i)::int FROM public.${table}`), 1)
   await old.ask('INSERT INTO public.scratch VALUES (1)')
-  assert.deepEqual(await setAside(old), ['50000_init', '50003'])
 })
 
-test('a rewind leaves no page of a lost index where the leader has an unused one', async () => {
+test('no rewind leaves a page of a lost index where the leader has an unused one', async () => {
   const old = await primaryWithSource()
   await restartAtOid(old, 50_000)
   const current = await herd.replicaOf(old, 'node-2', QUIET)
@@ -115,8 +130,8 @@ test('a rewind leaves no page of a lost index where the leader has an unused one
   await current.sql.checkpoint(never)
 
   assert.equal(await old.recovery.recoverAlone(never), 'done')
-  assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
-  await follow(old, current)
+  assert.equal((await old.recovery.rewind(current.upstream, never)).kind, 'postponed')
+  await followsAsNewCopy(old, current)
   await hasReplayed(old, current)
   await old.ask('CHECKPOINT')
   // Where the special space begins, and the page size with the layout version.
@@ -125,7 +140,7 @@ test('a rewind leaves no page of a lost index where the leader has an unused one
   assert.equal(await old.ask('SELECT count(*)::int FROM public.b'), 8000)
 })
 
-test('a primary keeps its leftovers while it stays one, and loses them when it steps down, in tablespaces too', async () => {
+test('leftovers, in tablespaces too, prevent only a start with an upstream, also after one without', async () => {
   const member = await primaryWithSource()
   await mkdir(join(member.root, 'space'))
   await run(
@@ -142,36 +157,53 @@ test('a primary keeps its leftovers while it stays one, and loses them when it s
   assert.deepEqual(await present(), [true, true])
   await member.lifecycle.stop(CLEAN, never)
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
-  assert.deepEqual(await present(), [false, false])
+  assert.ok(await isUnprepared(member.dataDir))
+  assert.equal(await member.lifecycle.follow({ ...ALONE, upstream: member.upstream }, never), 'failed')
+  assert.deepEqual(await suspectsOf(member), [`${table}_init`, index])
+  assert.deepEqual(await present(), [true, true])
 })
 
-test('where pg_class on disk proves nothing, the file stays, and the crashed primary follows no leader before its crash recovery', async () => {
+test('an ordinary crash amid DDL leaves no suspect', async () => {
   const member = await primaryWithSource()
   await restartAtOid(member, 50_000)
-  const controlFile = join(member.dataDir, 'global', 'pg_control')
-  const control = await readFile(controlFile)
-  await run(member, 'CREATE TABLE public.recent AS SELECT 1 AS i', 'CHECKPOINT')
-  const doubtful = (await pathOf(member, 'recent')).replace(/\d+$/, String(50_000 + 8192))
+  await run(member, 'CREATE TABLE public.recent AS SELECT 1 AS i', 'VACUUM FULL public.source')
+  await run(member, 'BEGIN', 'CREATE UNLOGGED TABLE public.lost (i int)', 'CREATE INDEX ON public.source (i)')
   await member.lifecycle.stop(CRASH, never)
-  // The crash came after the checkpoint had written the pages, and before its end.
-  await writeFile(controlFile, control)
-  await writeFile(join(member.dataDir, doubtful), Buffer.alloc(8192, 1))
-
-  assert.equal(await member.lifecycle.follow({ ...ALONE, upstream: member.upstream }, never), 'failed')
-  const problem = member.problems.list.find(({ code }) => code === 'cannot_start')
-  assert.match(problem?.text ?? '', new RegExp(`: ${doubtful} may be left over`))
-  assert.deepEqual(await setAside(member), [])
-
-  assert.equal(await member.recovery.recoverAlone(never), 'done')
-  assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
-  assert.deepEqual(await setAside(member), ['58192'])
+  assert.equal(await member.lifecycle.follow({ ...ALONE, upstream: member.upstream }, never), 'running')
   assert.equal(await member.ask('SELECT i FROM public.recent'), 1)
+})
+
+test('a torn page of pg_class costs no table its rows, and a crash recovery clears the suspicion', async () => {
+  const member = await primaryWithSource()
+  await restartAtOid(member, 60_000)
+  await run(member, 'VACUUM FULL pg_class', each('CREATE TABLE public.t%s AS SELECT 1 AS i', 150))
+  await restartAtOid(member, 50_000)
+  const catalog = join(member.dataDir, String(await member.ask(`SELECT pg_relation_filepath('pg_class')`)))
+  const page = Number(await member.ask(`SELECT (ctid::text::point)[0] FROM pg_class WHERE relname = 't75'`))
+  const moved = await member.ask(`SELECT relname FROM pg_class WHERE ctid = '(${page},1)'`)
+  const controlFile = join(member.dataDir, 'global', 'pg_control')
+  const [control, torn] = [await readFile(controlFile), await readFile(catalog)]
+  // The row leaves the second half of its page.
+  await run(member, `ALTER TABLE public.${String(moved)} SET (fillfactor = 90)`, 'VACUUM pg_class')
+  await run(member, each('INSERT INTO public.t%s VALUES (2)', 150), 'CHECKPOINT')
+  await member.lifecycle.stop(CRASH, never)
+  // The power failed during the checkpoint, which had written only the second half of that page.
+  const half = page * 8192 + 4096
+  torn.set((await readFile(catalog)).subarray(half, half + 4096), half)
+  await writeFile(catalog, torn)
+  await writeFile(controlFile, control)
+
+  assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
+  const all = Array.from({ length: 150 }, (_, i) => `TABLE public.t${i + 1}`).join(' UNION ALL ')
+  assert.equal(await member.ask(`SELECT count(*)::int FROM (${all}) AS rows`), 300)
+  await member.lifecycle.stop(CLEAN, never)
+  assert.notEqual(await member.recovery.suspectFile(never), null)
+  assert.equal(await member.recovery.recoverAlone(never), 'done')
+  assert.equal(await member.recovery.suspectFile(never), null)
 })
 
 test('a table stays whose row has left the disk with the end of pg_class', async () => {
   const member = await primaryWithSource()
-  const each = (statement: string, times = 200): string =>
-    `DO $$ BEGIN FOR i IN 1..${times} LOOP EXECUTE format('${statement}', i); END LOOP; END $$`
   await member.ask(each('CREATE TABLE public.filler_%s ()'))
   await restartAtOid(member, 60_000)
   await member.ask('CREATE TABLE public.earlier AS SELECT 1 AS i')
@@ -185,6 +217,5 @@ test('a table stays whose row has left the disk with the end of pg_class', async
   await member.lifecycle.stop(CRASH, never)
 
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
-  assert.deepEqual(await setAside(member), [])
   assert.equal(await member.ask('SELECT i FROM public.earlier'), 1)
 })

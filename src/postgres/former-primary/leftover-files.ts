@@ -3,18 +3,16 @@
  * therefore have a number that the OID counter has yet to reach. A primary skips such a number. A standby cannot: replay adopts the
  * file with its stale pages, and a stale init fork makes it empty the table. pg_rewind, too, keeps pages that no WAL mentions.
  *
- * The number alone proves nothing, because the counter wraps around. A file is set aside only if the catalog does not name it either.
+ * The number alone proves nothing, because the counter wraps around. A file is suspect if the catalog does not name it either.
+ * Even then it may belong to a table, so it is never touched.
  */
-import { readdir, rename, stat } from 'node:fs/promises'
+import { readdir, stat } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import type { Log } from '../../ports/log.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
-import { syncDirectory } from '../files.ts'
-import type { CrashedWal } from '../measure-wal.ts'
+import { nextOidInWal } from '../measure-wal.ts'
 import { readCatalog } from './catalog-on-disk.ts'
+import type { ReplayParts } from './replay.ts'
 
-/** Backups, pg_checksums and pg_rewind pass over names that begin with `pgsql_tmp`. */
-const SET_ASIDE = 'pgsql_tmp.matriarch_leftover.'
 const RELATION_FILE = /^(\d+)(?:_[a-z]+)?(?:\.\d+)?$/
 const FIRST_NORMAL_OID = 16_384
 /** Far more OIDs than a server uses between two flushes of its WAL. */
@@ -27,19 +25,17 @@ interface Folder {
   readonly names: readonly string[]
 }
 
-/**
- * @param crashed `null`: the server was shut down cleanly
- * @returns the files that look like leftovers, and stay because the crash has left no proof
- */
-export async function setLeftoversAside(
-  dataDir: string,
+/** @returns the suspect files of a stopped primary, as paths from the data directory */
+export async function findLeftovers(
+  parts: ReplayParts,
   control: ControlData,
-  crashed: Pick<CrashedWal, 'nextOid' | 'truncates'> | null,
-  log: Log,
+  signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const nextOid = crashed?.nextOid ?? Number(control.items["Latest checkpoint's NextOID"])
+  const { log, dataDirectory } = parts
+  const dataDir = dataDirectory.path
+  const nextOid = Number(control.items["Latest checkpoint's NextOID"])
   const folders = await listFolders(dataDir, control)
-  const doubtful: string[] = []
+  const suspects: string[] = []
   for (const { path, names } of folders) {
     const ahead = names.filter((name) => isAhead(numberOf(name), nextOid))
     if (ahead.length === 0) continue
@@ -50,19 +46,14 @@ export async function setLeftoversAside(
       log.warning(`${path} is not checked for files that a crash has left, because its catalog cannot be read`)
       continue
     }
-    const unnamed = ahead.filter((name) => !catalog.numbers.has(numberOf(name)))
-    const harmful = await withoutEmpty(join(dataDir, path), unnamed)
-    if (harmful.length === 0) continue
-    const { isAsOfCheckpoint, file } = catalog
-    if (crashed && (!isAsOfCheckpoint || (file !== undefined && (await crashed.truncates(join(home.path, file))))))
-      doubtful.push(...harmful.map((name) => join(path, name)))
-    else {
-      for (const name of harmful) await rename(join(dataDir, path, name), join(dataDir, path, SET_ASIDE + name))
-      await syncDirectory(join(dataDir, path))
-      log.warning(`A crash has left ${harmful.join(', ')} in ${path}. Renamed to ${SET_ASIDE}*, which you can delete`)
-    }
+    const unnamed = ahead.filter((name) => !catalog.has(numberOf(name)))
+    for (const name of await withoutEmpty(join(dataDir, path), unnamed)) suspects.push(join(path, name))
   }
-  return doubtful
+  if (suspects.length === 0 || control.clusterState === 'shut down') return suspects
+  // Nearly always the WAL since the checkpoint has reserved these numbers.
+  const atEnd = await nextOidInWal(parts, nextOid, signal)
+  if (atEnd === null) log.warning('Files that a crash has left are not looked for, because the WAL cannot be read')
+  return suspects.filter((path) => atEnd !== null && isAhead(numberOf(basename(path)), atEnd))
 }
 
 function numberOf(name: string): number {

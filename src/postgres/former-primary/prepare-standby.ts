@@ -1,53 +1,83 @@
 /**
- * What the data of a former primary need before they replay another server's WAL without a rewind. PostgreSQL does neither step,
- * because a server that stays the primary needs neither.
+ * A former primary gets an upstream only with a right minimum recovery point (`replay.ts`) and without a suspect file
+ * (`leftover-files.ts`). Without an upstream it starts at once where it can, because it may be promoted, and a primary needs neither.
+ *
+ * Once it has run as a standby, its control file no longer tells what it was. So a note says what is still open.
  */
-import { printLsn } from '../../cluster/lsn.ts'
-import type { FollowRequest } from '../../ports/postgres.ts'
-import { configuredValue } from '../configuration/binary-facts.ts'
-import type { Context } from '../context.ts'
-import { peekClusterState } from '../control-data.ts'
-import type { LocalDataDirectory } from '../data-directory.ts'
-import { readCrashedWal } from '../measure-wal.ts'
-import { setConsistencyPoint } from './consistency-point.ts'
-import { setLeftoversAside } from './leftover-files.ts'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { isObject, parseJson } from '../../cluster/json.ts'
+import { dataDirectoryModes, errorText, exists, readText, replaceFile } from '../files.ts'
+import { findLeftovers } from './leftover-files.ts'
+import { type PlannedLaunch, type ReplayParts, replayOwnWal } from './replay.ts'
 
-interface Parts extends Pick<Context, 'commands' | 'config' | 'log'> {
-  readonly dataDirectory: LocalDataDirectory
+const NOTE = 'matriarch.former_primary'
+
+interface Findings {
+  /** The minimum recovery point. */
+  readonly point: 'right' | 'missing' | 'early'
+  /** Paths from the data directory. */
+  readonly suspects: readonly string[]
+}
+
+/** Of a stopped server. It changes nothing. */
+export async function examineFormerPrimary(parts: ReplayParts, signal: AbortSignal): Promise<Findings> {
+  const { dataDirectory } = parts
+  // A copy may have the note of its source.
+  if (await dataDirectory.hasBackupLabel()) return { point: 'right', suspects: [] }
+  const control = await dataDirectory.controlData(signal)
+  const isStandby = ['in archive recovery', 'shut down in recovery'].includes(control?.clusterState ?? '')
+  if (!control || (isStandby && control.minRecoveryLsn)) return readNote(dataDirectory.path)
+  const suspects = await findLeftovers(parts, control, signal)
+  if (control.clusterState === 'shut down') return { point: 'right', suspects }
+  return { point: control.minRecoveryLsn ? 'early' : 'missing', suspects }
 }
 
 /**
- * No process of the server may be left, and its signal file must be in place.
- * @throws where it must not follow the upstream
+ * No process of the server may be left, and `standby.signal` must be in place.
+ * @throws where it must not start
  */
 export async function prepareStandby(
-  parts: Parts,
-  { upstream, holdsLock }: Partial<Pick<FollowRequest, 'upstream' | 'holdsLock'>>,
+  parts: ReplayParts,
+  launch: PlannedLaunch & { readonly hasUpstream: boolean },
   signal: AbortSignal,
 ): Promise<void> {
-  const { commands, config, dataDirectory, log } = parts
-  const { path } = dataDirectory
-  if ((await peekClusterState(path)) === 'in archive recovery' || (await dataDirectory.hasBackupLabel())) return
-  const control = await dataDirectory.controlData(signal)
-  // Without a minimum recovery point it was stopped while it still replayed its own WAL.
-  if (!control || (control.clusterState === 'shut down in recovery' && control.minRecoveryLsn)) return
-  if (control.clusterState === 'shut down') return void (await setLeftoversAside(path, control, null, log))
-  // It is promoted next, and PostgreSQL replays all of pg_wal first. Only a point from an earlier promotion would keep it from that.
-  if (holdsLock && !upstream && !control.minRecoveryLsn) return
-
-  const wal = await readCrashedWal(parts, signal)
-  if (signal.aborted) return
-  if (wal === null)
-    return log.warning('The end of the WAL of this crashed primary is unknown. As a standby it may show wrong data')
-  const [doubtful] = await setLeftoversAside(path, control, wal, log)
-  if (doubtful !== undefined) {
-    const doubt = `${doubtful} may be left over from the crash, and would corrupt a table that gets its number`
-    if (upstream) throw new Error(`${doubt}. Set use_pg_rewind, or reinitialize this member`)
-    log.error(`${doubt}. Reinitialize this member unless it becomes the primary`)
+  const { path } = parts.dataDirectory
+  let { point, suspects } = await examineFormerPrimary(parts, signal)
+  signal.throwIfAborted()
+  if (launch.hasUpstream && suspects.length > 0)
+    throw new Error(
+      `${suspects[0]} may be left over from a crash, and would corrupt a table that gets its number. This member needs a new copy: see docs/data-safety.md`,
+    )
+  if (point === 'early') await writeNote(path, { point, suspects })
+  if (point === 'early' || (point === 'missing' && launch.hasUpstream)) {
+    await replayOwnWal(parts, launch, signal)
+    point = 'right'
   }
-  // With a point PostgreSQL asks the archive before pg_wal, and a damaged segment there would replace the only good copy.
-  if (!control.minRecoveryLsn && (await configuredValue('restore_command', config(), commands, signal)) !== '') return
-  if (await setConsistencyPoint(path, control, wal))
-    log.info(`The crashed primary opens for reads when it has replayed its WAL up to ${printLsn(wal.end)}`)
-  else log.warning('The control file of this crashed primary is not understood. As a standby it may show wrong data')
+  if (point === 'right' && suspects.length === 0) return forgetFormerPrimary(path)
+  // A full disk must not keep it from its promotion.
+  await writeNote(path, { point, suspects }).catch((error: unknown) => parts.log.warning(errorText(error)))
+}
+
+/** Whether the running standby must be restarted, and so pass `prepareStandby`, before it gets an upstream. */
+export function isUnprepared(dataDir: string): Promise<boolean> {
+  return exists(join(dataDir, NOTE))
+}
+
+export async function forgetFormerPrimary(dataDir: string): Promise<void> {
+  // Not synced: a note that comes back only repeats the check.
+  await rm(join(dataDir, NOTE), { force: true })
+}
+
+async function writeNote(dataDir: string, findings: Findings): Promise<void> {
+  await replaceFile(join(dataDir, NOTE), `${JSON.stringify(findings)}\n`, (await dataDirectoryModes(dataDir)).file)
+}
+
+/** Of a server that has a point, so one that was missing has been set by PostgreSQL. */
+async function readNote(dataDir: string): Promise<Findings> {
+  const note = parseJson((await readText(join(dataDir, NOTE))) ?? '{}')
+  const { point, suspects } = isObject(note) ? note : {}
+  const paths = Array.isArray(suspects) ? suspects.map(String) : []
+  const remain = await Promise.all(paths.map((path) => exists(join(dataDir, path))))
+  return { point: point === 'early' ? point : 'right', suspects: paths.filter((_, i) => remain[i]) }
 }

@@ -4,6 +4,7 @@ import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import { C_LOCALE, peekClusterState, readControlData } from '../control-data.ts'
 import { dataDirectoryModes, errorText, exists } from '../files.ts'
+import { forgetFormerPrimary } from '../former-primary/prepare-standby.ts'
 import { signalProcess } from '../process-table.ts'
 import { dataDirectoryVersion } from '../version.ts'
 import { passTimelines } from './passed-timelines.ts'
@@ -48,6 +49,7 @@ export async function promoteServer(
     if (state === 'in production') {
       server.becomes('primary')
       await forgetPromotion(dataDir)
+      await forgetFormerPrimary(dataDir)
       return 'promoted'
     }
     if (!server.isAlive()) {

@@ -11,8 +11,9 @@ import type { CallbackRunner } from '../callbacks.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataLockDescriptors } from '../data-lock.ts'
-import { errorText } from '../files.ts'
-import { prepareStandby } from '../former-primary/prepare-standby.ts'
+import { errorText, exists } from '../files.ts'
+import { forgetFormerPrimary, prepareStandby } from '../former-primary/prepare-standby.ts'
+import { ReplayFailure } from '../former-primary/replay.ts'
 import type { Listening } from '../local-address.ts'
 import { signalProcess } from '../process-table.ts'
 import { commandWords } from '../shell-words.ts'
@@ -137,10 +138,13 @@ async function launchWithFallback(
   signal: AbortSignal,
 ): Promise<StartOutcome> {
   const { files, problems, server, clock, config } = parts
+  let replayFailure: string | null = null
   const attempt = async (readsLog: boolean): Promise<StartOutcome | 'exited'> => {
     startup.log?.close()
     startup.log = readsLog ? await StartLog.before(config().postgresql.dataDir) : null
     const isLaunched = await launchServer(parts, request.role, launch, { ...request, retryLog: startup.log }, signal)
+    replayFailure = isLaunched instanceof ReplayFailure ? isLaunched.message : null
+    if (isLaunched instanceof ReplayFailure) return 'exited'
     if (isLaunched !== true) {
       server.enters('start failed')
       if (isLaunched !== false) cannotStart(parts, isLaunched)
@@ -154,7 +158,7 @@ async function launchWithFallback(
   if (outcome === 'exited' && !startup.log && (request.needsReason || (await files.hasChangedParameters())))
     outcome = await attempt(true)
   if (outcome !== 'exited') return outcome
-  const fatal = (await startup.log?.failure(clock, signal)) ?? null
+  const fatal = replayFailure ?? (await startup.log?.failure(clock, signal)) ?? null
   if (await files.fallBack(request.role, fatal ?? 'its log says why', signal)) {
     outcome = await attempt(false)
     if (!server.isAlive()) files.endFallback()
@@ -175,11 +179,18 @@ async function launchServer(
   parts: LifecycleParts,
   role: Role,
   launch: Launch,
-  { mayLaunch, retryLog, following, customBootstrap }: ServerStart & { readonly retryLog: StartLog | null },
+  { mayLaunch, retryLog, following, customBootstrap, timeoutMs }: ServerStart & { readonly retryLog: StartLog | null },
   signal: AbortSignal,
-): Promise<boolean | string> {
-  const { config, clock, log, problems, commands, server, files, sql, dataDirectory } = parts
+): Promise<boolean | string | ReplayFailure> {
+  const { config, clock, log, problems, commands, server, files, sql } = parts
   const { dataDir, configDir, configBaseName } = config().postgresql
+  const command = ({ options }: LaunchPlan): { argv: string[]; env: Record<string, string> } => {
+    const foreign = server.foreignPid()
+    const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...options]
+    return { argv, env: foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) } }
+  }
+  const isGivenUp = (): boolean =>
+    launch.cancelled || (timeoutMs !== null && elapsedMs(launch.since, clock.now()) > timeoutMs)
   let plan: LaunchPlan | null
   try {
     await forgetPassedTimelines(dataDir)
@@ -188,10 +199,17 @@ async function launchServer(
     if (plan && retryLog) await removeEmptyLockFiles({ config, commands, clock, log }, plan)
     await server.endOrphans()
     if (plan) await placeWal({ config, log, problems }, signal)
-    if (plan && role !== 'primary' && !customBootstrap && (await dataDirectory.hasRecoverySignal()))
-      await prepareStandby(parts, following ?? {}, signal)
+    if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
+    else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
+      await prepareStandby(parts, { ...command(plan), isGivenUp, hasUpstream: Boolean(following?.upstream) }, signal)
+      // pg_ctl_timeout is for one start.
+      if (timeoutMs === null) launch.since = clock.now()
+    }
   } catch (error) {
-    return errorText(error)
+    if (launch.cancelled || signal.aborted) return false
+    if (!(error instanceof ReplayFailure)) return errorText(error)
+    log.error(`PostgreSQL cannot replay its own WAL: ${error.message}`)
+    return error
   }
   // From here to the launch there is no await: what is looked at now still holds when the process exists.
   if (!plan || launch.cancelled || signal.aborted) return false
@@ -200,11 +218,15 @@ async function launchServer(
     return false
   }
   sql.listensAs(plan)
-  const foreign = server.foreignPid()
-  const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...plan.options]
-  const env = serverEnvironment(process.env, foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) })
+  const { argv, env } = command(plan)
   const start = (stderr: Writable | 'inherit'): Promise<ChildProcess | string> =>
-    spawnDetached(commands.path('postgres'), argv, env, stderr, dataLockDescriptors(dataDir))
+    spawnDetached(
+      commands.path('postgres'),
+      argv,
+      serverEnvironment(process.env, env),
+      stderr,
+      dataLockDescriptors(dataDir),
+    )
   const child = await (retryLog ? retryLog.attach(start) : start('inherit'))
   if (typeof child === 'string') return child
   launch.postmaster = server.adopt(child)

@@ -2,13 +2,13 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
-import { exists } from '../files.ts'
+import { dataDirectoryModes, exists } from '../files.ts'
 import { substituted } from '../rewind/archive.ts'
 import { unwrapped } from './wrapper.ts'
 
 const LIMIT_MS = 30_000
-/** Backups and pg_rewind leave out what has this prefix. */
-const SCRATCH = 'pgsql_tmp_matriarch_'
+/** Backups and pg_rewind do not copy this directory. A starting server deletes only the names in it that begin with `pgsql_tmp`. */
+const SCRATCH = 'base/pgsql_tmp'
 const IN_DIRECTORY = 'cd "$1" && /bin/sh -c "$2"; exit $?'
 /** PostgreSQL takes a greater exit code for a broken command, not for a missing file. */
 const NOT_FOUND_CODE_MAX = 125
@@ -32,9 +32,11 @@ export async function fetchFromArchive<T>(
   signal: AbortSignal,
 ): Promise<Fetched<T>> {
   const { dataDir } = config().postgresql
-  const folder = `${SCRATCH}${name}`
+  const folder = `${SCRATCH}/matriarch_${name}`
   const scratch = join(dataDir, folder)
   await rm(scratch, { recursive: true, force: true })
+  // Not recursive, which would create a data directory that has just been moved aside.
+  await mkdir(join(dataDir, SCRATCH), (await dataDirectoryModes(dataDir)).directory).catch(() => undefined)
   await mkdir(scratch, { mode: 0o700 })
   try {
     const words = ['/bin/sh', '-c', IN_DIRECTORY, 'sh', dataDir, substituted(unwrapped(command), folder, name)]

@@ -24,7 +24,7 @@ import type { LocalDataDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
 import { readDoubtNote, writeDoubtNote } from '../doubt-note.ts'
 import { errorText } from '../files.ts'
-import { setLeftoversAside } from '../former-primary/leftover-files.ts'
+import { examineFormerPrimary } from '../former-primary/prepare-standby.ts'
 import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { measureWal } from '../measure-wal.ts'
@@ -121,6 +121,12 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     return writeDoubtNote(this.#parts.dataDirectory.path, doubt)
   }
 
+  async suspectFile(signal: AbortSignal): Promise<string | null> {
+    // A half-rewound directory has files of the source.
+    if (await this.#parts.note().read()) return null
+    return (await examineFormerPrimary(this.#parts, signal)).suspects[0] ?? null
+  }
+
   async shutdownCheckpointEnd({ timeline, lsn }: LocalPosition, signal: AbortSignal): Promise<Lsn> {
     const { commands, dataDirectory, log } = this.#parts
     const args = ['-t', String(timeline), '-s', paddedLsn(lsn), '-n', '2']
@@ -167,11 +173,13 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     // A half-rewound directory has the source's marks.
     const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
     if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
-    if ((await this.#lacksCheckpointOnItsTimeline(signal)) && (await this.recoverAlone(signal)) === 'failed') {
+    if ((await this.#needsCrashRecovery(signal)) && (await this.recoverAlone(signal)) === 'failed') {
       await files.configureAsStandby(upstream, signal)
       const reason = 'the crash recovery that has to precede pg_rewind failed'
       return signal.aborted ? { kind: 'postponed', reason } : { kind: 'failed', reason, sourceHealthy: true }
     }
+    const suspect = await this.suspectFile(signal)
+    if (suspect !== null) return { kind: 'postponed', reason: `${suspect} may be left over from a crash` }
     // A former primary's files name no restore_command.
     await files.configureAsStandby(upstream, signal)
     await this.#parts.dataDirectory.beforeSlotsAreLost()
@@ -182,13 +190,19 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
    * Before PostgreSQL 16, pg_rewind takes the timeline of the last checkpoint for the server's. A standby writes no checkpoint, so
    * one that was a primary and crashed before its first, or followed such a primary, is searched on the timeline before.
    */
-  async #lacksCheckpointOnItsTimeline(signal: AbortSignal): Promise<boolean> {
+  async #needsCrashRecovery(signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, files, note } = this.#parts
     // After an earlier pg_rewind the control file describes the source.
-    if (files.majorVersion >= 160000 || (await note().read()) || (await dataDirectory.hasBackupLabel())) return false
+    if ((await note().read()) || (await dataDirectory.hasBackupLabel())) return false
     const control = await dataDirectory.controlData(signal)
+    // pg_rewind reads a standby's WAL only up to its minimum recovery point.
+    if (
+      control?.clusterState === 'shut down in recovery' &&
+      (await examineFormerPrimary(this.#parts, signal)).point !== 'right'
+    )
+      return true
     const timeline = stoppedPosition(control)?.timeline ?? 0
-    return timeline > (control?.checkpointTimeline ?? timeline)
+    return files.majorVersion < 160000 && timeline > (control?.checkpointTimeline ?? timeline)
   }
 
   async #execute(
@@ -206,8 +220,6 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       return this.#giveUp('it was half rewound to a server that is no longer the primary')
     const control = await dataDirectory.controlData(signal)
     const wasClean = control?.clusterState.startsWith('shut down') ?? false
-    if (!earlier && control?.clusterState === 'shut down')
-      await setLeftoversAside(dataDirectory.path, control, null, this.#parts.log)
     const before = await rewindWork(dataDirectory.path, timeline)
     if (!earlier) await note.write(before)
     const result = await keepingRedoWal(dataDirectory.path, this.#parts.log, () =>

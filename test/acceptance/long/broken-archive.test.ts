@@ -96,7 +96,7 @@ told('a promotion without the archive passes over a timeline that a copy has arc
   const [old, ...standbys] = await site.whole()
   const asked = (member: Member): string => join(member.dataDir, 'asked')
   writeFileSync(join(site.archive, '00000002.history'), FOREIGN_HISTORY)
-  site.before('restore', '[ ! -d pgsql_tmp_matriarch_00000003.history ] || : > asked')
+  site.before('restore', '[ ! -d base/pgsql_tmp/matriarch_00000003.history ] || : > asked')
   await until('the standbys have looked beyond it', LIMIT_MS, () => standbys.every((one) => existsSync(asked(one))))
   site.before('restore', HANGS)
   assert.equal(await timelineOf(await loseHost(old)), 3)
@@ -130,7 +130,7 @@ told('a recovery to the latest timeline gets past one that a promotion has passe
   assert.equal(copied.code, 0, copied.stderr)
   const passed = join(archive, '00000002.history')
   writeFileSync(passed, FOREIGN_HISTORY)
-  site.before('restore', '[ ! -d pgsql_tmp_matriarch_00000003.history ] || : > asked')
+  site.before('restore', '[ ! -d base/pgsql_tmp/matriarch_00000003.history ] || : > asked')
   await until('the standbys have seen it', LIMIT_MS, () =>
     standbys.every((one) => existsSync(join(one.dataDir, 'asked'))),
   )

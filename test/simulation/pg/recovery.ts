@@ -46,6 +46,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
             }
           : null
       }),
+    suspectFile: async () => null,
     readDoubt: async () => server.files?.doubt ?? null,
     async writeDoubt(doubt) {
       if (server.files) server.files.doubt = doubt

@@ -1,0 +1,42 @@
+import { longAction } from '../../cluster/long-action.ts'
+import { later } from '../../cluster/time.ts'
+import { isWalUnreadable } from '../../cluster/wal-end.ts'
+import type { Upstream } from '../../ports/upstream.ts'
+import { beginOrBusy } from '../long-action.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { type Cycle, did } from '../world.ts'
+import { noteFailedRepair } from './divergence.ts'
+import { askSource } from './examine.ts'
+import { type ReplaceScope, replaceData } from './replace-data.ts'
+
+const DAY_MS = 86_400_000
+
+/**
+ * Only a new copy is free of a file that a crash may have left. It needs no setting's consent, because the old data are kept.
+ * @returns `null`: not now. The start that follows is refused, and reports the file
+ */
+export async function replaceSuspectData(
+  c: ReplaceScope & Pick<Cycle, 'settings' | 'signal' | 'actions'>,
+  source: Upstream,
+  file: string,
+): Promise<CycleResult | null> {
+  const { memory, settings, clock, log } = c
+  if (settings.paused || settings.standbyCluster || isWalUnreadable(memory.wal.doubt)) return null
+  if (clock.now() < memory.divergence.retryAt) return null
+  const leader = await askSource(c, source)
+  const own = await c.dataDirectory.systemIdentifier(c.signal)
+  if (leader.kind !== 'primary' || (leader.systemIdentifier ?? own) !== own) return null
+  log.warning(`${file} may be left over from a crash. This member gets a new copy, and its old data are kept`)
+  const action = longAction('reinitialize')
+  return beginOrBusy(c, action, result('action-in-progress', action.text), async (signal) => {
+    const outcome = await replaceData(c, source, signal, { keepsOldData: true })
+    if ('reason' in outcome) {
+      log.error(`Keeping the data directory: ${outcome.reason}`)
+      did(c, 'keep the data', { because: outcome.reason })
+      noteFailedRepair(memory, outcome.reason, clock.now())
+    } else if (outcome.kind === 'copied' && (await c.recovery.suspectFile(signal)) !== null)
+      // A replica method has delivered a cold backup. Repeating that would fill the disk with kept data.
+      noteFailedRepair(memory, 'the new copy has a suspect file too', later(clock.now(), DAY_MS))
+    return outcome.kind === 'copied'
+  })
+}

@@ -1,0 +1,103 @@
+/**
+ * A standby takes its data for consistent at the minimum recovery point of its control file. That of a crashed primary is wrong:
+ *
+ * - From a promotion to the first checkpoint it is the point of the promotion. The server would open for reads there, and would
+ *   follow a timeline from the archive that forks before changes which its pages already hold.
+ * - Later there is none, and PostgreSQL sets it after it has replayed `pg_wal`. But a checkpointer or background writer that works
+ *   meanwhile never advances it again, so the pages get ahead of it for as long as that standby runs.
+ *
+ * PostgreSQL writes the right point when it replays only `pg_wal` and shuts down. That server admits no client, writes no WAL,
+ * and ends by itself, also if the agent has died.
+ */
+import { printLsn } from '../../cluster/lsn.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import type { Context } from '../context.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
+import { fatalLine } from '../lifecycle/fatal-line.ts'
+import { lastWalRecord } from '../measure-wal.ts'
+import { children, processActivity, titleOf } from '../process-table.ts'
+
+export interface ReplayParts extends Pick<Context, 'commands' | 'config' | 'clock' | 'log'> {
+  readonly dataDirectory: LocalDataDirectory
+}
+
+/** The start that the replay precedes. */
+export interface PlannedLaunch {
+  readonly argv: readonly string[]
+  readonly env: Readonly<Record<string, string>>
+  readonly isGivenUp: () => boolean
+}
+
+/** PostgreSQL has ended with an error, which other parameters might cure. */
+export class ReplayFailure extends Error {}
+
+const POLL_MS = 200
+const ONLY_OWN_WAL = [
+  ...['', '_lsn', '_name', '_time', '_xid'].map((kind) => `recovery_target${kind}=`),
+  'primary_conninfo=',
+  'restore_command=',
+  'recovery_target_timeline=current',
+  'recovery_min_apply_delay=0',
+  'hot_standby=off',
+  'archive_command=',
+  'archive_cleanup_command=',
+  // A retry would look like progress.
+  'wal_retrieve_retry_interval=1d',
+  'logging_collector=off',
+  'log_destination=stderr',
+]
+/** Without a point PostgreSQL refuses a target in `pg_wal`, and asks the archive for a segment only after it has set the point. */
+const STOP_AT_ARCHIVE =
+  'restore_command=case %f in *.history) ;; *) read pid < postmaster.pid; kill -INT "$pid" ;; esac; exit 1'
+
+/** @throws unless the minimum recovery point is at the end of the WAL afterwards, or that end cannot be known */
+export async function replayOwnWal(parts: ReplayParts, launch: PlannedLaunch, signal: AbortSignal): Promise<void> {
+  const { dataDirectory, log } = parts
+  const point = async (): Promise<number> => (await dataDirectory.controlData(signal))?.minRecoveryLsn ?? 0
+  const hasPoint = (await point()) > 0
+  const last = hasPoint ? await lastWalRecord(parts, signal) : null
+  signal.throwIfAborted()
+  if (hasPoint && !last)
+    return log.warning('The end of the WAL of this crashed primary is unknown. As a standby it may show wrong data')
+  const stop = last
+    ? [`recovery_target_lsn=${printLsn(last.begin)}`, 'recovery_target_inclusive=on', 'recovery_target_action=shutdown']
+    : [STOP_AT_ARCHIVE]
+  // A shutdown that makes a restartpoint advances the point only for the pages that it writes. The next one makes none.
+  for (let runs = 0; (await point()) < (last?.end ?? 1); runs++) {
+    if (runs === 2) throw new Error('the replay of its own WAL has not moved the minimum recovery point to the end')
+    log.info('The crashed primary opens for reads when it has replayed its own WAL, in a separate start')
+    await run(parts, launch, [...ONLY_OWN_WAL, ...stop], signal)
+  }
+}
+
+async function run(
+  { commands, config, clock }: ReplayParts,
+  { argv, env, isGivenUp }: PlannedLaunch,
+  settings: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const limitMs = config().postgresql.pgCtlTimeoutMs || 60_000
+  const end = new AbortController()
+  const watch = async (pid: number): Promise<void> => {
+    for (let seen = '', since = clock.now(); !end.signal.aborted; await clock.sleep(POLL_MS, end.signal)) {
+      const now = progressOf(pid)
+      if (now !== seen) [seen, since] = [now, clock.now()]
+      if (signal.aborted || isGivenUp()) end.abort('was given up')
+      else if (elapsedMs(since, clock.now()) > limitMs) end.abort(`made no progress for ${limitMs / 1000} s`)
+    }
+  }
+  // Not as --name=value, which a single-user recovery would take over from postmaster.opts.
+  const args = [...argv, ...settings.flatMap((setting) => ['-c', setting])]
+  const options = { env, killsTree: true, onStart: (pid: number) => void watch(pid), signal: end.signal }
+  const { code, failure, stderr } = await commands.tool('postgres', args, options)
+  end.abort()
+  if (failure === 'cancelled') throw new Error(`the replay of its own WAL ${String(end.signal.reason)}`)
+  if (code !== 0) throw new ReplayFailure(fatalLine(stderr) ?? `its replay failed: ${stderr.trim().slice(-300)}`)
+}
+
+/** The other processes have timers. */
+function progressOf(postmaster: number): string {
+  const all = children(postmaster).map(({ pid }) => pid)
+  const called = (name: string): number | undefined => all.find((pid) => titleOf(pid).includes(`: ${name}`))
+  return processActivity(called('startup') ?? called('checkpointer') ?? postmaster)
+}

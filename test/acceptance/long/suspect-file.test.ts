@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { after, before } from 'node:test'
+import { Cluster } from '../../harness/cluster.ts'
+import { giveTo, serverUser } from '../../harness/server-user.ts'
+import { until } from '../../harness/wait.ts'
+import { story } from '../../support/story.ts'
+
+const LIMIT_MS = 90_000
+const LEFTOVER = 'base/1/100000'
+let cluster: Cluster
+
+before(async () => {
+  cluster = await Cluster.create({
+    checkout: process.cwd(),
+    scope: 'suspect',
+    purpose: 'suspect',
+    members: ['n1', 'n2'],
+    timing: { ttl: 20, loopWait: 1, retryTimeout: 5 },
+    dcs: { postgresql: { use_pg_rewind: false } },
+  })
+  await cluster.bootstrap(LIMIT_MS)
+})
+after(() => cluster?.destroy())
+
+story(
+  'without use_pg_rewind a crashed primary with a suspect file gets a new copy by itself, and its old data stay',
+  () => cluster,
+  async () => {
+    const old = await cluster.healthy(LIMIT_MS)
+    const next = cluster.members.find((one) => one !== old)
+    await old.killHost()
+    writeFileSync(join(old.dataDir, LEFTOVER), Buffer.alloc(8192, 1))
+    giveTo(serverUser(), join(old.dataDir, LEFTOVER))
+    await until('the other is promoted', LIMIT_MS, async () => (await next?.report())?.role === 'primary')
+    await old.start()
+    assert.equal(await cluster.healthy(LIMIT_MS), next)
+    const parent = dirname(old.dataDir)
+    const holders = readdirSync(parent).filter((name) => existsSync(join(parent, name, LEFTOVER)))
+    assert.match(holders.join(), /^[^,]+\.kept-[^,]+$/)
+    assert.doesNotMatch(old.logSince(), /crash recovery in a single user mode/)
+  },
+)
