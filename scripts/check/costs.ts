@@ -1,5 +1,6 @@
 // What the scheduler expects of each job. The figures only order and pace the jobs; no test passes or fails by them.
 import { matches } from './test-files.ts'
+import { SHORT_SIMULATIONS } from './tiers.ts'
 
 export interface Cost {
   /** Roughly, on a quiet machine. ./check prints the slowest files at its end. */
@@ -11,6 +12,8 @@ export interface Cost {
 }
 
 const ALONE = Number.POSITIVE_INFINITY
+/** A job that only computes needs no margin. On two CPUs, two of them fit beside a cluster. */
+export const COMPUTING = 0.75
 
 /** By `SUITE:FILE` or `SUITE:COMMAND`. For each field, the first row that matches and has it counts. */
 const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] = [
@@ -28,6 +31,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     ],
     { lane: 'machine', cpus: 0.8 },
   ],
+  [['acceptance:**/backups', 'release:**/rolling-upgrade'], { seconds: 240 }],
   [['operator:**/chart', 'installation:**/image-backups'], { seconds: 1 }],
   [
     ['**/long/**', 'operator:**', '*:test/kubernetes/**', '**/outages', '**/rejoin', '**/hostile-store'],
@@ -37,15 +41,21 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     ['**/life', '**/router', '**/pgbackrest-remote.pg', 'installation:**', 'patroni:**', 'release:**', 'upgrade:**'],
     { seconds: 150 },
   ],
-  [['acceptance:**/backups'], { seconds: 240 }],
   [['**/moving', 'acceptance:**/raft', '**/demo', '**/cdc'], { seconds: 120 }],
   [
     ['packages:**', '**/rewind.pg', '**/configuration.pg', '**/stop.pg', '**/following.pg', '**/pooler.pg'],
     { seconds: 60 },
   ],
   [['sim:sim-*', 'sim:**/museum', 'sim:**/plants', 'sim:**/fast-failover'], { seconds: 45 }],
-  [['static:test/**', 'unit:**', 'tools:**'], { seconds: 2, cpus: 0.65 }],
-  [['static:*', 'sim:**', 'packages:**', 'aws:**'], { seconds: 10, cpus: 1 }],
+  // They mostly wait for elections and leases.
+  [
+    ['unit:src/dcs/raft/contract', 'unit:src/raft/node/node', 'unit:src/raft/node/succession'],
+    { seconds: 14, cpus: 0.25 },
+  ],
+  [['static:test/**', 'unit:**', ...SHORT_SIMULATIONS.map((file) => `sim:${file}`)], { seconds: 2, cpus: 0.5 }],
+  [['tools:**'], { seconds: 2, cpus: 0.65 }],
+  [['static:*', 'sim:**'], { seconds: 20, cpus: COMPUTING }],
+  [['packages:**', 'aws:**'], { seconds: 10, cpus: 1 }],
   [['**.pg', '**.etcd'], { seconds: 20, cpus: 0.65 }],
   // They build the project, or run three servers of a heavy DCS beside the cluster.
   [['release:**', 'kubernetes:**', 'zookeeper:**', 'consul:**'], { cpus: 0.7 }],

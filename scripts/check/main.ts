@@ -4,6 +4,7 @@ import { delimiter, dirname } from 'node:path'
 import { attempt } from '../provision/command.ts'
 import { otherNode } from '../provision/node.ts'
 import { grouped, isPure } from '../test-groups.mjs'
+import { COMPUTING } from './costs.ts'
 import { FAILED } from './counts.ts'
 import { allJobs, chosenJobs, type Job, shardOf } from './jobs.ts'
 import { environmentOf, type Need, OPTIONAL, type Provisions, provision } from './needs.ts'
@@ -83,7 +84,7 @@ function groupsOf(pure: readonly Job[]): Job[] {
   const files = pure.map(({ key }) => compiled(key))
   return grouped(files, BUILT, PURE_GROUPS).map((test: string, i: number) => {
     const name = `pure-${i + 1}`
-    return { ...first, name, key: name, work: { test }, seconds: 15, cpus: 1 }
+    return { ...first, name, key: name, work: { test }, seconds: 15, cpus: COMPUTING }
   })
 }
 

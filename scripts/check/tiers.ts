@@ -52,6 +52,16 @@ export const WITH_TOOLS = [
   'test/repository/shell',
 ]
 
+/** A few seconds each. The other simulations run with `--servers`, which keeps ./check short. */
+export const SHORT_SIMULATIONS = [
+  'test/simulation/checks/checks',
+  'test/simulation/engine/*',
+  'test/simulation/pg/**',
+  'test/simulation/raft/linearizable',
+  'test/simulation/regressions/deadlines',
+  'test/simulation/store/*',
+]
+
 export const TABLE: readonly Row[] = [
   {
     suite: 'static',
@@ -80,15 +90,16 @@ export const TABLE: readonly Row[] = [
     ],
     except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper'],
   },
+  { suite: 'sim', tier: 'default', files: SHORT_SIMULATIONS, except: ['**.pg'] },
+  { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
+
   {
     suite: 'sim',
-    tier: 'default',
+    tier: 'servers',
     files: ['test/simulation/**'],
     except: ['**.pg'],
     commands: { 'sim-clusters': 'node .build/tools/sim.mjs', 'sim-raft': 'node .build/tools/sim-raft.mjs --seeds 100' },
   },
-  { suite: 'raft', tier: 'default', files: [LIFE], needs: ['ports', 'PostgreSQL'], dcs: 'raft' },
-
   { suite: 'raft', tier: 'servers', files: ['test/acceptance/outages'], needs: MACHINE, dcs: 'raft' },
   { suite: 'tools', tier: 'servers', files: WITH_TOOLS, needs: ['root', 'PostgreSQL', 'tools', 'promtool'] },
   { suite: 'store', tier: 'servers', files: ['**.etcd'], needs: STACK },

@@ -32,7 +32,7 @@ test('a new test file gets its tier from its name and folder', () => {
     'src/new/x': ['default unit'],
     'src/new/x.pg': ['servers pg'],
     'src/new/x.etcd': ['servers store'],
-    'test/simulation/new/x': ['default sim'],
+    'test/simulation/new/x': ['servers sim'],
     'test/simulation/new/x.pg': ['servers pg'],
     'test/acceptance/x': ['servers acceptance'],
     'test/acceptance/long/x': ['long acceptance'],
