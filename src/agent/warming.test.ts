@@ -40,19 +40,41 @@ function standby() {
   return { clock, world, warming, cycles }
 }
 
-test('a candidate has a round each minute, spares a new leader, and notices readers', async () => {
+const CYCLES_PER_ROUND = 6
+
+test('a candidate spares a new leader for 10 s, then has a round each minute', async () => {
   const { world, warming, cycles } = standby()
   await cycles(1)
   assert.deepEqual([world.asked, warming.warmth], [[], { ratio: null, obstacle: null }])
-  await cycles(7)
-  world.blocksRead = 5000
-  await cycles(12)
-  assert.deepEqual(world.readers, [true, false, true, true])
+  for (const rounds of [1, 2, 3]) {
+    await cycles(1)
+    assert.equal(world.asked.length, rounds, 'a round is due')
+    await cycles(CYCLES_PER_ROUND - 1)
+    assert.equal(world.asked.length, rounds, 'the next is not due yet')
+  }
   assert.deepEqual(warming.warmth, { ratio: 1, obstacle: null })
+})
+
+test('a standby leaves cache to its readers unless its statistics show that it has none', async () => {
+  const { world, cycles } = standby()
+  const hasReadersInNextRound = async (): Promise<boolean | undefined> => {
+    await cycles(CYCLES_PER_ROUND)
+    return world.readers.pop()
+  }
+  assert.equal(await hasReadersInNextRound(), true, 'the first round has no earlier count to compare')
+  assert.equal(await hasReadersInNextRound(), false, 'no block was read')
+  world.blocksRead = 5000
+  assert.equal(await hasReadersInNextRound(), true, 'many blocks were read')
+  assert.equal(await hasReadersInNextRound(), true, 'readers are remembered over a quiet minute')
+})
+
+test('a member that is no longer a candidate has no rounds, top-ups or warmth', async () => {
+  const { world, warming, cycles } = standby()
+  await cycles(CYCLES_PER_ROUND)
   world.facts = { ...world.facts, role: 'other' }
-  await cycles(12)
+  await cycles(2 * CYCLES_PER_ROUND)
   await warming.topUp()
-  assert.deepEqual([world.asked.length, warming.warmth], [4, null])
+  assert.deepEqual([world.asked, warming.warmth], [['warm'], null])
 })
 
 test('a running replica is a candidate unless it has the tag nofailover', () => {

@@ -4,20 +4,35 @@ import type { JsonObject } from '../cluster/json.ts'
 import { answered, type Keys, memberKey, ORDERS, testWorld } from './testing/world.ts'
 
 const STREAMING = { state: 'running', replication_state: 'streaming' }
+const numberOf = (url: string): string | undefined => /0\.1(\d):/.exec(url)?.[1]
 
 /** @returns also the requests, as `POST 2` for db2 */
 async function restart(keys: Keys, status: () => JsonObject, post = answered(200, 'restarted successfully')) {
   const world = testWorld({ orders: { ...ORDERS, ...keys } })
   world.answer = ({ method }) => (method === 'POST' ? post : answered(200, JSON.stringify(status())))
   const result = await world.run('restart', 'orders', '--force')
-  const calls = world.sent.map(({ method, url }) => `${method} ${/0\.1(\d):/.exec(url)?.[1]}`)
-  return { ...result, calls, posts: calls.filter((call) => call.startsWith('POST')) }
+  const posts = world.sent.filter(({ method }) => method === 'POST').map(({ url }) => `POST ${numberOf(url)}`)
+  return { ...result, posts }
 }
 
 test('replicas restart first, and each streams before the next member stops', async () => {
-  const states = [{ state: 'starting' }, { state: 'running', replication_state: 'in archive recovery' }]
-  const { calls, code } = await restart({}, () => states.shift() ?? STREAMING)
-  assert.deepEqual([code, calls], [0, ['POST 2', 'GET 2', 'GET 2', 'GET 2', 'POST 3', 'GET 3', 'POST 1']])
+  const world = testWorld({ orders: ORDERS })
+  const events = new Set<string>()
+  const statesAhead = new Map<string, JsonObject[]>()
+  world.answer = ({ method, url }) => {
+    const member = `db${numberOf(url)}`
+    if (method === 'POST') {
+      assert.ok(!statesAhead.has(member), `${member} restarts twice`)
+      events.add(`${member} restarts`)
+      statesAhead.set(member, [{ state: 'starting' }, { state: 'running', replication_state: 'in archive recovery' }])
+      return answered(200, 'restarted successfully')
+    }
+    const state = statesAhead.get(member)?.shift() ?? STREAMING
+    if (state === STREAMING && statesAhead.has(member)) events.add(`${member} streams`)
+    return answered(200, JSON.stringify(state))
+  }
+  assert.equal((await world.run('restart', 'orders', '--force')).code, 0)
+  assert.deepEqual([...events], ['db2 restarts', 'db2 streams', 'db3 restarts', 'db3 streams', 'db1 restarts'])
 })
 
 test("the first failure ends the restart, with PostgreSQL's reason", async () => {

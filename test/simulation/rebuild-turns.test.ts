@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type JsonObject, printJson } from '../../src/cluster/json.ts'
+import { lsn } from '../../src/cluster/lsn.ts'
+import { timeline } from '../../src/cluster/timeline.ts'
+import { Scene, SYSTEM_ID } from '../../src/ha/testing/scene.ts'
+import { Rng } from './engine/random.ts'
+
+const REPLICAS = 3
+/** The member keys of the replicas after each write to the DCS. */
+type Revisions = (readonly string[])[]
+
+/** The real HA cycle of a replica whose WAL is gone. */
+class Replica {
+  readonly scene = new Scene().leader('b').config({ rebuild_replicas: true })
+  readonly #index: number
+  readonly #revisions: Revisions
+  #seen = 0
+
+  constructor(index: number, revisions: Revisions) {
+    this.#index = index
+    this.#revisions = revisions
+    const { server, ha } = this.scene
+    const bound = { timeline: timeline(1), lsn: lsn(2000) }
+    server.streams = false
+    server.canRewind = false
+    server.walSearch = { kind: 'removed', said: 'removed', archiveDoubt: null, isDelayed: false, bound }
+    server.rewindSource = { kind: 'primary', systemIdentifier: SYSTEM_ID, ...bound, history: [] }
+    const touchMember = async (data: JsonObject) => {
+      revisions.push((revisions.at(-1) ?? []).with(index, printJson(data)))
+      return { kind: 'done', value: undefined }
+    }
+    Object.assign(ha.dcs, { touchMember })
+    Object.assign(ha.journal, { keepsRecordings: false })
+  }
+
+  get isRebuilding(): boolean {
+    return this.scene.did('clone') && !this.scene.server.streams
+  }
+
+  /** On any revision from the one that it saw last. */
+  async cycle(rng: Rng, pauseMs: number): Promise<void> {
+    const { scene } = this
+    this.#seen = rng.int(this.#seen, this.#revisions.length - 1)
+    for (const [index, text] of this.#revisions[this.#seen]?.entries() ?? []) {
+      // Every scene calls itself `a`, so the others get names that keep the order.
+      scene.keys.set(`members/${index === this.#index ? 'a' : index < this.#index ? index : `z${index}`}`, text)
+    }
+    await scene.cycle()
+    while (scene.ha.actions.running) await Promise.resolve()
+    scene.nowMs += pauseMs
+    scene.wallMs += pauseMs
+  }
+}
+
+test('with views that lag, replicas are never rebuilt together, and each is rebuilt', async () => {
+  for (let seed = 1; seed <= 200; seed++) {
+    const rng = new Rng(String(seed))
+    const revisions: Revisions = [Array.from({ length: REPLICAS }, () => '{}')]
+    const replicas = Array.from({ length: REPLICAS }, (_, index) => new Replica(index, revisions))
+    for (const replica of replicas) await replica.cycle(rng, 60_000)
+    for (let step = 0; replicas.some(({ scene }) => !scene.did('clone')); step++) {
+      assert.ok(step < 2000, `seed ${seed}: a replica never gets its turn`)
+      const replica = rng.pick(replicas)
+      if (replica.isRebuilding && rng.chance(0.25)) replica.scene.server.streams = true
+      await replica.cycle(rng, 10)
+      assert.ok(replicas.filter((one) => one.isRebuilding).length <= 1, `seed ${seed}: two rebuilds at once`)
+    }
+  }
+})
