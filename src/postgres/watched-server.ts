@@ -337,11 +337,6 @@ function orphans(dataDir: string, binaryName: string): readonly ProcessIdentity[
   return found
 }
 
-/** User sessions, replication not counted: who could still write (spec postgres.md 1.7 step 8). */
-export function userBackends(postmaster: Postmaster): readonly ProcessIdentity[] {
-  return children(postmaster.pid).filter((one) => isUserBackend(titleOf(one.pid)))
-}
-
 /** As PostgreSQL of all versions calls its own processes; before 10 with "process" behind some names. */
 const AUXILIARY =
   'archiver|startup|autovacuum launcher|autovacuum worker|checkpointer|logger|stats collector|wal receiver|wal writer|writer'
@@ -351,6 +346,7 @@ const OTHERS =
   'datachecksums launcher|datachecksums worker|slotsync worker|walsummarizer|io worker|bgworker:'
 const NOT_A_USER = new RegExp(`^postgres:(?: .+:)? (?:(?:${AUXILIARY})(?: process  )?|${OTHERS})(?: |$)`)
 
+/** A user session, replication not counted: it could still write (spec postgres.md 1.7 step 8). */
 export function isUserBackend(title: string): boolean {
   return title !== '' && !NOT_A_USER.test(title)
 }

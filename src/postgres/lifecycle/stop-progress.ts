@@ -30,13 +30,26 @@ export async function askSenders(
   })
 }
 
-interface Child {
+export interface Child {
   readonly pid: number
   readonly title: string
 }
 
 function processesOf(postmaster: Postmaster): readonly Child[] {
   return children(postmaster.pid).map(({ pid }) => ({ pid, title: titleOf(pid) }))
+}
+
+/**
+ * Lists the processes of a server whose shutdown has begun, without those of the connections that it refuses. Such a process is newer than
+ * the first list, and never gets a title of its own. It is no session, and its coming and going is no progress.
+ */
+export function stoppingProcesses(postmaster: Postmaster): () => readonly Child[] {
+  let first: ReadonlySet<number> | undefined
+  return () => {
+    const all = processesOf(postmaster)
+    first ??= new Set(all.map(({ pid }) => pid))
+    return all.filter(({ pid, title }) => first?.has(pid) || title.startsWith('postgres: '))
+  }
 }
 
 function called(kind: 'checkpointer' | 'archiver' | 'walsender', all: readonly Child[]): readonly Child[] {
@@ -69,9 +82,10 @@ export interface StopSample extends Pick<StopFacts, 'phase' | 'senders' | 'archi
 /** How far a shutdown is. Reads /proc only. */
 export function sampleStop(
   postmaster: Postmaster,
+  processes: () => readonly Child[],
   known: { readonly hasBegun: boolean; readonly state: ClusterState | null; readonly senders: readonly Sender[] },
 ): StopSample {
-  const all = processesOf(postmaster)
+  const all = known.hasBegun ? processes() : processesOf(postmaster)
   const sending = called('walsender', all)
   const senders = sending.map((one) => known.senders.find(({ pid }) => pid === one.pid) ?? unknownSender(one))
   const archiver = called('archiver', all)[0]?.title.replace(/^.*: (?=archiver)/, '') ?? null
@@ -84,7 +98,8 @@ export function sampleStop(
   if (!known.hasBegun) return sample('signal')
   const sent = sending.map(({ pid, title }) => [title, pages(pid, 'rchar')])
   if (known.state?.startsWith('shut down')) return sample('last-wal', sent, archiver, checkpointProgress(postmaster))
-  if (all.some(({ title }) => isUserBackend(title))) return sample('sessions', all.length)
+  const sessions = all.filter(({ title }) => isUserBackend(title)).length
+  if (sessions > 0) return sample('sessions', sessions)
   if (known.state === 'shutting down' || senders.length === 0)
     return sample('checkpoint', checkpointProgress(postmaster))
   // The checkpointer polls while it waits for the senders: only its writes are progress.

@@ -6,7 +6,7 @@ import { isSameProcessAlive, signalProcess } from '../process-table.ts'
 import type { Postmaster } from '../watched-server.ts'
 import type { LifecycleParts } from './start.ts'
 import { planStop, type Sender, type StopFacts, waitsFor } from './stop-plan.ts'
-import { checkpointProgress, sampleStop } from './stop-progress.ts'
+import { type Child, checkpointProgress, sampleStop } from './stop-progress.ts'
 
 /** A healthy stop is mostly over before the first look. */
 const LOOK_MS = 200
@@ -19,6 +19,8 @@ export interface WatchedStop {
   readonly request: StopRequest
   readonly senders: readonly Sender[]
   readonly isSuspect: boolean
+  /** To be called only after the shutdown has begun. */
+  readonly processes: () => readonly Child[]
   /** The postmaster has reacted to the signal. */
   readonly hasBegun: () => boolean
 }
@@ -26,7 +28,7 @@ export interface WatchedStop {
 /** Reports what a shutdown waits for, and ends WAL senders that hold it up. Returns when the rest must be ended by force. */
 export async function watchStop(
   parts: Parts,
-  { postmaster, request, senders, isSuspect, hasBegun }: WatchedStop,
+  { postmaster, request, senders, isSuspect, hasBegun, processes }: WatchedStop,
   signal: AbortSignal,
 ): Promise<'skip-rest' | 'kill' | 'wait'> {
   const { clock, log, config } = parts
@@ -36,7 +38,7 @@ export async function watchStop(
   const ended = new Set<number>()
   while (await nextLook(clock, signal)) {
     if (!isSameProcessAlive(postmaster)) continue
-    const sample = sampleStop(postmaster, { hasBegun: hasBegun(), state: state(), senders })
+    const sample = sampleStop(postmaster, processes, { hasBegun: hasBegun(), state: state(), senders })
     const facts: StopFacts = {
       ...sample,
       senders: sample.senders.filter(({ pid }) => !ended.has(pid)),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
+import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { before, type TestContext, test } from 'node:test'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
@@ -85,3 +86,30 @@ test('a stop with a stall limit kills a suspended postmaster', async (t) => {
   assert.equal(await lifecycle.stop({ ...STOP, stallLimitMs: 500 }, AbortSignal.timeout(LIMIT_MS)), 'stopped')
   assert.equal(postgres.isAlive(), false)
 })
+
+/** The number of the postmaster's children goes up and down, since each connection has a process until it is refused. */
+function keepConnecting(t: TestContext, { port }: TestCluster): void {
+  const open: Socket[] = []
+  const timer = setInterval(() => {
+    if (open.length > 3) for (const socket of open.splice(0)) socket.destroy()
+    else open.push(connect(port, '127.0.0.1').on('error', () => {}))
+  }, 130)
+  t.after(() => {
+    clearInterval(timer)
+    for (const socket of open) socket.destroy()
+  })
+}
+
+for (const kind of ['client backend', 'checkpointer']) {
+  test(`clients that keep connecting do not extend the stall limit of a stop that waits for a ${kind}`, async (t) => {
+    const { cluster, lifecycle, postgres } = await running(t)
+    const hung = `SELECT pid FROM pg_stat_activity WHERE backend_type = '${kind}' AND application_name <> 'psql' LIMIT 1`
+    const pid = Number(await cluster.sql(hung))
+    assert.ok(pid > 0)
+    process.kill(pid, 'SIGSTOP')
+    keepConnecting(t, cluster)
+    const request = { ...STOP, checkpoint: false, stallLimitMs: 2000 }
+    assert.equal(await lifecycle.stop(request, AbortSignal.timeout(LIMIT_MS)), 'stopped')
+    assert.equal(postgres.isAlive(), false)
+  })
+}

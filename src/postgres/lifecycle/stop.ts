@@ -7,9 +7,9 @@ import { peekClusterState, readControlData } from '../control-data.ts'
 import { signalProcess } from '../process-table.ts'
 import { shutdownPositions } from '../shutdown-positions.ts'
 import { dataDirectoryVersion } from '../version.ts'
-import { type Postmaster, userBackends } from '../watched-server.ts'
+import { isUserBackend, type Postmaster } from '../watched-server.ts'
 import { type LifecycleParts, runHook } from './start.ts'
-import { askSenders } from './stop-progress.ts'
+import { askSenders, stoppingProcesses } from './stop-progress.ts'
 import { type WatchedStop, watchCheckpoint, watchStop } from './stop-watch.ts'
 
 const SIGNALS: Readonly<Record<StopMode, NodeJS.Signals>> = { smart: 'SIGTERM', fast: 'SIGINT', immediate: 'SIGQUIT' }
@@ -141,19 +141,20 @@ async function follow(step: Step, before: Pick<WatchedStop, 'senders' | 'isSuspe
   // A smart shutdown waits for every client: also for us.
   if (request.mode === 'smart') sql.close()
   let hasBegun = false
+  const processes = stoppingProcesses(postmaster)
   const toTheEnd = async (limited: Step): Promise<'ended' | 'wait'> => {
     hasBegun = await shutdownBegins(limited)
     if (hasBegun) {
       // PostgreSQL, started with the supervisor's socket by somebody else, may have told it that it stops.
       parts.notify('READY=1')
-      await clientsLeave(limited)
+      await clientsLeave(limited, processes)
       await shutdownCheckpoint(limited)
     }
     return (await server.waitForEnd(postmaster, limited.signal)) ? 'ended' : 'wait'
   }
   const outcome = await firstOf<'ended' | 'wait' | 'skip-rest' | 'kill'>(parts, request.limitMs, signal, (limited) => [
     toTheEnd({ ...step, signal: limited }),
-    watchStop(parts, { postmaster, request, ...before, hasBegun: () => hasBegun }, limited),
+    watchStop(parts, { postmaster, request, ...before, processes, hasBegun: () => hasBegun }, limited),
   ])
   if (outcome === 'ended' || !isRunning(parts, postmaster)) return true
   if (signal.aborted) return false
@@ -185,11 +186,14 @@ async function shutdownBegins({ parts, postmaster, request, signal }: Step): Pro
 }
 
 /** From the moment no user session is left nothing can be written any more: the safe point. */
-async function clientsLeave({ parts, postmaster, request, signal }: Step): Promise<void> {
+async function clientsLeave(
+  { parts, postmaster, request, signal }: Step,
+  processes: WatchedStop['processes'],
+): Promise<void> {
   const { clock } = parts
   while (isRunning(parts, postmaster)) {
     if (signal.aborted) return
-    if (userBackends(postmaster).length === 0) break
+    if (!processes().some(({ title }) => isUserBackend(title))) break
     await clock.sleep(POLL_MS, signal)
   }
   await request.onSafePoint()
