@@ -1,5 +1,7 @@
 import { repositoryAccess } from '../backup/access.ts'
 import { backupTool } from '../backup/tools/choose.ts'
+import { isObject } from '../cluster/json.ts'
+import type { ClusterSettings } from '../cluster/settings.ts'
 import { type Instant, later } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
@@ -75,17 +77,17 @@ export class Checkups {
     const { ha, server, signal, wake } = this.#parts
     const { clock, problems, log } = ha
     const outcome = await withBudget(clock, LIMIT_MS, signal, (budget) =>
-      checkServer(server.ports.sql, clock, budget.signal),
+      checkServer(server.ports.sql, clock, budget.signal, outputPlugins(ha.memory.settings)),
     ).catch(errorText)
     const hasFailed = typeof outcome === 'string'
     this.#dueAt = later(clock.now(), hasFailed ? SETTLE_MS : Math.max(EVERY_MS, outcome.databases * PER_DATABASE_MS))
     if (hasFailed) return outcome
     const before = problems.list
     for (const [code, what, names] of [
-      ['library_missing', 'libraries that functions need are not installed', outcome.found.missing_libraries],
+      ['library_missing', 'libraries that functions or slots need are not installed', outcome.found.missing_libraries],
       ['collation_mismatch', 'collations differ from their recorded versions', outcome.found.changed_collations],
     ] as const) {
-      // Members compare these texts, which may be cut: the count comes first.
+      // `unfitness` reads these texts, which may be cut: the count comes first.
       const text = names.length === 0 ? null : `${what} (${names.length}): ${names.join(', ')}`
       if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
     }
@@ -101,4 +103,12 @@ export class Checkups {
     const major = String(Math.floor(server.ports.sql.serverVersion / 10000))
     return repositoryAccess(backupTool(plan, plan.stanza ?? config().scope), { systemIdentifier, major }, signal)
   }
+}
+
+/** A standby may have no copy of a permanent slot yet. */
+function outputPlugins({ useSlots, permanentSlots }: ClusterSettings): readonly string[] {
+  const slots = useSlots ? Object.values(permanentSlots) : []
+  return slots.flatMap((slot) =>
+    isObject(slot) && typeof slot['plugin'] === 'string' && slot['plugin'] ? [slot['plugin']] : [],
+  )
 }

@@ -103,10 +103,20 @@ test('a member that has left the DCS is found by its slot or by --members, and t
   assert.deepEqual(await doctorWith({ ...left, 'members/db2': voter }, checkup(), [], []), [0])
 })
 
-/** @returns the candidate that the leader is asked for, or the refusal */
-async function switchover(unfit: readonly number[], ...flags: string[]): Promise<unknown> {
+function switchover(unfit: readonly number[], ...flags: string[]): Promise<unknown> {
   const problems = [{ code: 'library_missing', text: 'lacks citext' }]
-  const keys = unfit.map((i) => [`members/db${i}`, memberKey(`10.20.0.1${i}`, { problems })])
+  return switchoverOf(
+    [1, 2, 3].map((i) => (unfit.includes(i) ? { problems } : {})),
+    flags,
+  )
+}
+
+/** @returns the candidate that the leader is asked for, or the refusal */
+async function switchoverOf(members: readonly JsonObject[], flags = ['--candidate', 'db2']): Promise<unknown> {
+  const keys = members.map((more, i) => [
+    `members/db${i + 1}`,
+    memberKey(`10.20.0.1${i + 1}`, { version: '5.1.0', ...more }),
+  ])
   const world = testWorld({ orders: { ...ORDERS, ...Object.fromEntries(keys) } })
   world.answer = () => answered(200, 'Successfully switched over')
   const { err } = await world.run('switchover', 'orders', '--force', ...flags)
@@ -120,4 +130,25 @@ test('a switchover to an unfit member needs --allow-unfit, unless the leader has
   assert.equal(await switchover([2], '--candidate', 'db2', '--allow-unfit'), 'db2')
   assert.equal(await switchover([2]), 'db3')
   assert.equal(await switchover([1, 2, 3]), null)
+})
+
+test('a member is not unfit beside a leader that makes no checks, or whose list has the same causes', async () => {
+  const reports = (code: string, ...items: string[]): JsonObject => ({
+    problems: [{ code, text: `found (${items.length}): ${items.join(', ')}` }],
+  })
+  const icu = (here: string, databases: number): JsonObject =>
+    reports(
+      'collation_mismatch',
+      ...Array.from({ length: databases }, (_, i) => `default in db${i} (153.14, here ${here})`),
+    )
+  for (const version of ['4.1.5', '5.0.0']) assert.equal(await switchoverOf([{ version }, icu('153.120', 2)]), 'db2')
+  assert.equal(await switchoverOf([icu('153.120', 1), icu('153.120', 2)]), 'db2')
+  assert.equal(await switchoverOf([icu('153.120', 30), icu('153.120', 30)]), 'db2')
+  assert.equal(await switchoverOf([reports('library_missing', 'a', 'b'), reports('library_missing', 'b')]), 'db2')
+  for (const worse of [
+    [icu('153.120', 2), icu('153.128', 2)],
+    [icu('153.120', 20), icu('153.120', 30)],
+    [reports('library_missing', 'b'), reports('library_missing', 'a', 'b')],
+  ])
+    assert.match(String(await switchoverOf(worse)), /db2 is unfit/)
 })

@@ -5,7 +5,7 @@ export type ServerCheckup = {
   /** Only those that members should agree on. None can hold a secret. */
   readonly settings: Readonly<Record<string, string>>
   readonly archives_wal: boolean
-  /** Libraries that C functions need, and that are not installed. */
+  /** Libraries that C functions or logical slots need, and that are not installed. */
   readonly missing_libraries: readonly string[]
   /** Collations of databases, indexes and partition keys that have another version on this host than the catalog records. */
   readonly changed_collations: readonly string[]

@@ -17,6 +17,7 @@ const SERVER = `SELECT split_part(current_setting('server_version'), ' ', 1) AS 
   current_setting('archive_mode') <> 'off'
     AND current_setting('archive_command') || coalesce(current_setting('archive_library', true), '') <> '' AS archives,
   to_json(ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)) AS slots,
+  to_json(ARRAY(SELECT plugin FROM pg_replication_slots WHERE slot_type = 'logical')) AS plugins,
   to_json(ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
     ORDER BY datname COLLATE "C")) AS databases`
 
@@ -51,12 +52,14 @@ type Ask = (sql: string, options?: { readonly dbname?: string; readonly paramete
 
 /**
  * Reads the catalogs of every database, one login at a time. It changes nothing and loads no library.
+ * @param plugins the output plugins of the logical slots that this server must serve as a primary
  * @returns a text where the server could not be asked at all
  */
 export async function checkServer(
   { connector, superuserKeywords }: Pick<SqlSessions, 'connector' | 'superuserKeywords'>,
   clock: Clock,
   signal: AbortSignal,
+  plugins: readonly string[] = [],
 ): Promise<{ readonly found: ServerCheckup; readonly databases: number } | string> {
   const keywords = { ...superuserKeywords, application_name: 'Matriarch checkup', options: OPTIONS }
   const ask: Ask = (sql, { dbname, parameters = [] } = {}) =>
@@ -72,7 +75,8 @@ export async function checkServer(
   const databases = texts(server, 'databases')
   const { rows, changed, unchecked } = await readDatabases(ask, databases, Number(textColumn(server, 'number')), signal)
   const all = (column: string): readonly string[] => rows.flatMap((row) => texts(row, column))
-  const missing = await missingLibraries(ask, [...new Set(all('libraries'))], server)
+  const needed = new Set([...all('libraries'), ...texts(server, 'plugins'), ...plugins])
+  const missing = await missingLibraries(ask, [...needed], server)
   if (typeof missing === 'string') return missing
   const found: ServerCheckup = {
     version: textColumn(server, 'version'),

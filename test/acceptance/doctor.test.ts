@@ -42,7 +42,10 @@ story(
     const lacking = async (): Promise<string[]> =>
       (await doctor(cluster)).said.filter((one) => one.startsWith('library_missing'))
     const said = await until('doctor names it', LIMIT_MS, async () => (await lacking()).join() || null)
-    assert.equal(said, `library_missing ${replica.name}: libraries that functions need are not installed (1): own`)
+    assert.equal(
+      said,
+      `library_missing ${replica.name}: libraries that functions or slots need are not installed (1): own`,
+    )
     const statusSays = (pattern: RegExp): Promise<unknown> =>
       until(`status says ${pattern}`, LIMIT_MS, async () => pattern.test((await ctl(cluster, ['status'])).stdout))
     await statusSays(/no: lacks a library/)
