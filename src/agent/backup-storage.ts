@@ -5,6 +5,7 @@ import { isObject, type JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import { isSystemIdentifier, lockOwner } from '../cluster/view.ts'
 import { at } from '../config/document-path.ts'
+import { defaultUser } from '../config/system-user.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
 import type { Log } from '../ports/log.ts'
@@ -48,7 +49,7 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
         name,
         scope,
         plan: plan(),
-        source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? 'postgres', password },
+        source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: isSystemIdentifier(initialize) ? initialize : null,
         peers: (view?.members ?? [])
           .flatMap((one) => (one.name !== name && one.data.apiUrl ? [{ name: one.name, apiUrl: one.data.apiUrl }] : []))

@@ -3,6 +3,7 @@ import { BackupKeeper } from '../backup/keeper.ts'
 import { testRestore } from '../backup/test-restore.ts'
 import { backupTool } from '../backup/tools/choose.ts'
 import { leaderMember, lockOwner } from '../cluster/view.ts'
+import { defaultUser } from '../config/system-user.ts'
 import type { Config } from '../config/types.ts'
 import { isLeader } from '../ha/lease.ts'
 import type { Ha } from '../ha/world.ts'
@@ -40,7 +41,7 @@ export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
         plan: memory.settings.standbyCluster || !storage.serves(memory.settings.backup) ? null : memory.settings.backup,
         leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
         tests: testsRestores(ha),
-        source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? 'postgres', password },
+        source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: memory.bootstrap.systemIdentifier,
         formerSystemIdentifier: otherSystem(
           inPlaceRecordOf(memory.store.dynamicConfig),

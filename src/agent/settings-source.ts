@@ -6,6 +6,7 @@ import { effectiveConfig } from '../config/effective.ts'
 import type { Environment } from '../config/environment.ts'
 import { type LocalConfiguration, printProblem } from '../config/local.ts'
 import { sameDocument } from '../config/merge.ts'
+import { homeDirectory } from '../config/system-user.ts'
 import type { Config, Problem } from '../config/types.ts'
 import type { Log } from '../ports/log.ts'
 
@@ -120,7 +121,7 @@ function listed(texts: readonly string[]): string {
 }
 
 export function place(): { readonly cwd: string; readonly home: string } {
-  return { cwd: process.cwd(), home: process.env['HOME'] ?? '/' }
+  return { cwd: process.cwd(), home: homeDirectory() }
 }
 
 /** Tells what was found odd, each as loud as it matters: `error` means that something configured will not be done. */

@@ -334,6 +334,12 @@ test('3.3 and 3.4 REST credentials also serve the client, `auth` is the older fo
   assert.deepEqual(config('restapi: {allowlist: [a, 1]}').restapi.allowlist, ['a', '1'])
 })
 
+test('log.mode may be written as text, as operators do', () => {
+  for (const mode of ['0660', '"0660"', '"432"']) assert.equal(config(`log: {mode: ${mode}}`).log.mode, 0o660, mode)
+  assert.doesNotMatch(warnings('log: {mode: "0660"}').join(), /log\.mode/)
+  assert.match(warnings('log: {mode: rw}').join(), /is not an integer from 0 to 511/)
+})
+
 test('3.10 watchdog modes', () => {
   const modes: readonly (readonly [string, string])[] = [
     ['', 'automatic'],

@@ -1,3 +1,4 @@
+import { parseInteger } from '../cluster/values.ts'
 import type { Section } from './section.ts'
 import type { LogConfig } from './types.ts'
 
@@ -32,7 +33,7 @@ export function logConfig(log: Section): LogConfig {
   if (typeof queue !== 'number' || !Number.isInteger(queue)) log.fatal('max_queue_size', 'is not an integer')
   const type = log.text('type') ?? 'plain'
   if (type !== 'plain' && type !== 'json') log.warning('type', 'is neither plain nor json, using plain')
-  const mode = log.get('mode') ?? null
+  const mode = parseInteger(log.get('mode')) ?? log.get('mode') ?? null
   if (mode !== null && !isMode(mode)) log.warning('mode', 'is not an integer from 0 to 511 (0777), ignored')
   const dateFormat = log.get('dateformat') ?? null
   if (dateFormat !== null && typeof dateFormat !== 'string') log.warning('dateformat', 'is not a string, ignored')

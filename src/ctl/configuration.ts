@@ -5,6 +5,7 @@ import { type ConfigFiles, realFiles } from '../config/files.ts'
 import { type LocalConfiguration, loadLocal, locate, printProblem } from '../config/local.ts'
 import { USER_KEYS } from '../config/merged-document.ts'
 import { storeConfig } from '../config/section-store.ts'
+import { defaultUserOf } from '../config/system-user.ts'
 import type { Credentials, StoreConfig } from '../config/types.ts'
 import { defaultConfigFile, findAgentFile, isReadable } from './configuration-file.ts'
 import { withDcsUrl } from './dcs-url.ts'
@@ -147,7 +148,7 @@ function memberOf(document: JsonObject): LocalMember | null {
     name,
     dataDir,
     binDir: textOf(postgresql['bin_dir']),
-    superuser: textOf(username) ?? 'postgres',
+    superuser: textOf(username) ?? defaultUserOf(dataDir),
     password: textOf(password),
     ...securityOf(sectionOf(authentication, 'superuser')),
     replication:

@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
+import { homeDirectory } from '../config/system-user.ts'
 import { parseYaml } from '../config/yaml.ts'
 import type { TlsSettings } from '../http/tls.ts'
 
@@ -37,7 +38,7 @@ export function readApiServer(
       const url = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
       return { url, authorization: `Bearer ${token}`, tls: { ca, rejectUnauthorized: true } }
     }
-    const listed = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? '/', '.kube/config')
+    const listed = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? homeDirectory(), '.kube/config')
     return fromKubeconfig(listed, context)
   } catch (error) {
     return error instanceof Error ? error.message : String(error)

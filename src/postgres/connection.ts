@@ -2,6 +2,7 @@ import { Socket } from 'node:net'
 import pg from 'pg'
 import { securityKeywords } from '../cluster/libpq-security.ts'
 import { type SessionTarget, sessionOptions, sessionSettings } from '../cluster/session-settings.ts'
+import { defaultUser } from '../config/system-user.ts'
 import { isGivenUp } from '../http/failure.ts'
 import { createClient, LoginRefused } from '../pg-client/client.ts'
 import { aborted, type Budget, budgetOf, type Clock, within } from '../ports/clock.ts'
@@ -285,7 +286,7 @@ async function connectOnce(
 ): Promise<Connected | { readonly kind: 'failed'; readonly error: unknown }> {
   if (signal.aborted) return { kind: 'failed', error: new Error('no connection in time') }
   const socket = new Socket()
-  const user = keywords['user'] || process.env['USER'] || 'postgres'
+  const user = keywords['user'] || defaultUser()
   const noPassword = `the server asks for the password of "${user}", and none is configured`
   const replication = keywords['replication']
   const client = createClient({

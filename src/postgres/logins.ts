@@ -1,5 +1,6 @@
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { inOneLine } from '../cluster/values.ts'
+import { defaultUser } from '../config/system-user.ts'
 import type { LoginFailure } from '../ports/postgres-probes.ts'
 import type { Context } from './context.ts'
 import { failureText, type SqlFailure } from './sql.ts'
@@ -63,7 +64,7 @@ export class Logins {
     const error = errorLine(failure)
     this.#failure = { fault, since, at, error }
     if (failure.sqlState === undefined && elapsedMs(since, at) < BROKEN_MS) return
-    const user = config().postgresql.superuser.username ?? 'postgres'
+    const user = config().postgresql.superuser.username ?? defaultUser()
     const isAccess = failure.sqlState === undefined || failure.sqlState.startsWith('28')
     const advice = isAccess ? '. See postgresql.authentication.superuser in its file, and pg_hba.conf' : ''
     const text = `the agent cannot log in to its own PostgreSQL as ${user}: ${error}${advice}`

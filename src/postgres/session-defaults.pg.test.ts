@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { userInfo } from 'node:os'
 import { after, before, type TestContext, test } from 'node:test'
 import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
 import { until } from '../../test/support/real.ts'
@@ -154,6 +155,24 @@ test('on a server with ordinary defaults', async (t) => {
         assert.deepEqual(await rows({ ...agentOf(inner, cluster), connector }, sql, { user: 'app' }), [
           { setting: '0' },
         ])
+      }
+    },
+  )
+
+  await t.test(
+    "without a user name the agent logs in as libpq does: as PGUSER, else as the system's user",
+    async (inner) => {
+      const { env } = process
+      inner.after(() => void (process.env = env))
+      const { username } = userInfo()
+      if (username !== 'postgres') await cluster.sql(`CREATE ROLE "${username}" LOGIN SUPERUSER`)
+      const agent = agentOf(inner, cluster, { superuser: { username: null, password: null, options: {} } })
+      for (const [PGUSER, name] of [
+        [undefined, username],
+        ['app', 'app'],
+      ]) {
+        process.env = { ...env, USER: 'another', PGUSER }
+        assert.deepEqual(await rows(agent, 'SELECT session_user AS name'), [{ name }])
       }
     },
   )

@@ -1,6 +1,7 @@
 import { isArchiverFailing } from '../cluster/archiving.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 import { parseInteger } from '../cluster/values.ts'
+import { defaultUser } from '../config/system-user.ts'
 import { isGivenUp } from '../http/failure.ts'
 import type { SessionList } from '../ports/activity.ts'
 import { type Budget, budgetOf, withBudget } from '../ports/clock.ts'
@@ -201,7 +202,7 @@ export class SqlSessions implements ServerSql {
     const { superuser, database } = config().postgresql
     const target = { major: majorNumber(this.serverVersion), isSuperuser: true }
     return withBudget(clock, READINESS_LIMIT_MS, signal, (budget) =>
-      askReadiness(this.address.superuser, superuser.username ?? 'postgres', database, budget, clock, target),
+      askReadiness(this.address.superuser, superuser.username ?? defaultUser(), database, budget, clock, target),
     )
   }
 

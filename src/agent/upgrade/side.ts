@@ -1,4 +1,5 @@
 import { storePrefix } from '../../config/section-store.ts'
+import { defaultUser } from '../../config/system-user.ts'
 import type { Config } from '../../config/types.ts'
 import { selectStore } from '../../dcs/select.ts'
 import type { Store } from '../../dcs/tree/store.ts'
@@ -87,7 +88,7 @@ function openTrees({ ha, config, log, userAgent }: Parts): (scope: string, budge
 }
 
 export function ownLogin({ ports }: LocalPostgres): Login {
-  const { host = '', port = '', user = 'postgres', password = null, ...security } = ports.sql.superuserKeywords
+  const { host = '', port = '', user = defaultUser(), password = null, ...security } = ports.sql.superuserKeywords
   return { host, port, user, password, security }
 }
 

@@ -114,7 +114,11 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     use_slots: ['Has no effect here: see the dynamic configuration.', { type: 'boolean' }],
   }),
-  ...user('superuser', 'of the agent in PostgreSQL', ''),
+  ...user(
+    'superuser',
+    "of the agent in PostgreSQL. Without it, `PGUSER` or else the name of the agent's operating system user",
+    '',
+  ),
   ...user('replication', 'of standbys and base backups', ''),
   ...user('rewind', 'of pg_rewind, from PostgreSQL 11 on', 'those of the superuser'),
   ...section(

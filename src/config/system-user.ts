@@ -1,0 +1,31 @@
+import { statSync } from 'node:fs'
+import { type UserInfo, userInfo } from 'node:os'
+
+/** Whom libpq logs in as when no user is named. It does not read USER, which a supervisor may have left at `root`. */
+export function defaultUser(): string {
+  return process.env['PGUSER'] || (account()?.username ?? 'postgres')
+}
+
+/** The same for a command beside the agent, which knows the agent's account only if it runs under it too. */
+export function defaultUserOf(dataDir: string): string {
+  try {
+    if (statSync(dataDir).uid === process.geteuid?.()) return defaultUser()
+  } catch {
+    // There is no data directory yet, or this account may not see it.
+  }
+  return 'postgres'
+}
+
+/** What `~` stands for. */
+export function homeDirectory(): string {
+  return process.env['HOME'] ?? account()?.homedir ?? '/'
+}
+
+/** A container may run as a user who has no entry in passwd. */
+function account(): UserInfo<string> | null {
+  try {
+    return userInfo()
+  } catch {
+    return null
+  }
+}
