@@ -41,6 +41,7 @@ export interface Violation {
     | 'list'
     | 'outage'
     | 'healing'
+    | 'integrity'
     | 'nemesis'
     | 'verdict'
   readonly text: string

@@ -4,6 +4,7 @@ import type { Member } from '../harness/member.ts'
 import type { Drop } from '../harness/network.ts'
 import { signalAll } from '../harness/processes.ts'
 import { setWallClock } from '../harness/wall-clock.ts'
+import { failOverInRestartpoint, losePowerInCopy, losePowerInRewind } from './aimed-faults.ts'
 import {
   blockPort,
   blockReplay,
@@ -19,6 +20,7 @@ import {
 import { losePower, pauseHost, rebuild, revertDisk, type Stage } from './host-faults.ts'
 import { FAULTS, type FaultName, type PlannedFault } from './plan.ts'
 import { PORTS } from './quick-start.ts'
+import { delaySyncs } from './syncs.ts'
 import { STORES, type World } from './world.ts'
 
 /** Whom a fault befalls, now that it begins. */
@@ -49,6 +51,9 @@ const POWER = new Set<FaultName>([
   'rebuild-minority',
   'rebuild-majority',
   'revert-disk',
+  'power-loss-in-rewind',
+  'power-loss-in-copy',
+  'failover-in-restartpoint',
 ])
 const MEMBER_PROCESS = new Set<FaultName>([
   'kill-agent',
@@ -69,6 +74,7 @@ const MEMBER_DISK = new Set<FaultName>(['full-disk', 'hang-disk', 'slow-disk', '
 const UNBOUNDED = new Set<FaultName>([
   'full-disk',
   'hang-disk',
+  'slow-sync',
   'freeze-postgres',
   'block-port',
   'crash-loop',
@@ -180,6 +186,10 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
     return rebuild(stage, members.slice(0, majority), members.slice(majority))
   },
   'revert-disk': (_, { member }, __, stage) => revertDisk(stage, member),
+  'power-loss-in-rewind': (_, { member }, __, stage) => losePowerInRewind(stage, member),
+  'power-loss-in-copy': (_, { member, isPrimary }, __, stage) => losePowerInCopy(stage, member, isPrimary),
+  'failover-in-restartpoint': (_, { member }, __, stage) => failOverInRestartpoint(stage, member),
+  'slow-sync': (_, { member }, { strength }) => delaySyncs(member, between(50, 2500, strength ** 2)),
   'freeze-store': freezeStores,
   'freeze-store-majority': freezeStores,
   'clock-step': (_, { member }, { strength }) => {

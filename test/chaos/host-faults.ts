@@ -11,6 +11,7 @@ import { sleep, until } from '../harness/wait.ts'
 import type { Rng } from '../simulation/engine/random.ts'
 import type { End } from './gray-faults.ts'
 import type { Destruction, Moment } from './history.ts'
+import { stateDirOf } from './quick-start.ts'
 import type { World } from './world.ts'
 
 /** What a fault of hosts works with. */
@@ -18,6 +19,8 @@ export interface Stage {
   readonly world: World
   readonly rng: Rng
   readonly now: () => Moment
+  /** The member that acknowledged the last write. */
+  readonly lastWriter: () => string | null
   readonly say: (text: string) => void
   /** The checker has to know of every disk that loses what it had flushed. */
   readonly destroyed: (destruction: Destruction) => void
@@ -56,18 +59,15 @@ export async function losePower(stage: Stage, members: readonly Member[], laggin
 /** The hosts come back with empty disks and the same files; `kept` lose power with them and boot last. */
 export async function rebuild(stage: Stage, members: readonly Member[], kept: readonly Member[]): Promise<End> {
   const hosts = await powerOff(stage.world, [...members, ...kept])
-  for (const member of members) {
-    await emptyDisk(member)
-    stage.destroyed({ member: member.name, at: stage.now(), backTo: null })
-    stage.say(`the disk of ${member.name} is empty`)
-  }
+  for (const member of members) await emptyDisk(stage, member)
   return () => bootInTurn(stage, hosts)
 }
 
-/** A snapshot of the running host is taken, and put back some seconds later: of the whole disk, or of the data directory. */
+/** A snapshot of the running host is taken, and put back some seconds later: of the whole disk, or of PostgreSQL's files. */
 export async function revertDisk(stage: Stage, member: Member): Promise<End> {
   const { world, rng } = stage
-  const source = rng.chance(0.5) ? dirname(member.dataDir) : member.dataDir
+  const source = dirname(member.dataDir)
+  const keepsState = rng.chance(0.5)
   const index = join(member.folder, 'snapshot.index')
   const archives = [0, 1, 2].map((level) => join(member.folder, `snapshot.${level}.tar`))
   // Only the last increment needs the host to stand still, and that is too short for a failover.
@@ -81,12 +81,15 @@ export async function revertDisk(stage: Stage, member: Member): Promise<End> {
   const backTo = stage.now()
   const stopped = stopHost(world, member)
   await save(archives.at(-1) ?? '').finally(() => signalAll(stopped, 'SIGCONT'))
-  stage.say(`snapshot of ${source}`)
+  stage.say(`snapshot of ${member.name}${keepsState ? ', without its Raft state' : ''}`)
   await sleep(rng.between(1000, 6000))
   const hosts = await powerOff(world, [member])
+  const state = [stateDirOf(member.dataDir), join(member.folder, 'state.kept')]
+  if (keepsState) await asServerUser('mkdir -p "$1" && mv "$1" "$2"', state)
   await asServerUser('find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} +', [source])
   for (const archive of archives)
     await asServerUser('tar -C "$1" --exclude=lost+found -g /dev/null -xpf "$2"', [source, archive])
+  if (keepsState) await asServerUser('rm -rf "$1" && mv "$2" "$1"', state)
   await asServerUser('sync -f "$1"', [source])
   for (const file of [index, ...archives]) rmSync(file)
   stage.destroyed({ member: member.name, at: stage.now(), backTo })
@@ -115,7 +118,7 @@ function stopHost(world: World, member: Member): readonly number[] {
   return processesOn(namespace).filter((pid) => !suspended.has(pid))
 }
 
-function isSuspended(pid: number): boolean {
+export function isSuspended(pid: number): boolean {
   try {
     return isStopped(pid)
   } catch {
@@ -124,13 +127,13 @@ function isSuspended(pid: number): boolean {
   }
 }
 
-interface DarkHost {
+export interface DarkHost {
   readonly member: Member
   readonly plugIn: () => Promise<void>
 }
 
 /** No connection is closed, and what was not flushed to the disk is gone. */
-async function powerOff(world: World, members: readonly Member[]): Promise<readonly DarkHost[]> {
+export async function powerOff(world: World, members: readonly Member[]): Promise<readonly DarkHost[]> {
   for (const { name } of members) signalHost(world.namespaceOf(name), 'SIGSTOP')
   return Promise.all(
     members.map(async (member) => {
@@ -140,6 +143,7 @@ async function powerOff(world: World, members: readonly Member[]): Promise<reado
       await disk.turnReadOnly()
       signalHost(world.namespaceOf(member.name), 'SIGKILL')
       await member.agentEnd()
+      await until(`${member.name} is off`, LIMIT_MS, () => processesOn(world.namespaceOf(member.name)).length === 0)
       await until(`the disk of ${member.name} is mounted again`, LIMIT_MS, () => disk.remount().then(() => true))
       const lease = leaseFilePath(member.dataDir, serverUser()?.uid)
       for (const file of [lease, `${lease}.peer`]) rmSync(file, { force: true })
@@ -148,12 +152,19 @@ async function powerOff(world: World, members: readonly Member[]): Promise<reado
   )
 }
 
-async function bootInTurn({ rng, say }: Stage, hosts: readonly DarkHost[]): Promise<void> {
-  const replays: Promise<void>[] = []
-  for (const [i, { member, plugIn }] of hosts.entries()) {
-    if (i > 0 && rng.chance(0.7)) await sleep(rng.between(0, STAGGER_MS))
+export async function boot(hosts: readonly DarkHost[]): Promise<void> {
+  for (const { member, plugIn } of hosts) {
     await plugIn()
     await member.start()
+  }
+}
+
+async function bootInTurn({ rng, say }: Stage, hosts: readonly DarkHost[]): Promise<void> {
+  const replays: Promise<void>[] = []
+  for (const [i, host] of hosts.entries()) {
+    const { member } = host
+    if (i > 0 && rng.chance(0.7)) await sleep(rng.between(0, STAGGER_MS))
+    await boot([host])
     const isSlow = rng.chance(0.6)
     say(`${member.name} boots${isSlow ? ' and replays slowly' : ''}`)
     if (isSlow) replays.push(slowReplay(member, rng.between(SLOW_REPLAY_MS / 4, SLOW_REPLAY_MS)))
@@ -189,20 +200,25 @@ function acceptsConnections({ dataDir }: Member): boolean {
 }
 
 function childrenOf(member: Member, title: RegExp): readonly number[] {
-  const postmaster = member.postmasterPid()
+  return childPids(member.postmasterPid()).filter((pid) => title.test(processTitle(pid)))
+}
+
+/** Cheap enough for polling, unlike a search of all processes. */
+export function childPids(parent: number | null): readonly number[] {
   try {
-    const children = readFileSync(`/proc/${postmaster}/task/${postmaster}/children`, 'utf8').split(' ').map(Number)
-    return children.filter((pid) => pid > 0 && title.test(processTitle(pid)))
+    return readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
   } catch {
-    // There is no postmaster.
+    // There is no such process.
     return []
   }
 }
 
-async function emptyDisk(member: Member): Promise<void> {
+export async function emptyDisk(stage: Stage, member: Member): Promise<void> {
   await asServerUser('find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} + && sync -f "$1"', [
     dirname(member.dataDir),
   ])
+  stage.destroyed({ member: member.name, at: stage.now(), backTo: null })
+  stage.say(`the disk of ${member.name} is empty`)
 }
 
 /** In the folders of the servers' user root writes nothing: a link there would lead it elsewhere. */

@@ -17,6 +17,8 @@ export interface Machine {
   readonly throttle: true | string
   /** Mounting ext4 on a loop device: a disk that can be full, hang or fail. */
   readonly disk: true | string
+  /** Such a disk, and a C compiler for the library that slows and stops syncs. */
+  readonly syncs: true | string
   /** The library of faketime; `null`: there is none. */
   readonly clock: true | string
   readonly faketime: string | null
@@ -49,9 +51,10 @@ async function lookAtMachine(scratch: string): Promise<Machine> {
     const delay = await permitted(onLoopback('netem', 'delay', '10ms'))
     const throttle = await permitted(onLoopback('tbf', 'rate', '1mbit', 'burst', '10k', 'latency', '50ms'))
     const disk = await tryDisk(scratch)
+    const syncs = disk === true ? await permitted(['cc', '--version']) : disk
     const faketime = libraryOfFaketime()
     const clock = faketime === null ? 'libfaketime is not installed' : (true as const)
-    return { namespaces: true, filter, delay, throttle, disk, clock, faketime }
+    return { namespaces: true, filter, delay, throttle, disk, syncs, clock, faketime }
   } finally {
     await command(['ip', 'netns', 'del', name])
   }
@@ -74,6 +77,7 @@ function nothing(reason: string): Machine {
     delay: reason,
     throttle: reason,
     disk: reason,
+    syncs: reason,
     clock: reason,
     faketime: null,
   }

@@ -5,7 +5,7 @@ import type { Clients } from './clients.ts'
 import { begin, effectOf, endsAgent, exclusiveHosts, needsSql, type Target } from './faults.ts'
 import type { Destruction, FaultRecord } from './history.ts'
 import type { Stage } from './host-faults.ts'
-import { FAULTS, hostsHit, type PlannedFault } from './plan.ts'
+import { FAULTS, FIXED_ROLE, hostsHit, type PlannedFault } from './plan.ts'
 import type { World } from './world.ts'
 
 /** What restarts an agent that ended by itself waits so long, as a service manager would. */
@@ -119,6 +119,7 @@ export class Nemesis {
       world: this.#world,
       rng: new Rng(String(strength)),
       now: () => this.#clients.now(),
+      lastWriter: () => this.#clients.lastWriter,
       say: (text) => this.#say(`  ${text}`),
       destroyed: (destruction) => void this.destructions.push(destruction),
     }
@@ -130,7 +131,7 @@ export class Nemesis {
     const { members } = this.#world.cluster
     const primary = members.find(({ name }) => name === this.#clients.lastWriter) ?? members[0]
     const replicas = members.filter((member) => member !== primary)
-    const member = on === 'primary' && kind !== 'block-replay' ? primary : replicas[index % replicas.length]
+    const member = (FIXED_ROLE[kind] ?? on) === 'primary' ? primary : replicas[index % replicas.length]
     const standby = replicas[(index + 1) % replicas.length]
     if (!member || !standby) throw new Error('a cluster without standbys')
     const befallen = FAULTS[kind].target === 'member' ? [] : stores.filter((_, i) => isChosen(i, kind, index))

@@ -70,6 +70,7 @@ test('what the machine does not permit is left out with the reason', () => {
     delay: 'no netem here',
     throttle: true,
     disk: true,
+    syncs: true,
     clock: true,
     faketime: '/usr/lib/libfaketime.so.1',
   }

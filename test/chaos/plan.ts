@@ -2,7 +2,7 @@ import type { Rng } from '../simulation/engine/random.ts'
 import type { Machine } from './machine.ts'
 
 /** What part of the machine a fault needs; see Machine. */
-export type Need = 'filter' | 'delay' | 'throttle' | 'disk' | 'clock' | 'nothing'
+export type Need = 'filter' | 'delay' | 'throttle' | 'disk' | 'syncs' | 'clock' | 'nothing'
 
 interface FaultKind {
   readonly needs: Need
@@ -58,6 +58,10 @@ const HOST_FAULTS = {
   'rebuild-minority': { needs: 'disk', target: 'hosts', lasts: [1, 15], weight: 4 },
   'rebuild-majority': { needs: 'disk', target: 'hosts', lasts: [1, 5], weight: 1 },
   'revert-disk': { needs: 'disk', target: 'member', lasts: [0, 3], weight: 5 },
+  'power-loss-in-rewind': { needs: 'syncs', target: 'member', lasts: [0, 3], weight: 10 },
+  'power-loss-in-copy': { needs: 'syncs', target: 'member', lasts: [0, 3], weight: 7 },
+  'failover-in-restartpoint': { needs: 'syncs', target: 'hosts', lasts: [0, 3], weight: 4 },
+  'slow-sync': { needs: 'syncs', target: 'member', lasts: [15, 45], weight: 7 },
   'pause-host': { needs: 'nothing', target: 'member', lasts: [2, 15], weight: 6 },
   'cut-link': { needs: 'filter', target: 'member', lasts: [5, 30], weight: 1 },
 } as const satisfies Readonly<Record<string, FaultKind>>
@@ -74,13 +78,26 @@ export const QUICK_START_FAULTS = (Object.keys(FAULTS) as readonly FaultName[]).
 )
 
 /** After these a disk lacks what it had flushed. */
-export const DESTROYING: ReadonlySet<FaultName> = new Set(['rebuild-minority', 'rebuild-majority', 'revert-disk'])
+export const DESTROYING: ReadonlySet<FaultName> = new Set([
+  'rebuild-minority',
+  'rebuild-majority',
+  'revert-disk',
+  'power-loss-in-copy',
+])
+
+/** These make sense in one role only, whatever the plan says. */
+export const FIXED_ROLE: Partial<Record<FaultName, PlannedFault['on']>> = {
+  'block-replay': 'replica',
+  'power-loss-in-rewind': 'primary',
+  'failover-in-restartpoint': 'primary',
+}
 
 /** How many members of a cluster of `size` a fault befalls. */
 export function hostsHit(kind: FaultName, size: number, strength: number): number {
   const between = (least: number, most: number): number => least + Math.floor(strength * (most - least + 1))
   if (kind === 'power-loss-many') return between(2, size)
   if (kind === 'rebuild-minority') return between(1, Math.floor(size / 2))
+  if (kind === 'failover-in-restartpoint') return size
   // The others lose power.
   return kind === 'rebuild-majority' ? size : 1
 }

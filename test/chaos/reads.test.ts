@@ -76,6 +76,20 @@ test('a row that a primary showed must stay, acknowledged or not', () => {
   assert.deepEqual(rules({ ...story, reads: [read('n1', 2.5, [2, 1])] }), ['vanished read'])
 })
 
+test('only a commit that was in flight at a backend crash may be read and then vanish', () => {
+  const crash = (from: number, to: number, kind = 'crash-loop') => [pause(from, to, { kind, isPause: false })]
+  const story = {
+    rows: [row(1), unanswered(2), onN3(9)],
+    lost: [2],
+    reads: [read('n1', 4, [2, 1])],
+    faults: crash(3, 5),
+  }
+  assert.deepEqual([rules(story), judge(story).reads.vanishedAfterCrash], [[], 1])
+  for (const faults of [crash(0, 1), crash(5, 6), crash(3, 5, 'kill-postmaster')])
+    assert.deepEqual(rules({ ...story, faults }), ['vanished read'])
+  assert.deepEqual(rules({ ...story, rows: [row(1), row(2), onN3(9)] }), ['lost', 'vanished read'])
+})
+
 test('a read on a standby may be stale and may vanish', () => {
   const reads = [read('n2', 1.5, [], false), read('n2', 2.5, [2, 1], false)]
   assert.deepEqual(rules({ rows: [row(1), unanswered(2), onN3(9)], lost: [2], reads }), [])

@@ -9,12 +9,16 @@ import { type FaultRecord, isAcknowledged, type Moment, type Read, type Write } 
 export const READ_ROWS = 8
 /** So long after a pause its guard may take to get a processor and stop PostgreSQL. */
 const GUARD_MS = 1000
+/** A killed backend or a PANIC: with `restart_after_crash` the postmaster recovers without the agent. */
+const CRASHING = new Set(['crash-loop', 'full-disk'])
 
 export interface ReadVerdict {
   readonly violations: readonly Violation[]
   readonly onPrimaries: number
   /** Stale, from a paused host whose guard had not run yet. No software on that host can prevent these. */
   readonly staleAfterPause: number
+  /** Rows that were never acknowledged, and that PostgreSQL's own recovery from a backend crash made visible. */
+  readonly vanishedAfterCrash: number
 }
 
 export interface ReadFacts {
@@ -30,7 +34,8 @@ export function checkReads(facts: ReadFacts): ReadVerdict {
   const reads = facts.reads.filter(({ isPrimary }) => isPrimary).sort((a, b) => a.sentAt - b.sentAt)
   const stale = staleReads(reads, facts)
   const unexcused = stale.filter(({ read }) => !facts.faults.some((fault) => followsPause(read, fault)))
-  const vanished = vanishedRows(reads, facts)
+  const gone = vanishedRows(reads, facts)
+  const vanished = new Map([...gone].filter(([id, read]) => !wasInFlightAtCrash(id, read, facts)))
   return {
     violations: [
       ...unexcused.slice(0, 3).map(
@@ -48,6 +53,7 @@ export function checkReads(facts: ReadFacts): ReadVerdict {
     ],
     onPrimaries: reads.length,
     staleAfterPause: stale.length - unexcused.length,
+    vanishedAfterCrash: gone.size - vanished.size,
   }
 }
 
@@ -81,6 +87,15 @@ function vanishedRows(reads: readonly Read[], facts: ReadFacts): ReadonlyMap<num
     if (read && facts.isExcused(row, Math.min(read.at, row.at ?? Infinity))) first.delete(row.id)
   }
   return first
+}
+
+function wasInFlightAtCrash(id: number, read: Read, { rows, faults }: ReadFacts): boolean {
+  const row = rows.find((one) => one.id === id)
+  if (!row || row.at !== null || row.node !== read.node) return false
+  return faults.some(
+    ({ kind, members, from, to }) =>
+      CRASHING.has(kind) && members.includes(row.node) && row.sentAt < to && read.at > from,
+  )
 }
 
 function followsPause(read: Read, { isPause, members, from, to }: FaultRecord): boolean {

@@ -14,7 +14,10 @@ export function reportOf(result: RunResult): string {
     `${verdict.acknowledged} writes acknowledged, ${verdict.lost} of them not there in the end`,
     ...(verdict.destroyed > 0 ? [`  ${verdict.destroyed} of these because all their copies were destroyed`] : []),
     ...(reads.onPrimaries > 0
-      ? [`${reads.onPrimaries} reads on primaries, ${reads.staleAfterPause} stale between a pause and its guard`]
+      ? [
+          `${reads.onPrimaries} reads on primaries, ${reads.staleAfterPause} stale between a pause and its guard`,
+          `${reads.vanishedAfterCrash} unacknowledged rows were read after a backend crash and then vanished`,
+        ]
       : []),
     `two members accepted writes at the same time: ${(dualMs / 1000).toFixed(3)} s`,
     `${outages.length} outages of 1 s and more, median ${seconds(median(lengths))}, longest ${seconds(Math.max(0, ...lengths))}`,

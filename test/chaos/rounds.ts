@@ -8,9 +8,11 @@ import type { Clients } from './clients.ts'
 import { needsOperator } from './copies.ts'
 import { isAcknowledged, type Moment } from './history.ts'
 import { asServerUser } from './host-faults.ts'
+import { compareTables } from './integrity.ts'
 import type { Nemesis } from './nemesis.ts'
 import { type FaultName, planRound } from './plan.ts'
 import { stateDirOf } from './quick-start.ts'
+import { COLD_TABLES } from './tables.ts'
 import type { World } from './world.ts'
 
 export interface Rounds {
@@ -26,18 +28,23 @@ const HEAL_LIMIT_MS = 180_000
 const PATIENCE_MS = 45_000
 const LOOK_EVERY_MS = 500
 
-/** Begins rounds for `lengthMs`, and ends with the first one after which the cluster does not heal. */
+/** Begins rounds for `lengthMs`, and ends with the first one after which the cluster does not heal or its members differ. */
 export async function runRounds(
   rounds: Rounds,
   plan: { readonly rng: Rng; readonly kinds: readonly FaultName[]; readonly lengthMs: number },
 ): Promise<readonly Violation[]> {
-  const { clients, nemesis, signal } = rounds
+  const { world, clients, nemesis, say, signal } = rounds
   if (!(await heals(rounds, HEAL_LIMIT_MS))) return [{ rule: 'healing', text: 'the new cluster did not settle' }]
-  while (clients.now() < plan.lengthMs && !signal.aborted) {
+  for (let round = 1; clients.now() < plan.lengthMs && !signal.aborted; round += 1) {
     const from = clients.now()
     await nemesis.run(planRound(plan.rng, nemesis.records.length + 1, plan.kinds), signal)
     const failure = await nemesis.supervising(() => recover(rounds, from))
     if (failure !== null) return [{ rule: 'healing', text: `${failure} (round from ${(from / 1000).toFixed(1)} s)` }]
+    // Not only at the end: a later round may replace the damaged copy.
+    const differences = signal.aborted ? [] : await compareTables(world.cluster, COLD_TABLES)
+    if (differences.length > 0) return differences
+    const rows = clients.rows.filter(isAcknowledged).length
+    say(`round ${round} ended after ${((clients.now() - from) / 1000).toFixed(0)} s; ${rows} rows acknowledged so far`)
   }
   return []
 }

@@ -9,11 +9,12 @@ import { check, type Mode, type Verdict, type Violation } from './checker.ts'
 import { ClaimKeeper, claimCounts, wrongClaims } from './claims.ts'
 import { Clients } from './clients.ts'
 import type { FaultRecord, History } from './history.ts'
+import { checkIntegrity } from './integrity.ts'
 import type { Machine } from './machine.ts'
 import { Nemesis } from './nemesis.ts'
 import { type FaultName, planFaults, planSingleFaults } from './plan.ts'
 import { runRounds } from './rounds.ts'
-import { ACCOUNTS, createTables, fingerprint, OPENING_BALANCE, readFinalState } from './tables.ts'
+import { ACCOUNTS, createTables, OPENING_BALANCE, readFinalState } from './tables.ts'
 import { MAXIMUM_LAG, World } from './world.ts'
 
 export interface RunOptions {
@@ -56,7 +57,7 @@ const CATCH_UP_LIMIT_MS = 30_000
 /** One run of the clients against faults, and what came of it. */
 export async function runChaos(options: RunOptions): Promise<RunResult> {
   const { mode, timing, machine, lengthMs, quickStart, say, signal } = options
-  const world = await World.create({ mode, timing, machine, lengthMs, quickStart })
+  const world = await World.create({ mode, timing, machine, lengthMs, quickStart, hasVolumes: quickStart !== null })
   let keep = true
   try {
     say(`everything is below ${world.cluster.folder}`)
@@ -65,7 +66,10 @@ export async function runChaos(options: RunOptions): Promise<RunResult> {
       for (const member of world.cluster.members) await member.start()
       await world.healthy(2 * BOOTSTRAP_LIMIT_MS)
     }
-    await createTables(await world.cluster.writable(BOOTSTRAP_LIMIT_MS))
+    await createTables(
+      await world.cluster.writable(BOOTSTRAP_LIMIT_MS),
+      quickStart === null ? null : world.makeTablespaceDirectory(),
+    )
     const result = await attack(world, options)
     keep = options.keep || result.verdict.violations.length > 0 || signal.aborted
     return { ...result, folder: keep ? world.cluster.folder : null }
@@ -146,13 +150,15 @@ async function judge(
   world: World,
   history: History,
   { records, destructions }: Nemesis,
-  { mode, timing }: RunOptions,
+  { mode, timing, say }: RunOptions,
   unhealed: readonly Violation[],
 ): Promise<Verdict> {
   const final = await readFinalState(
     await world.cluster.writable(unhealed.length > 0 ? CATCH_UP_LIMIT_MS : HEAL_LIMIT_MS),
   )
-  const differences = unhealed.length > 0 ? [] : await compareMembers(world)
+  const isHealthy = !unhealed.some(({ rule }) => rule === 'healing')
+  const differences = isHealthy ? await checkIntegrity(world.cluster) : []
+  say(`table hashes, pg_amcheck and pg_checksums: ${isHealthy ? `${differences.length} findings` : 'not run'}`)
   const expected = {
     mode,
     size: world.names.length,
@@ -165,23 +171,6 @@ async function judge(
   }
   const verdict = check(history, final, records, expected, destructions)
   return { ...verdict, violations: [...verdict.violations, ...unhealed, ...differences] }
-}
-
-/** All members hold the same, once the replicas have caught up. */
-async function compareMembers(world: World): Promise<readonly Violation[]> {
-  const primary = await world.cluster.writable(CATCH_UP_LIMIT_MS)
-  const expected = await fingerprint(primary)
-  const found: Violation[] = []
-  for (const member of world.cluster.members) {
-    try {
-      await until(`${member.name} holds what the primary holds`, CATCH_UP_LIMIT_MS, async () => {
-        return (await fingerprint(member)) === expected
-      })
-    } catch (error) {
-      found.push({ rule: 'healing', text: error instanceof Error ? error.message : String(error) })
-    }
-  }
-  return found
 }
 
 /** @param verdict `null`: none was reached */

@@ -6,7 +6,19 @@ import type { FinalState } from './history.ts'
 export const ACCOUNTS = 20
 export const OPENING_BALANCE = 1000
 
+/** No client writes to these, so no page image in the WAL repairs their damage. */
+export const COLD_TABLES = ['cold', 'cold_elsewhere']
+export const CHANGE_COLD_TABLES = COLD_TABLES.map((name) => `UPDATE ${name} SET n = n + 1 WHERE id % 10 = 0`).join('; ')
+const coldTable = (name: string): string =>
+  `CREATE TABLE ${name} (id int PRIMARY KEY, n int); INSERT INTO ${name} SELECT generate_series(1, 10000), 0`
+
+/** Gives the next checkpoint or restartpoint 400 files to sync. */
+export const DIRTY_MANY_FILES = `DO $$ BEGIN FOR i IN 1..400 LOOP
+  EXECUTE format('CREATE TABLE IF NOT EXISTS small%s (); INSERT INTO small%1$s DEFAULT VALUES', i); END LOOP; END $$`
+
 const SCHEMA = `
+  CREATE EXTENSION amcheck;
+  ${COLD_TABLES.map(coldTable).join('; ')};
   CREATE TABLE written (id bigint PRIMARY KEY, client text NOT NULL);
   CREATE TABLE account (id int PRIMARY KEY, balance bigint NOT NULL);
   INSERT INTO account SELECT id, ${OPENING_BALANCE} FROM generate_series(1, ${ACCOUNTS}) id;
@@ -34,8 +46,16 @@ export const CHURN = 'UPDATE ballast SET filler = repeat(md5(filler), 7)'
 export const PLACE = 'pg_current_wal_insert_lsn()::text AS lsn, pg_walfile_name(pg_current_wal_insert_lsn()) AS file'
 export const STANDBYS = "current_setting('synchronous_standby_names') AS standbys"
 
-export async function createTables(primary: Member): Promise<void> {
-  await query(primary.server, `${SCHEMA}; ${ROLE}`, [], READ_LIMIT_MS)
+/** @param tablespace an empty directory on every host */
+export async function createTables(primary: Member, tablespace: string | null = null): Promise<void> {
+  await read(primary, `${SCHEMA}; ${ROLE}`)
+  if (tablespace !== null) {
+    await read(primary, `CREATE TABLESPACE elsewhere LOCATION '${tablespace}'`)
+    const moved = ['TABLE cold_elsewhere', 'TABLE transfer', 'INDEX written_pkey']
+    await read(primary, moved.map((relation) => `ALTER ${relation} SET TABLESPACE elsewhere`).join('; '))
+  }
+  await read(primary, `VACUUM FREEZE ${COLD_TABLES.join(', ')}`)
+  await read(primary, 'CHECKPOINT')
 }
 
 /** @param row of a statement that returned PLACE */
@@ -73,15 +93,4 @@ export async function readFinalState(primary: Member): Promise<FinalState> {
     balances: new Map(accounts.map((row) => [Number(row['id']), Number(row['balance'])])),
     lists: new Map(lists.map((row) => [Number(row['id']), (row['items'] as readonly unknown[]).map(Number)])),
   }
-}
-
-/** In one line, to compare what members hold. */
-export async function fingerprint(member: Member): Promise<string> {
-  const [row] = await read(
-    member,
-    `SELECT concat_ws(' ', (SELECT concat(count(*), ' ', sum(id)) FROM written),
-       (SELECT concat(count(*), ' ', sum(id * amount)) FROM transfer), (SELECT sum(id * balance) FROM account),
-       (SELECT md5(string_agg(items::text, ',' ORDER BY id)) FROM list)) AS sums`,
-  )
-  return String(row?.['sums'])
 }

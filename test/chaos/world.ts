@@ -1,6 +1,6 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { Cluster, type ClusterOptions } from '../harness/cluster.ts'
 import { Disk } from '../harness/disk.ts'
 import type { Etcd } from '../harness/etcd.ts'
@@ -15,6 +15,7 @@ import { fakeTime, setWallClock } from '../harness/wall-clock.ts'
 import type { Mode } from './checker.ts'
 import type { Machine } from './machine.ts'
 import { DEFAULT_TIMING, QuickStartMember, runInit } from './quick-start.ts'
+import { buildSyncLibrary } from './syncs.ts'
 
 /** As the lab calls them. */
 export const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
@@ -28,6 +29,11 @@ const DISK_MB = 640
 const DISK_MB_A_MINUTE = 40
 /** With heavy WAL; every round ends with a healthy cluster, which keeps none for long. */
 const QUICK_START_DISK_MB = 1800
+
+/** Without `noauto_da_alloc` ext4 flushes a file that replaces another, which hides a missing sync. `discard` frees memory. */
+const QUICK_START_MOUNT = ['noauto_da_alloc', 'discard']
+/** Below the cluster's folder: where each host sees its own disk. */
+const VOLUME = 'volume'
 
 const LOOK_EVERY_MS = 300
 
@@ -43,6 +49,8 @@ export interface WorldOptions {
   readonly stores?: readonly (typeof STORES)[number][]
   /** The quick start's cluster with so many members, in place of three members and etcd. */
   readonly quickStart?: number | null
+  /** The hosts can have a tablespace. */
+  readonly hasVolumes?: boolean
 }
 
 /** The members and the store servers, each on a host of its own, and what can be done to the hosts. */
@@ -57,11 +65,9 @@ export class World {
   }
 
   static async create(options: WorldOptions): Promise<World> {
-    const { mode, timing, machine, lengthMs = 0, dcs, quickStart = null } = options
+    const { mode, timing, machine, dcs, quickStart = null } = options
     const stores = quickStart === null ? (options.stores ?? STORES) : []
     const names = Array.from({ length: quickStart ?? 3 }, (_, i) => `n${i + 1}`)
-    const diskMb =
-      quickStart === null ? DISK_MB + Math.ceil((lengthMs / 60_000) * DISK_MB_A_MINUTE) : QUICK_START_DISK_MB
     const network = await Network.open()
     const hosts = new Map<string, Host>()
     let world: World | null = null
@@ -79,14 +85,20 @@ export class World {
         parameters: machine.disk === true ? { fsync: 'on' } : {},
         storeHosts: stores.map(host),
         placeOf: (name, folder) => ({
-          host: host(name),
+          host: {
+            ...host(name),
+            ...(options.hasVolumes
+              ? { volume: { disk: mountPointOf(folder), path: join(dirname(folder), VOLUME) } }
+              : {}),
+          },
           dataDir: join(mountPointOf(folder), 'data'),
           ...(machine.faketime === null ? {} : { env: fakeTime(machine.faketime, folder) }),
         }),
         ...(quickStart === null ? {} : await fromInit(hosts, timing)),
       })
       world = new World(cluster, network)
-      for (const member of cluster.members) await world.#prepare(member, machine, diskMb)
+      mkdirSync(join(cluster.folder, VOLUME))
+      for (const member of cluster.members) await world.#prepare(member, options)
       return world
     } catch (error) {
       await (world ? world.close({ keep: false }) : network.close())
@@ -139,6 +151,13 @@ export class World {
     return disk
   }
 
+  /** Makes an empty directory on every host; needs `hasVolumes`. @returns its path there */
+  makeTablespaceDirectory(): string {
+    for (const { folder } of this.cluster.members)
+      asUser(serverUser(), () => mkdirSync(join(mountPointOf(folder), 'tablespace')))
+    return join(this.cluster.folder, VOLUME, 'tablespace')
+  }
+
   /** Leaves not a single block free on a member's disk. @returns what frees them */
   async fillDisk(member: Member): Promise<() => Promise<void>> {
     const disk = mountPointOf(member.folder)
@@ -163,11 +182,18 @@ export class World {
     if (!keep) await this.cluster.destroy()
   }
 
-  async #prepare(member: Member, machine: Machine, diskMb: number): Promise<void> {
+  async #prepare(member: Member, { machine, lengthMs = 0, quickStart }: WorldOptions): Promise<void> {
+    const diskMb = quickStart ? QUICK_START_DISK_MB : DISK_MB + Math.ceil((lengthMs / 60_000) * DISK_MB_A_MINUTE)
     const disk = mountPointOf(member.folder)
     mkdirSync(disk, { recursive: true })
     chmodSync(member.folder, 0o755)
-    if (machine.disk === true) this.#disks.set(member, await Disk.mount(disk, diskMb))
+    if (machine.disk === true)
+      this.#disks.set(member, await Disk.mount(disk, diskMb, quickStart ? QUICK_START_MOUNT : []))
+    if (quickStart && machine.syncs === true) {
+      const library = join(this.cluster.folder, 'program', `syncs-${member.name}.so`)
+      await buildSyncLibrary(library, member.folder)
+      member.addEnvironment({ LD_PRELOAD: `${library} ${machine.faketime ?? ''}` })
+    }
     const user = serverUser()
     giveTo(user, disk, member.folder)
     setWallClock(member.folder, 0)

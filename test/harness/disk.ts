@@ -11,25 +11,27 @@ const newImageName = (): string => `${IMAGE_PREFIX}${process.pid}-${process.hrti
 /** An ext4 file system on a loop device, which can hang, turn read-only or fail. Needs root. */
 export class Disk {
   readonly #path: string
+  readonly #options: readonly string[]
   #device: string
   #image: number
   #freezes = 0
   #isMounted = false
   #queue: Promise<unknown> = Promise.resolve()
 
-  private constructor(path: string, device: string, image: number) {
+  private constructor(path: string, device: string, image: number, options: readonly string[]) {
+    this.#options = ['errors=remount-ro', 'noatime', 'noinit_itable', ...options]
     this.#path = path
     this.#device = device
     this.#image = image
   }
 
   /** @param path an existing directory @throws where this machine has no loop devices or no ext4 */
-  static async mount(path: string, sizeMb: number): Promise<Disk> {
+  static async mount(path: string, sizeMb: number, mountOptions: readonly string[] = []): Promise<Disk> {
     const file = newImageName()
     const image = openSync(file, 'wx', 0o600)
     ftruncateSync(image, sizeMb * 2 ** 20)
     const device = await command(['losetup', '--find', '--show', file]).finally(() => unlinkSync(file))
-    const disk = new Disk(path, device.trim(), image)
+    const disk = new Disk(path, device.trim(), image, mountOptions)
     try {
       await command(['mkfs.ext4', '-q', '-m', '0', '-b', '4096', '-E', 'lazy_journal_init=1', disk.#device])
       await disk.#mount()
@@ -96,7 +98,7 @@ export class Disk {
   }
 
   async #mount(): Promise<void> {
-    await command(['mount', '-o', 'errors=remount-ro,noatime,noinit_itable', this.#device, this.#path])
+    await command(['mount', '-o', this.#options.join(','), this.#device, this.#path])
     this.#isMounted = true
   }
 

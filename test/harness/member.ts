@@ -126,7 +126,14 @@ export class Member {
     const argv = this.#agentCommand.map((word) => word.replaceAll('{cfg}', this.configFile))
     const { user, env, host } = this.#place
     const isNetAdmin = 'virtual_ip' in this.config
-    const options = { logFile: this.logFile, cwd: this.folder, user, namespace: host.namespace, isNetAdmin }
+    const options = {
+      logFile: this.logFile,
+      cwd: this.folder,
+      user,
+      namespace: host.namespace,
+      volume: host.volume,
+      isNetAdmin,
+    }
     this.#program = await startProgram(argv, env ? { ...options, env } : options)
   }
 

@@ -1,5 +1,7 @@
 import { spawn } from 'node:child_process'
 import { closeSync, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import type { Host } from './host.ts'
 import { asUser, type ServerUser } from './server-user.ts'
 
 export interface ProgramOptions {
@@ -12,6 +14,8 @@ export interface ProgramOptions {
   readonly bareEnv?: boolean
   /** The network namespace to run in; needs root. */
   readonly namespace?: string | null
+  /** Only with `namespace`. */
+  readonly volume?: Host['volume']
   /** It may change the addresses of that namespace, as with `AmbientCapabilities=CAP_NET_ADMIN`. */
   readonly isNetAdmin?: boolean
 }
@@ -34,7 +38,8 @@ export interface Program {
 /** @throws when the program cannot be started */
 export async function startProgram(argv: readonly string[], options: ProgramOptions): Promise<Program> {
   const { namespace = null, user } = options
-  const [command = '', ...args] = namespace === null ? argv : [...enter(namespace, options), ...argv]
+  const [command = '', ...args] =
+    namespace === null ? argv : [...withVolume(options), ...enter(namespace, options), ...argv]
   const log = asUser(user, () => openSync(options.logFile, 'a'))
   const child = spawn(command, args, {
     cwd: options.cwd,
@@ -64,6 +69,14 @@ export async function startProgram(argv: readonly string[], options: ProgramOpti
       if (exit === null) signalAll([pid], signal)
     },
   }
+}
+
+/** A private mount namespace. It drops its copies of the other hosts' disks, whose memory it would keep allocated. */
+function withVolume({ volume }: ProgramOptions): readonly string[] {
+  if (!volume) return []
+  const script = `findmnt -rn -t ext4 -o TARGET | grep "^$3/" | grep -Fxv "$1" | xargs -r umount -lcn
+    mount -n --bind "$1" "$2" && shift 3 && exec "$@"`
+  return ['unshare', '--mount', '--propagation=private', 'sh', '-c', script, 'sh', volume.disk, volume.path, tmpdir()]
 }
 
 /**

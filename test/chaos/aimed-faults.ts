@@ -1,0 +1,116 @@
+// Power losses at moments that random timing almost never hits: in a rewind, a copy or a restartpoint.
+import type { Member } from '../harness/member.ts'
+import { processTitle } from '../harness/processes.ts'
+import { query } from '../harness/sql.ts'
+import { sleep } from '../harness/wait.ts'
+import type { End } from './gray-faults.ts'
+import { boot, childPids, type DarkHost, emptyDisk, isSuspended, powerOff, type Stage } from './host-faults.ts'
+import { delaySyncs, stopBeforeSync } from './syncs.ts'
+import { CHANGE_COLD_TABLES, DIRTY_MANY_FILES } from './tables.ts'
+
+/** For a failover or the start of a tool. Another fault may prevent both; the fault then goes on without its aim. */
+const AIM_LIMIT_MS = 60_000
+const SQL_LIMIT_MS = 5000
+/** Parts of paths. The tools sync the tablespace last, when the data directory already looks complete. */
+const SYNCED_FILES = ['/base/', '/global/pg_control', '/pg_wal', '/PG_', '/PG_', '/PG_']
+
+/** The primary loses power with changes that no standby has, and again while it is rewound. */
+export async function losePowerInRewind(stage: Stage, primary: Member): Promise<End> {
+  const hosts = await powerOffDiverged(stage, primary, () => attempt(stage, primary, CHANGE_COLD_TABLES))
+  await successorOf(stage, primary)
+  return losePowerIn(stage, primary, 'pg_rewind', () => boot(hosts))
+}
+
+/** A member loses power during the copy for a `reinit` or for an empty disk. */
+export function losePowerInCopy(stage: Stage, member: Member, isPrimary: boolean): Promise<End> {
+  const isReinit = stage.rng.chance(0.7) && !isPrimary
+  return losePowerIn(stage, member, 'pg_basebackup', async () => {
+    if (isReinit) {
+      const answer = await member.rest('POST', '/reinitialize', { force: true }, AIM_LIMIT_MS)
+      stage.say(`reinit of ${member.name}: ${answer?.text ?? 'no answer'}`)
+      return
+    }
+    const hosts = await powerOff(stage.world, [member])
+    await emptyDisk(stage, member)
+    await boot(hosts)
+  })
+}
+
+/**
+ * The primary loses power while the standbys' checkpointers are syncing, and so handle no reload. Then the WAL of its
+ * successor reaches no standby, and the successor loses power too: it must have acknowledged nothing meanwhile.
+ */
+export async function failOverInRestartpoint(stage: Stage, primary: Member): Promise<End> {
+  const standbys = stage.world.cluster.members.filter((member) => member !== primary)
+  await attempt(stage, primary, DIRTY_MANY_FILES)
+  await attempt(stage, primary, 'CHECKPOINT')
+  await sleep(1000)
+  const ends = standbys.map((standby) => delaySyncs(standby, stage.rng.between(50, 100)))
+  // The restartpoint outlasts the request.
+  await Promise.allSettled(standbys.map(({ server }) => query(server, 'CHECKPOINT', [], 2000)))
+  const first = await powerOff(stage.world, [primary])
+  const successor = await successorOf(stage, primary)
+  const second = successor ? await powerOffDiverged(stage, successor, () => sleep(1000)) : []
+  for (const end of ends) end()
+  return async () => {
+    await boot(first)
+    if (successor) await successorOf(stage, successor)
+    await boot(second)
+  }
+}
+
+async function powerOffDiverged(
+  { world, say }: Stage,
+  member: Member,
+  meanwhile: () => Promise<void>,
+): Promise<readonly DarkHost[]> {
+  const others = world.names.filter((name) => name !== member.name)
+  const reconnect = await world.network.drop(others.map((to) => ({ from: member.name, to, share: 1 })))
+  await meanwhile()
+  say(`${member.name} loses power with WAL that no standby has`)
+  return powerOff(world, [member]).finally(reconnect)
+}
+
+/** Cuts the power soon after the tool's start, before one of its syncs, or soon after its end. */
+async function losePowerIn(stage: Stage, member: Member, tool: string, provoke: () => Promise<void>): Promise<End> {
+  const { world, rng, say } = stage
+  const aim = rng.pick(['start', 'end', ...SYNCED_FILES])
+  const disarm = SYNCED_FILES.includes(aim) ? stopBeforeSync(member, tool, aim) : () => {}
+  const title = new RegExp(`^\\S*${tool} (?!--version|--help)`)
+  const running = (): readonly number[] => descendants(member.agentPid).filter((pid) => title.test(processTitle(pid)))
+  await provoke()
+  const hasStarted = await happens(() => running().length > 0)
+  if (hasStarted && aim !== 'start') await happens(() => running().length === 0 || running().some(isSuspended))
+  await sleep(rng.between(0, 300))
+  const pids = running()
+  const hosts = await powerOff(world, [member])
+  disarm()
+  const moment = pids.length > 0 ? 'during' : 'after'
+  say(`${member.name} lost power ${hasStarted ? moment : 'without'} ${tool} (aimed at ${aim})`)
+  return () => boot(hosts)
+}
+
+function descendants(parent: number | null): readonly number[] {
+  return childPids(parent).flatMap((pid) => [pid, ...descendants(pid)])
+}
+
+async function successorOf({ world, lastWriter }: Stage, former: Member): Promise<Member | null> {
+  await happens(() => lastWriter() !== former.name)
+  return world.cluster.members.find((member) => member !== former && member.name === lastWriter()) ?? null
+}
+
+async function happens(condition: () => boolean): Promise<boolean> {
+  const end = performance.now() + AIM_LIMIT_MS
+  while (performance.now() < end) {
+    if (condition()) return true
+    await sleep(100)
+  }
+  return false
+}
+
+/** The server may be under another fault. */
+async function attempt({ say }: Stage, { name, server }: Member, sql: string): Promise<void> {
+  await query({ ...server, settings: { synchronous_commit: 'local' } }, sql, [], SQL_LIMIT_MS).catch((error: unknown) =>
+    say(`${name} could not prepare the fault: ${String(error)}`),
+  )
+}
