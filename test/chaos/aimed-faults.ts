@@ -1,10 +1,19 @@
 // Power losses at moments that random timing almost never hits: in a rewind, a copy or a restartpoint.
 import type { Member } from '../harness/member.ts'
-import { processTitle } from '../harness/processes.ts'
+import { processTitle, signalAll } from '../harness/processes.ts'
 import { query } from '../harness/sql.ts'
 import { sleep } from '../harness/wait.ts'
 import type { End } from './gray-faults.ts'
-import { boot, childPids, type DarkHost, emptyDisk, isSuspended, powerOff, type Stage } from './host-faults.ts'
+import {
+  boot,
+  childPids,
+  childrenOf,
+  type DarkHost,
+  emptyDisk,
+  isSuspended,
+  powerOff,
+  type Stage,
+} from './host-faults.ts'
 import { delaySyncs, stopBeforeSync } from './syncs.ts'
 import { CHANGE_COLD_TABLES, DIRTY_MANY_FILES } from './tables.ts'
 
@@ -12,11 +21,13 @@ import { CHANGE_COLD_TABLES, DIRTY_MANY_FILES } from './tables.ts'
 const AIM_LIMIT_MS = 60_000
 const SQL_LIMIT_MS = 5000
 /** Parts of paths. The tools sync the tablespace last, when the data directory already looks complete. */
-const SYNCED_FILES = ['/base/', '/global/pg_control', '/pg_wal', '/PG_', '/PG_', '/PG_']
+const SYNCED_FILES = ['/base/', '/global/pg_control', '/pg_wal', '/tablespace/', '/tablespace/', '/tablespace/']
 
 /** The primary loses power with changes that no standby has, and again while it is rewound. */
 export async function losePowerInRewind(stage: Stage, primary: Member): Promise<End> {
-  const hosts = await powerOffDiverged(stage, primary, () => attempt(stage, primary, CHANGE_COLD_TABLES))
+  signalAll(childrenOf(primary, /walsender/), 'SIGSTOP')
+  await attempt(stage, primary, CHANGE_COLD_TABLES)
+  const hosts = await powerOff(stage.world, [primary])
   await successorOf(stage, primary)
   return losePowerIn(stage, primary, 'pg_rewind', () => boot(hosts))
 }
@@ -50,7 +61,7 @@ export async function failOverInRestartpoint(stage: Stage, primary: Member): Pro
   await Promise.allSettled(standbys.map(({ server }) => query(server, 'CHECKPOINT', [], 2000)))
   const first = await powerOff(stage.world, [primary])
   const successor = await successorOf(stage, primary)
-  const second = successor ? await powerOffDiverged(stage, successor, () => sleep(1000)) : []
+  const second = successor ? await cutOffThenPowerOff(stage, successor) : []
   for (const end of ends) end()
   return async () => {
     await boot(first)
@@ -59,16 +70,14 @@ export async function failOverInRestartpoint(stage: Stage, primary: Member): Pro
   }
 }
 
-async function powerOffDiverged(
-  { world, say }: Stage,
-  member: Member,
-  meanwhile: () => Promise<void>,
-): Promise<readonly DarkHost[]> {
+async function cutOffThenPowerOff({ world, say }: Stage, member: Member): Promise<readonly DarkHost[]> {
   const others = world.names.filter((name) => name !== member.name)
   const reconnect = await world.network.drop(others.map((to) => ({ from: member.name, to, share: 1 })))
-  await meanwhile()
+  await sleep(1000)
   say(`${member.name} loses power with WAL that no standby has`)
-  return powerOff(world, [member]).finally(reconnect)
+  const hosts = await powerOff(world, [member])
+  await reconnect()
+  return hosts
 }
 
 /** Cuts the power soon after the tool's start, before one of its syncs, or soon after its end. */

@@ -20,8 +20,9 @@ const LIST_LENGTH = 200
 
 /** `heavy` adds bulk WAL and reads of the newest rows. It has fewer clients, which reconnect less often: each login costs TLS and SCRAM. */
 const WORKLOADS = {
-  light: { ofEachKind: 2, observeEveryMs: 20, retryMs: 50, reconnectMs: 0 },
-  heavy: { ofEachKind: 1, observeEveryMs: 50, retryMs: 400, reconnectMs: 300 },
+  light: { ofEachKind: 2, observeEveryMs: 20, retryMs: 50, reconnectMs: 0, isApplication: false },
+  heavy: { ofEachKind: 1, observeEveryMs: 50, retryMs: 400, reconnectMs: 300, isApplication: true },
+  sparse: { ofEachKind: 0, observeEveryMs: 150, retryMs: 400, reconnectMs: 300, isApplication: true },
 } as const
 export type Workload = keyof typeof WORKLOADS
 
@@ -59,7 +60,7 @@ export class Clients implements History {
       clients.#follow(CHURN_EVERY_MS, async (session) => void (await session.query(CHURN, [], STATEMENT_LIMIT_MS)))
     }
     for (let i = 1; i <= clients.#pace.ofEachKind; i += 1) {
-      clients.#follow(INSERT_EVERY_MS, (session, node) => clients.#insert(session, node, `rows${i}`))
+      clients.#follow(INSERT_EVERY_MS, (session, node) => clients.insert(session, node, `rows${i}`))
       clients.#follow(TRANSFER_EVERY_MS, (session, node) => clients.#transfer(session, node, `bank${i}`))
       clients.#follow(APPEND_EVERY_MS, (session, node) => clients.#append(session, node, `lists${i}`))
     }
@@ -82,16 +83,17 @@ export class Clients implements History {
   }
 
   #follow(everyMs: number, write: (session: Session, node: string) => Promise<void>): void {
-    this.#running.push(new Follower(this.#members, this.#stop.signal, this.#pace.retryMs).run(everyMs, write))
+    const connections = this.#members.map((member) => new Connection(member, this.#pace.isApplication))
+    this.#running.push(new Follower(connections, this.#stop.signal, this.#pace.retryMs).run(everyMs, write))
   }
 
   /** Tries a write at one member all the time, whatever the member says it is. */
   async #observe(member: Member): Promise<void> {
-    const connection = new Connection(member)
+    const connection = new Connection(member, this.#pace.isApplication)
     while (!this.#stop.signal.aborted) {
       const begun = performance.now()
       try {
-        await connection.use((session) => this.#insert(session, member.name, `observer of ${member.name}`))
+        await connection.use((session) => this.insert(session, member.name, `observer of ${member.name}`))
       } catch (error) {
         if (!isRefusal(error)) await this.#giveUp(connection)
       }
@@ -106,7 +108,7 @@ export class Clients implements History {
   }
 
   async #readNewest(member: Member): Promise<void> {
-    const connection = new Connection(member)
+    const connection = new Connection(member, this.#pace.isApplication)
     // Unlike pg_is_in_recovery(), this setting cannot change after the snapshot was taken.
     const newest = `SELECT current_setting('transaction_read_only') = 'off' AS writable,
       ARRAY(SELECT id::int FROM written ORDER BY written.id DESC LIMIT ${READ_ROWS}) AS ids`
@@ -128,7 +130,7 @@ export class Clients implements History {
 
   /** Reads the sum of all accounts at one member, primary or not, and who its replicas are. */
   async #read(member: Member): Promise<void> {
-    const connection = new Connection(member)
+    const connection = new Connection(member, this.#pace.isApplication)
     while (!this.#stop.signal.aborted) {
       await sleep(READ_EVERY_MS)
       try {
@@ -151,7 +153,7 @@ export class Clients implements History {
     connection.close()
   }
 
-  async #insert(session: Session, node: string, client: string): Promise<void> {
+  async insert(session: Session, node: string, client: string): Promise<void> {
     const write = this.#sent(client, node)
     const insert = `INSERT INTO written (id, client) VALUES ($1, $2) RETURNING ${PLACE}, ${STANDBYS}`
     await this.#record(this.rows, write, () => session.query(insert, [write.id, client], STATEMENT_LIMIT_MS))

@@ -21,7 +21,7 @@ import { losePower, pauseHost, rebuild, revertDisk, type Stage } from './host-fa
 import { FAULTS, type FaultName, type PlannedFault } from './plan.ts'
 import { PORTS } from './quick-start.ts'
 import { delaySyncs } from './syncs.ts'
-import { STORES, type World } from './world.ts'
+import type { World } from './world.ts'
 
 /** Whom a fault befalls, now that it begins. */
 export interface Target {
@@ -241,7 +241,11 @@ function others(world: World, name: string): readonly string[] {
 
 /** With embedded Raft the DCS is a port of the other members. */
 function toStore(world: World, { name }: Member, direction: typeof both): readonly Drop[] {
-  if (world.stores.length > 0) return direction(name, STORES)
+  if (world.stores.length > 0)
+    return direction(
+      name,
+      world.stores.map((store) => store.name),
+    )
   return atPort(direction(name, others(world, name)), PORTS.raft)
 }
 

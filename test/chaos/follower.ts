@@ -1,7 +1,6 @@
 import type { Member } from '../harness/member.ts'
 import { Session } from '../harness/sql.ts'
 import { sleep } from '../harness/wait.ts'
-import { QuickStartMember } from './quick-start.ts'
 import { APPLICATION, QUIET } from './tables.ts'
 
 const CONNECT_LIMIT_MS = 1000
@@ -13,16 +12,19 @@ export const STATEMENT_LIMIT_MS = 3000
 /** A connection to one member that is opened when it is needed and again when it broke. */
 export class Connection {
   readonly member: Member
+  readonly #isApplication: boolean
   #session: Session | null = null
 
-  constructor(member: Member) {
+  /** @param isApplication otherwise it logs in as the superuser */
+  constructor(member: Member, isApplication: boolean) {
+    this.#isApplication = isApplication
     this.member = member
   }
 
   async use<T>(run: (session: Session) => Promise<T>): Promise<T> {
     if (!this.#session?.isOpen) {
       const { server } = this.member
-      this.#session = await (this.member instanceof QuickStartMember
+      this.#session = await (this.#isApplication
         ? Session.open({ ...server, ...APPLICATION }, TLS_CONNECT_LIMIT_MS)
         : Session.open({ ...server, settings: QUIET }, CONNECT_LIMIT_MS))
     }
@@ -43,9 +45,9 @@ export class Follower {
   #current = 0
 
   /** @param retryMs between two tries while nobody takes writes */
-  constructor(members: readonly Member[], signal: AbortSignal, retryMs: number) {
+  constructor(connections: readonly Connection[], signal: AbortSignal, retryMs: number) {
     this.#retryMs = retryMs
-    this.#connections = members.map((member) => new Connection(member))
+    this.#connections = connections
     this.#signal = signal
   }
 

@@ -18,6 +18,7 @@ import type { World } from './world.ts'
 export interface Stage {
   readonly world: World
   readonly rng: Rng
+  readonly bootsAtOnce: boolean
   readonly now: () => Moment
   /** The member that acknowledged the last write. */
   readonly lastWriter: () => string | null
@@ -49,7 +50,7 @@ export async function losePower(stage: Stage, members: readonly Member[], laggin
   // Or it would flush what is still in its socket.
   signalAll(receiver, 'SIGTERM')
   signalAll(receiver, 'SIGCONT')
-  if (hosts.length === 1 || rng.chance(0.5)) return () => bootInTurn(stage, rng.shuffle(hosts))
+  if (hosts.length === 1 || stage.bootsAtOnce || rng.chance(0.5)) return () => bootInTurn(stage, rng.shuffle(hosts))
   return async () => {
     const early = bootInTurn(stage, rng.shuffle(hosts.slice(1)))
     await Promise.all([early, sleep(LATE_MS).then(() => bootInTurn(stage, hosts.slice(0, 1)))])
@@ -159,7 +160,8 @@ export async function boot(hosts: readonly DarkHost[]): Promise<void> {
   }
 }
 
-async function bootInTurn({ rng, say }: Stage, hosts: readonly DarkHost[]): Promise<void> {
+async function bootInTurn({ rng, say, bootsAtOnce }: Stage, hosts: readonly DarkHost[]): Promise<void> {
+  if (bootsAtOnce) return boot(hosts)
   const replays: Promise<void>[] = []
   for (const [i, host] of hosts.entries()) {
     const { member } = host
@@ -199,7 +201,7 @@ function acceptsConnections({ dataDir }: Member): boolean {
   }
 }
 
-function childrenOf(member: Member, title: RegExp): readonly number[] {
+export function childrenOf(member: Member, title: RegExp): readonly number[] {
   return childPids(member.postmasterPid()).filter((pid) => title.test(processTitle(pid)))
 }
 

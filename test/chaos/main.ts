@@ -2,8 +2,13 @@ import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
 import type { Timing } from '../harness/member.ts'
+import { patroniFolder } from '../harness/patroni.ts'
 import { type Blow, type BlowResult, runCampaign } from './campaign.ts'
 import type { Mode } from './checker.ts'
+import { compare } from './comparison/compare.ts'
+import { COMPARED_FAULTS, scheduleRound } from './comparison/schedule.ts'
+import { comparisonReport, hasFailed } from './comparison/score.ts'
+import type { SideOptions } from './comparison/side.ts'
 import { tryMachine } from './machine.ts'
 import { FAULT_NAMES, type FaultName, permittedFaults, QUICK_START_FAULTS } from './plan.ts'
 import { DEFAULT_TIMING } from './quick-start.ts'
@@ -27,6 +32,10 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
   npm run chaos -- --quick-start 3 --minutes 15
       --quick-start N     the cluster that matriarch init writes, with 3 or 5 members (quorum, embedded Raft, fast failover,
                           ttl 30), heavy WAL and checked reads. Its further faults: ${QUICK_START_FAULTS.filter((kind) => !FAULT_NAMES.includes(kind)).join(', ')}
+  npm run chaos -- --against-patroni 34 --mode sync
+      --against-patroni N the same N rounds of faults against Matriarch and Patroni; ttl is 20 or more
+      --first-round N     begins with this round of the seed
+      --demanding-site    with PgBouncer, session defaults, triggers, subtransactions, a tablespace and rewritten files
   npm run chaos -- --kills 50 --freezes 50 --ttl 5
   npm run chaos -- --stress 60 --ttl 10      minutes of a busy machine and a slow store: nothing may fail over
       kills and freezes the agent of the primary so many times instead, and measures
@@ -44,6 +53,8 @@ interface Choices {
 }
 const WITH_ETCD: Choices = { modes: ['async', 'sync', 'quorum'], ttl: 10, faults: FAULT_NAMES }
 const QUICK_START: Choices = { modes: ['quorum'], ttl: DEFAULT_TIMING.ttl, faults: QUICK_START_FAULTS }
+/** Patroni raises a smaller `ttl` to 20. */
+const AGAINST_PATRONI: Choices = { ...WITH_ETCD, ttl: 20, faults: COMPARED_FAULTS }
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
@@ -53,6 +64,9 @@ async function main(): Promise<number> {
       mode: { type: 'string' },
       ttl: { type: 'string' },
       'quick-start': { type: 'string' },
+      'against-patroni': { type: 'string' },
+      'first-round': { type: 'string', default: '1' },
+      'demanding-site': { type: 'boolean', default: false },
       only: { type: 'string' },
       faults: { type: 'string', default: '0' },
       kills: { type: 'string', default: '0' },
@@ -65,7 +79,10 @@ async function main(): Promise<number> {
     },
   })
   const quickStart = values['quick-start'] === undefined ? null : Number(values['quick-start'])
-  const usual = quickStart === null ? WITH_ETCD : QUICK_START
+  const isComparison = values['against-patroni'] !== undefined
+  const rounds = { count: Number(values['against-patroni']), first: Number(values['first-round']) }
+  const withEtcd = isComparison ? AGAINST_PATRONI : WITH_ETCD
+  const usual = quickStart === null ? withEtcd : QUICK_START
   const mode = usual.modes.find((name) => name === (values.mode ?? usual.modes[0]))
   const ttl = Number(values.ttl ?? usual.ttl)
   const wanted = values.only?.split(',') ?? usual.faults
@@ -73,7 +90,10 @@ async function main(): Promise<number> {
   const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
   const fitsCluster = quickStart === null || ([3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0))
   const isValid = ttl >= 5 && kinds.length >= wanted.length && numbers.every((n) => n >= 0) && fitsCluster
-  if (values.help || !mode || !isValid) {
+  const fitsComparison = isComparison
+    ? quickStart === null && ttl >= usual.ttl && Object.values(rounds).every((n) => Number.isInteger(n) && n > 0)
+    : !values['demanding-site']
+  if (values.help || !mode || !isValid || !fitsComparison) {
     say(USAGE)
     return values.help ? 0 : 2
   }
@@ -88,6 +108,8 @@ async function main(): Promise<number> {
   const stop = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => stop.abort())
   const common = { mode, timing, machine, signal: stop.signal, say: values.quiet ? () => {} : say }
+  if (isComparison)
+    return againstPatroni({ ...common, isDemanding: values['demanding-site'] }, { ...values, ...rounds, kinds })
   const blows = [...repeat('kill', kills), ...repeat('freeze', freezes)]
   if (blows.length > 0) return tellCampaign(await runCampaign({ ...common, blows }), blows.length)
   if (stress > 0) return tellStress(await runStress({ ...common, lengthMs: stress * 60_000 }))
@@ -115,6 +137,29 @@ async function attack(
   say(reportOf(result))
   if (result.folder !== null) say(`logs, journals and what the clients saw: ${result.folder}\nagain: ${again}`)
   return result.verdict.violations.length === 0 ? 0 : 1
+}
+
+async function againstPatroni(
+  options: SideOptions,
+  run: Readonly<{ seed: string; first: number; count: number; kinds: readonly FaultName[]; keep: boolean }>,
+): Promise<number> {
+  const { mode, machine, isDemanding } = options
+  const missing = patroniFolder() === null ? 'Patroni is not there; ./check --provision fetches it' : machine.disk
+  if (missing !== true) {
+    say(`chaos: no comparison: ${missing}`)
+    return 3
+  }
+  // With a longer cycle its phase alone could make a difference of 5 s.
+  const timing = { ...options.timing, loopWait: 2 }
+  const title = `${mode}${isDemanding ? ', demanding site' : ''}, ttl ${timing.ttl}, seed ${run.seed}`
+  say(title)
+  const rounds = Array.from({ length: run.count }, (_, i) =>
+    scheduleRound(run.seed, run.first + i, run.kinds, timing.ttl * 1000),
+  )
+  const { pairs, problems } = await compare(rounds, { ...options, timing }, run.keep)
+  say(`\n${title}, load of the machine ${load()}\n\n${comparisonReport(pairs)}`)
+  for (const problem of problems) say(`VIOLATION ${problem}`)
+  return problems.length > 0 || pairs.length < run.count || pairs.some(hasFailed) ? 1 : 0
 }
 
 function tellCampaign(results: readonly BlowResult[], planned: number): number {

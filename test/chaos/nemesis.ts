@@ -20,11 +20,14 @@ export class Nemesis {
   readonly #world: World
   readonly #clients: Clients
   readonly #say: (text: string) => void
+  readonly #roles: () => readonly Member[]
   /** Hosts on which a fault of processes is going on. */
   readonly #occupied = new Set<string>()
   readonly #killed = new Set<string>()
 
-  constructor(world: World, clients: Clients, say: (text: string) => void) {
+  /** @param roles the members at which faults aim: the primary, then the standbys */
+  constructor(world: World, clients: Clients, say: (text: string) => void, roles = () => writerFirst(world, clients)) {
+    this.#roles = roles
     this.#world = world
     this.#clients = clients
     this.#say = say
@@ -114,10 +117,11 @@ export class Nemesis {
     }
   }
 
-  #stageFor({ strength }: PlannedFault): Stage {
+  #stageFor({ strength, bootsAtOnce = false }: PlannedFault): Stage {
     return {
       world: this.#world,
       rng: new Rng(String(strength)),
+      bootsAtOnce,
       now: () => this.#clients.now(),
       lastWriter: () => this.#clients.lastWriter,
       say: (text) => this.#say(`  ${text}`),
@@ -125,19 +129,24 @@ export class Nemesis {
     }
   }
 
-  /** The primary is who acknowledged the last write: that is what clients see. */
   #targetOf({ kind, on, index, strength }: PlannedFault): Target {
     const { stores } = this.#world
     const { members } = this.#world.cluster
-    const primary = members.find(({ name }) => name === this.#clients.lastWriter) ?? members[0]
-    const replicas = members.filter((member) => member !== primary)
+    const [primary, ...replicas] = this.#roles()
     const member = (FIXED_ROLE[kind] ?? on) === 'primary' ? primary : replicas[index % replicas.length]
     const standby = replicas[(index + 1) % replicas.length]
     if (!member || !standby) throw new Error('a cluster without standbys')
-    const befallen = FAULTS[kind].target === 'member' ? [] : stores.filter((_, i) => isChosen(i, kind, index))
+    const befallen =
+      FAULTS[kind].target === 'member' ? [] : stores.filter((_, i) => isChosen(i, kind, index % stores.length))
     const inTurn = new Set([member, ...replicas.filter((one) => one !== standby), standby, ...members])
     const hit = [...inTurn].slice(0, hostsHit(kind, members.length, strength))
-    return { member, isPrimary: member === primary, stores: befallen, members: hit, standby }
+    return {
+      member,
+      isPrimary: member === writerFirst(this.#world, this.#clients)[0],
+      stores: befallen,
+      members: hit,
+      standby,
+    }
   }
 
   async #supervise(signal: AbortSignal): Promise<void> {
@@ -154,6 +163,11 @@ export class Nemesis {
     this.#say(`the agent of ${member.name} ended by itself (${signal ?? `exit code ${code}`}), started again`)
     if (!this.#killed.has(member.name)) await member.start()
   }
+}
+
+/** The primary is who acknowledged the last write: that is what clients see. */
+function writerFirst({ cluster }: World, { lastWriter }: Clients): readonly Member[] {
+  return cluster.members.toSorted((a, b) => Number(b.name === lastWriter) - Number(a.name === lastWriter))
 }
 
 function isChosen(store: number, kind: PlannedFault['kind'], index: number): boolean {

@@ -116,6 +116,8 @@ export interface PlannedFault {
   readonly strength: number
   /** `atMs` counts from the end of the fault before it. */
   readonly isAfterPrevious?: boolean
+  /** Hosts that lost power boot together, and their replay is not held. */
+  readonly bootsAtOnce?: boolean
 }
 
 /** Mean time between the end of a fault and the beginning of the next one. */

@@ -75,13 +75,17 @@ async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
   }
 }
 
-/** Every member runs, the primary takes writes, and all standbys count for its commits. */
-async function heals({ world, clients, signal }: Rounds, limitMs: number): Promise<boolean> {
+/** Every member runs, the primary takes writes, and so many standbys count for its commits. */
+export async function heals(
+  { world, clients, signal }: Pick<Rounds, 'world' | 'clients' | 'signal'>,
+  limitMs: number,
+  standbys = world.names.length - 1,
+): Promise<boolean> {
   const from = clients.now()
   while (clients.now() - from < limitMs && !signal.aborted) {
     await sleep(LOOK_EVERY_MS)
     const stream = clients.streams.at(-1)
-    const isWhole = stream && stream.at > clients.now() - 2000 && stream.replicas.length === world.names.length - 1
+    const isWhole = stream && stream.at > clients.now() - 2000 && stream.replicas.length >= standbys
     const writes = clients.rows.slice(-50).some(({ at, sentAt }) => at !== null && sentAt > from)
     if (isWhole && writes && (await world.cluster.healthy(0).catch(() => null))) return true
   }

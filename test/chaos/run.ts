@@ -5,7 +5,7 @@ import { asUser, serverUser } from '../harness/server-user.ts'
 import { until } from '../harness/wait.ts'
 import { Rng } from '../simulation/engine/random.ts'
 import { CAUSES, namingReport, namings } from './causes.ts'
-import { check, type Mode, type Verdict, type Violation } from './checker.ts'
+import { check, type Expectation, type Mode, type Verdict, type Violation } from './checker.ts'
 import { ClaimKeeper, claimCounts, wrongClaims } from './claims.ts'
 import { Clients } from './clients.ts'
 import type { FaultRecord, History } from './history.ts'
@@ -159,7 +159,12 @@ async function judge(
   const isHealthy = !unhealed.some(({ rule }) => rule === 'healing')
   const differences = isHealthy ? await checkIntegrity(world.cluster) : []
   say(`table hashes, pg_amcheck and pg_checksums: ${isHealthy ? `${differences.length} findings` : 'not run'}`)
-  const expected = {
+  const verdict = check(history, final, records, expectationOf(world, { mode, timing }), destructions)
+  return { ...verdict, violations: [...verdict.violations, ...unhealed, ...differences] }
+}
+
+export function expectationOf(world: World, { mode, timing }: Pick<RunOptions, 'mode' | 'timing'>): Expectation {
+  return {
     mode,
     size: world.names.length,
     isStrict: world.isStrict,
@@ -169,8 +174,6 @@ async function judge(
     accounts: ACCOUNTS,
     openingBalance: OPENING_BALANCE,
   }
-  const verdict = check(history, final, records, expected, destructions)
-  return { ...verdict, violations: [...verdict.violations, ...unhealed, ...differences] }
 }
 
 /** @param verdict `null`: none was reached */

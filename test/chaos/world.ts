@@ -18,7 +18,7 @@ import { DEFAULT_TIMING, QuickStartMember, runInit } from './quick-start.ts'
 import { buildSyncLibrary } from './syncs.ts'
 
 /** As the lab calls them. */
-export const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
+const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
 /** What a failover may lose in asynchronous mode, bytes. */
 export const MAXIMUM_LAG = 1_048_576
 /**
@@ -51,6 +51,8 @@ export interface WorldOptions {
   readonly quickStart?: number | null
   /** The hosts can have a tablespace. */
   readonly hasVolumes?: boolean
+  /** Of its network; see `Network.open`. */
+  readonly label?: string
 }
 
 /** The members and the store servers, each on a host of its own, and what can be done to the hosts. */
@@ -68,7 +70,7 @@ export class World {
     const { mode, timing, machine, dcs, quickStart = null } = options
     const stores = quickStart === null ? (options.stores ?? STORES) : []
     const names = Array.from({ length: quickStart ?? 3 }, (_, i) => `n${i + 1}`)
-    const network = await Network.open()
+    const network = await Network.open(options.label)
     const hosts = new Map<string, Host>()
     let world: World | null = null
     try {

@@ -37,15 +37,21 @@ export class Network {
     this.#subnet = subnet
   }
 
-  /** A bridge with a network that nothing else on this machine uses. @throws where this machine does not permit it */
-  static async open(): Promise<Network> {
+  /**
+   * A bridge with a network that nothing else on this machine uses.
+   * @param label a capital letter, where one process has several networks
+   * @throws where this machine does not permit it
+   */
+  static async open(label = ''): Promise<Network> {
     await removeLeftOvers()
     const routes = await command(['ip', '-o', 'route'])
-    const subnet = Array.from({ length: 250 }, (_, i) => `10.213.${(process.pid + i) % 250}`).find(
+    // Networks that are opened at the same moment see the same routes, so each label has a range of its own.
+    const range = `10.${label === '' ? 213 : 214 + label.charCodeAt(0) - 'A'.charCodeAt(0)}`
+    const subnet = Array.from({ length: 250 }, (_, i) => `${range}.${(process.pid + i) % 250}`).find(
       (candidate) => !routes.includes(`${candidate}.`),
     )
-    if (!subnet) throw new Error('no free network below 10.213.0.0/16')
-    const network = new Network(`mc${process.pid}`, subnet)
+    if (!subnet) throw new Error(`no free network below ${range}.0.0/16`)
+    const network = new Network(`mc${process.pid}${label}`, subnet)
     await command(['ip', 'link', 'add', network.#bridge, 'address', hardwareAddress(network.address), 'type', 'bridge'])
     await command(['ip', 'address', 'add', `${subnet}.1/24`, 'dev', network.#bridge])
     await command(['ip', 'link', 'set', network.#bridge, 'up'])
@@ -170,11 +176,11 @@ export class Network {
 async function removeLeftOvers(): Promise<void> {
   const names = (await command(['ip', 'netns', 'list'])).split('\n').map((line) => line.split(' ')[0] ?? '')
   for (const name of names) {
-    const pid = /^mc(\d+)/.exec(name)?.[1]
+    const [id, pid] = /^mc(\d+)[A-Z]?/.exec(name) ?? []
     if (pid === undefined || existsSync(`/proc/${pid}`)) continue
     signalHost(name, 'SIGKILL')
     await command(['ip', 'netns', 'del', name])
-    await command(['ip', 'link', 'del', `mc${pid}b`]).catch(() => {})
+    await command(['ip', 'link', 'del', `${id}b`]).catch(() => {})
   }
 }
 
