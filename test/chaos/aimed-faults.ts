@@ -70,10 +70,17 @@ export async function failOverInRestartpoint(stage: Stage, primary: Member): Pro
   }
 }
 
-async function cutOffThenPowerOff({ world, say }: Stage, member: Member): Promise<readonly DarkHost[]> {
+async function cutOffThenPowerOff(stage: Stage, member: Member): Promise<readonly DarkHost[]> {
+  const { world, clients, say } = stage
   const others = world.names.filter((name) => name !== member.name)
   const reconnect = await world.network.drop(others.map((to) => ({ from: member.name, to, share: 1 })))
+  const cutAt = stage.now()
   await sleep(1000)
+  const { length } = clients.rows.filter(
+    ({ node, sentAt, at }) => node === member.name && sentAt > cutAt && at !== null,
+  )
+  const text = `${member.name} acknowledged ${length} commits that reached no standby, at ${(cutAt / 1000).toFixed(1)} s`
+  if (length > 0 && world.isStrict) stage.violated({ rule: 'unreplicated', text })
   say(`${member.name} loses power with WAL that no standby has`)
   const hosts = await powerOff(world, [member])
   await reconnect()
@@ -103,9 +110,9 @@ function descendants(parent: number | null): readonly number[] {
   return childPids(parent).flatMap((pid) => [pid, ...descendants(pid)])
 }
 
-async function successorOf({ world, lastWriter }: Stage, former: Member): Promise<Member | null> {
-  await happens(() => lastWriter() !== former.name)
-  return world.cluster.members.find((member) => member !== former && member.name === lastWriter()) ?? null
+async function successorOf({ world, clients }: Stage, former: Member): Promise<Member | null> {
+  await happens(() => clients.lastWriter !== former.name)
+  return world.cluster.members.find((member) => member !== former && member.name === clients.lastWriter) ?? null
 }
 
 async function happens(condition: () => boolean): Promise<boolean> {

@@ -34,6 +34,7 @@ export interface Violation {
     | 'dual write'
     | 'timeline'
     | 'lost'
+    | 'unreplicated'
     | 'stale read'
     | 'vanished read'
     | 'total'

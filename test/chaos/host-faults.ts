@@ -9,6 +9,8 @@ import { serverUser } from '../harness/server-user.ts'
 import { command } from '../harness/shell.ts'
 import { sleep, until } from '../harness/wait.ts'
 import type { Rng } from '../simulation/engine/random.ts'
+import type { Violation } from './checker.ts'
+import type { Clients } from './clients.ts'
 import type { End } from './gray-faults.ts'
 import type { Destruction, Moment } from './history.ts'
 import { stateDirOf } from './quick-start.ts'
@@ -20,8 +22,8 @@ export interface Stage {
   readonly rng: Rng
   readonly bootsAtOnce: boolean
   readonly now: () => Moment
-  /** The member that acknowledged the last write. */
-  readonly lastWriter: () => string | null
+  readonly clients: Pick<Clients, 'lastWriter' | 'rows'>
+  readonly violated: (violation: Violation) => void
   readonly say: (text: string) => void
   /** The checker has to know of every disk that loses what it had flushed. */
   readonly destroyed: (destruction: Destruction) => void

@@ -1,6 +1,7 @@
 import type { Member } from '../harness/member.ts'
 import { sleep } from '../harness/wait.ts'
 import { Rng } from '../simulation/engine/random.ts'
+import type { Violation } from './checker.ts'
 import type { Clients } from './clients.ts'
 import { begin, effectOf, endsAgent, exclusiveHosts, needsSql, type Target } from './faults.ts'
 import type { Destruction, FaultRecord } from './history.ts'
@@ -15,6 +16,8 @@ const SUPERVISE_EVERY_MS = 1000
 export class Nemesis {
   readonly records: FaultRecord[] = []
   readonly destructions: Destruction[] = []
+  /** What the faults themselves observed. */
+  readonly violations: Violation[] = []
   /** Agents that ended although nobody killed them. */
   readonly unexpectedEnds: string[] = []
   readonly #world: World
@@ -123,7 +126,8 @@ export class Nemesis {
       rng: new Rng(String(strength)),
       bootsAtOnce,
       now: () => this.#clients.now(),
-      lastWriter: () => this.#clients.lastWriter,
+      clients: this.#clients,
+      violated: (violation) => void this.violations.push(violation),
       say: (text) => this.#say(`  ${text}`),
       destroyed: (destruction) => void this.destructions.push(destruction),
     }

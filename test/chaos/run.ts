@@ -130,7 +130,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
   const wrong = page ? wrongClaims(page.claims, clients) : []
   try {
     const judged = await judge(world, clients, nemesis, options, unhealed)
-    const verdict = { ...judged, violations: [...judged.violations, ...wrong] }
+    const verdict = { ...judged, violations: [...judged.violations, ...nemesis.violations, ...wrong] }
     if (verdict.violations.length > 0) saveEvidence(world, clients, nemesis.records, verdict)
     return {
       verdict,
