@@ -24,16 +24,16 @@ import { syncData } from '../data-change/sync-data.ts'
 import { settleWalLink } from '../data-change/wal-link.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { writeDoubtNote } from '../doubt-note.ts'
-import { errorText, inspectDataDirectory } from '../files.ts'
+import { errorText, exists, inspectDataDirectory } from '../files.ts'
 import { commandWords } from '../shell-words.ts'
 import { askOnce, failureText } from '../sql.ts'
-import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
+import { baseBackup, saysDiskIsFull } from './base-backup.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
 import { searchWal } from './missing-wal.ts'
-import { finishSettingAside, oldDirectories } from './old-data.ts'
+import { finishSettingAside, isDiskFull, oldDirectories } from './old-data.ts'
 import {
   emptyPlaces,
   freePlaces,
@@ -61,8 +61,8 @@ const NOT_READY = '57P03'
 /** One copy on its way: what every method is given. */
 interface Copy {
   readonly config: Config
-  /** Without password. Empty: there is nobody to ask. */
-  readonly conninfo: string
+  /** `null`: there is no source. */
+  readonly keywords: ConnectionKeywords | null
   readonly env: Readonly<Record<string, string>>
   readonly upstream: Upstream | null
   /** The cluster's; `null`: not known. */
@@ -161,10 +161,9 @@ export class ReplicaCopies implements Copies {
     const names = methodNames(config, request)
     if (names.some((name) => name !== 'basebackup')) await this.prepareMethods()
     const methods = keywords ? names : names.filter((name) => needsNoSource(config, name))
-    const conninfo = keywords ? this.#conninfo(keywords, config) : ''
     const { source: upstream, systemIdentifier = null } = request
     const done = await passwordFile.lend(keywords, (env) =>
-      this.#firstThatWorks(methods, { config, conninfo, env, upstream, systemIdentifier }, signal),
+      this.#firstThatWorks(methods, { config, keywords, env, upstream, systemIdentifier }, signal),
     )
     if (done) {
       await files.adoptCopy(signal)
@@ -174,6 +173,7 @@ export class ReplicaCopies implements Copies {
     // A method with `keep_data` that fails leaves its files.
     if (done || (await dataDirectory.look()).kind === 'empty') await note().remove()
     if (done) await settleWalLink(dataDir, log)
+    if (done && (await isDiskFull(dataDir))) await this.replacement.deleteOldData('The new copy has no room to stream')
     return done
   }
 
@@ -191,31 +191,27 @@ export class ReplicaCopies implements Copies {
   async #basebackup(copy: Copy, signal: AbortSignal): Promise<boolean> {
     const { clock, commands, log } = this.#parts
     const { postgresql } = copy.config
+    const source = copy.keywords
+    if (!source) return false
     const major = majorOf(await binaryVersion(commands, signal))
     const { args, problems } = toolArguments('basebackup', postgresql.basebackup, major)
     for (const problem of problems) log.error(problem)
-    const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', `--dbname=${copy.conninfo}`, '--progress', ...args]
+    const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', '--progress', ...args]
     // The agent syncs what any method has made.
     if (major >= 100000) all.push('--no-sync')
     for (const attempt of [1, 2]) {
-      let lastWord = ''
       await this.#emptyDataDirectory(copy.config)
       const wal = walDirectoryOf(args) === null ? await walOption(postgresql, log) : []
       const places = await this.#prepareOutside(copy, [...args, ...wal], signal)
       this.#progress.begin('pg_basebackup')
-      const onErrorLine = (line: string): boolean => {
-        if (this.#progress.read(line)) return true
-        lastWord = complaintOf(lastWord, line)
-        return false
-      }
-      const { code, failure } = await commands
-        .tool('pg_basebackup', [...all, ...wal], { env: copy.env, inheritOutput: true, onErrorLine, signal })
-        .finally(() => this.#progress.end())
-      if (code === 0) return true
+      const onErrorLine = (line: string): boolean => this.#progress.read(line)
+      const backup = { source, version: major, env: copy.env, onErrorLine, signal }
+      const failure = await baseBackup(this.#parts, [...all, ...wal], backup).finally(() => this.#progress.end())
+      if (failure === null) return true
       await emptyPlaces(places, log)
-      const how = `pg_basebackup ${failure ?? `exited with code=${code}`}`
-      this.#refusal = lastWord === '' ? how : `${how}: ${lastWord}`
-      log.error(`Error when fetching backup: ${how}`)
+      this.#refusal = failure
+      log.error(`Error when fetching backup: ${failure}`)
+      if (saysDiskIsFull(failure)) await this.#makeRoom(copy, 'basebackup', signal)
       if (signal.aborted) break
       if (attempt === 1) {
         log.error('Trying again in 5 seconds')
@@ -237,7 +233,10 @@ export class ReplicaCopies implements Copies {
     const command = section['command'] === undefined ? name : textForm(section['command'])
     const words = commandWords(`Replica method ${name}`, command, log)
     if (!words) return false
-    const argv = [...words, ...methodArguments(section, config, copy.conninfo)]
+    const argv = [
+      ...words,
+      ...methodArguments(section, config, copy.keywords ? this.#conninfo(copy.keywords, config) : ''),
+    ]
     this.#progress.begin(name)
     const run = (): Promise<RunResult> => commands.run(argv, { env: copy.env, inheritOutput: true, signal })
     // Only the method knows its total. Where it updates old files, their size says nothing at all.
@@ -251,8 +250,16 @@ export class ReplicaCopies implements Copies {
     const how = wrong ?? (code === null ? (failure ?? 'failed') : `exited with code=${code}`)
     log.error(`Error creating replica using method ${name}: ${command} ${how}`)
     this.#refusal = `method ${name} ${how}`
+    if (code !== 0 && (await isDiskFull(config.postgresql.dataDir))) await this.#makeRoom(copy, name, signal)
     if (!keep) await this.#emptyDataDirectory(config)
     return false
+  }
+
+  async #makeRoom({ config, upstream }: Copy, method: string, signal: AbortSignal): Promise<void> {
+    const refusal = await this.replacement.makeRoom({ source: upstream }, method, signal)
+    if (refusal !== null) this.#refusal += `. The old data are not deleted to make room: ${refusal}`
+    const failed = `${config.postgresql.dataDir}.failed`
+    if (await exists(failed)) this.#refusal += `. Moving ${failed} to another disk would make room`
   }
 
   async #emptyDataDirectory({ postgresql: { dataDir } }: Config): Promise<void> {

@@ -1,8 +1,9 @@
-import { readdir, readFile, stat, statfs } from 'node:fs/promises'
+import { readdir, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { bytesText } from '../../cluster/quantities.ts'
 import { directorySize } from '../../pg-tools/directory-size.ts'
 import type { Log } from '../../ports/log.ts'
+import { peekSystemIdentifier } from '../control-data.ts'
 import {
   directoriesOf,
   linkedPlaces,
@@ -14,6 +15,7 @@ import {
 import { removeSynced } from '../data-change/remove.ts'
 import { noteWalLink } from '../data-change/wal-link.ts'
 import { processIds } from '../process-table.ts'
+import { readSpace } from '../wal-space/wal-disk.ts'
 
 /*
  * The data that a new copy replaces get the suffix `.replaced-<time>`. With `.kept-<time>` the agent never deletes them.
@@ -25,7 +27,8 @@ import { processIds } from '../process-table.ts'
 const SUFFIX = /^\.(replaced|kept)-\d{8}T\d{9}Z$/
 /** For the WAL that is written during the copy. */
 const HEADROOM = 1.1
-const IDENTIFIER_BYTES = 8
+/** Two WAL segments. */
+const FULL_BELOW_BYTES = 32 * 2 ** 20
 
 interface OldDirectory {
   readonly path: string
@@ -66,6 +69,11 @@ export async function whyNotKept(dataDir: string, sourceBytes: number, signal: A
   return null
 }
 
+export async function isDiskFull(dataDir: string): Promise<boolean> {
+  const spaces = await Promise.all((await directoriesOf(dataDir)).map(readSpace))
+  return spaces.some((space) => space !== null && space.freeBytes < FULL_BELOW_BYTES)
+}
+
 /** The server must not run. @returns where the data are now */
 export async function setDataAside(
   dataDir: string,
@@ -88,31 +96,29 @@ export async function finishSettingAside(dataDir: string): Promise<void> {
   await moveLinkedPlaces(newest.path, dataDir, newest.suffix, 'keep')
 }
 
-/** Once the new copy streams. The links go last, so that the next agent finds what a killed one has left. */
-export async function deleteReplacedData(dataDir: string, log: Log): Promise<void> {
+/**
+ * The links go last, so that the next agent finds what a killed one has left.
+ * @param system the source's identifier, while there is no copy yet
+ */
+export async function deleteReplacedData(dataDir: string, log: Log, because: string, system?: string): Promise<void> {
+  const wanted = system ?? (await peekSystemIdentifier(dataDir))
   const inService = await Promise.all((await linkedPlaces(dataDir)).map(({ target }) => resolved(target)))
   for (const { path, suffix } of await oldDirectories(dataDir)) {
     if (!suffix.startsWith('.replaced') || (await isWorkedIn(path))) continue
-    if (await areOfDifferentSystems(path, dataDir)) {
+    // The cluster may have been created anew while this member looked empty.
+    const own = await peekSystemIdentifier(path)
+    if (own !== null && own !== wanted) {
       log.warning(
         `The old data in ${path} have another system identifier than the new copy: they stay until you delete them`,
       )
       continue
     }
-    log.info(`The new copy streams: removing the old data in ${path}`)
+    log.info(`${because}: removing the old data in ${path}`)
     await removeSynced(join(path, 'global', 'pg_control'))
     for (const { target } of await linkedPlaces(path))
       if (target.endsWith(suffix) && !inService.includes(target)) await removeSynced(target)
     await removeSynced(path)
   }
-}
-
-/** The cluster may have been created anew while this member looked empty. `pg_control` begins with the system identifier. */
-async function areOfDifferentSystems(...directories: readonly [string, string]): Promise<boolean> {
-  const [one, other] = await Promise.all(
-    directories.map((directory) => readFile(join(directory, 'global', 'pg_control')).catch(() => null)),
-  )
-  return !!one && !!other && !one.subarray(0, IDENTIFIER_BYTES).equals(other.subarray(0, IDENTIFIER_BYTES))
 }
 
 /** Somebody may have started a server there to rescue rows. */

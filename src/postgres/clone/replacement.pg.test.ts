@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { chmod, open } from 'node:fs/promises'
-import { join } from 'node:path'
+import { chmod, open, readdir, writeFile } from 'node:fs/promises'
+import { join, relative } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd } from '../../../test/support/pair.ts'
-import { leaveRoot } from '../../../test/support/postgres.ts'
+import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -34,6 +34,31 @@ test('data of another system are not rewound, and no new copy deletes them', asy
   assert.match(JSON.stringify(await other.recovery.rewind(source.upstream, never)), /postponed.*system identifier/)
   assert.deepEqual(await fate(other), { kind: 'kept' })
   assert.match(await fateWhileFixed(other), /refused.*may be the real data/)
+})
+
+test('a copy that fills the disk gets the room of the replaced data, once a trial backup has succeeded', async () => {
+  const replica = await herd.member('node-4')
+  assert.ok(await replica.copies.make({ source: source.upstream }, never))
+  const [binDir, tool] = [await postgresBinDir(), join(replica.root, 'pg_basebackup')]
+  const script = `#!/bin/sh
+cd ${replica.root}
+if [ "$1" = --target=blackhole ]; then
+  mkdir tried && exit 1
+elif [ -d data.replaced-* ]; then
+  echo 'pg_basebackup: error: could not write to file "log/big": No space left on device' >&2
+  echo 'pg_basebackup: error: background process terminated unexpectedly' >&2
+  exit 1
+fi
+exec ${binDir}/pg_basebackup "$@"`
+  await writeFile(tool, script, { mode: 0o755 })
+  replica.change({ postgresql: { binName: { pg_basebackup: relative(binDir, tool) } } })
+  await replica.copies.setOldDataAside('replaced')
+  assert.equal(await replica.copies.make({ source: source.upstream }, never), false, 'the first trial has failed')
+  assert.ok(await replica.copies.make({ source: source.upstream }, never), replica.log.lines.join('\n'))
+  assert.deepEqual(
+    (await readdir(replica.root)).filter((name) => name.startsWith('data')),
+    ['data'],
+  )
 })
 
 test('data that cannot be kept are given up only after a trial backup has read the whole source', async () => {

@@ -1,20 +1,19 @@
 import { type Instant, later } from '../../cluster/time.ts'
 import { isSystemIdentifier } from '../../cluster/view.ts'
-import type { OldDataFate, ReplacementRequest } from '../../ports/postgres-data.ts'
+import type { CopyRequest, OldDataFate, ReplacementRequest } from '../../ports/postgres-data.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { askUpstream } from '../ask-upstream.ts'
-import { printConninfo } from '../conninfo.ts'
 import type { Context } from '../context.ts'
 import { upstreamKeywords } from '../credentials.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
 import { askOnce } from '../sql.ts'
-import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
+import { baseBackup } from './base-backup.ts'
 import { keepsData, methodNames, methodSection } from './methods.ts'
-import { deleteReplacedData, setDataAside, whyNotKept } from './old-data.ts'
+import { deleteReplacedData, oldDirectories, setDataAside, whyNotKept } from './old-data.ts'
 
 type Parts = Context & { readonly server: WatchedServer; readonly dataDirectory: LocalDataDirectory }
 
@@ -71,11 +70,11 @@ export class Replacement {
   }
 
   /** @returns 0 where the source does not say */
-  async #number({ source }: ReplacementRequest, sql: string, signal: AbortSignal): Promise<number> {
+  async #number({ source }: CopyRequest, sql: string, signal: AbortSignal): Promise<number> {
     return Number((await askUpstream(this.#parts, source, { sql }, signal))?.[0]?.['n'] ?? 0)
   }
 
-  async #sourceIdentifier({ source }: ReplacementRequest, signal: AbortSignal): Promise<string | null> {
+  async #sourceIdentifier({ source }: CopyRequest, signal: AbortSignal): Promise<string | null> {
     const config = this.#parts.config()
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return null
@@ -86,27 +85,44 @@ export class Replacement {
   }
 
   /** Has the source read all its files and verify their checksums, and send nothing. PostgreSQL 15 and later can do that. */
-  async #trialBackup({ source }: ReplacementRequest, signal: AbortSignal): Promise<string | null> {
+  async #trialBackup({ source }: CopyRequest, signal: AbortSignal): Promise<string | null> {
     const { commands, log, passwordFile } = this.#parts
     const config = this.#parts.config()
     const major = majorOf(await binaryVersion(commands, signal))
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (major < 150000 || !keywords) return null
-    const { password: _hidden, sslpassword: _lent, ...open } = keywords
-    const { krbsrvname, basebackup } = config.postgresql
-    const conninfo = printConninfo(krbsrvname ? { ...open, krbsrvname } : open, major)
-    const own = toolArguments('basebackup', basebackup, major).args.filter((arg) => TRIAL_OPTION.test(arg))
-    const args = ['--target=blackhole', '-X', 'none', '--no-manifest', `--dbname=${conninfo}`, ...own]
-    log.info('Checking with a trial base backup that the source can be read to its end')
-    let lastWord = ''
-    const onErrorLine = (line: string): boolean => {
-      lastWord = complaintOf(lastWord, line)
-      return false
-    }
-    const { code, failure } = await passwordFile.lend(keywords, (env) =>
-      commands.tool('pg_basebackup', args, { env, inheritOutput: true, onErrorLine, signal }),
+    const own = toolArguments('basebackup', config.postgresql.basebackup, major).args.filter((arg) =>
+      TRIAL_OPTION.test(arg),
     )
-    return code === 0 ? null : `a trial base backup of the source failed: ${lastWord || (failure ?? `code=${code}`)}`
+    const args = ['--target=blackhole', '-X', 'none', '--no-manifest', ...own]
+    log.info('Checking with a trial base backup that the source can be read to its end')
+    const failure = await passwordFile.lend(keywords, (env) =>
+      baseBackup(this.#parts, args, { source: keywords, version: major, env, signal }),
+    )
+    return failure && `a trial base backup of the source failed: ${failure}`
+  }
+
+  /**
+   * A copy has filled the disk, so the estimate was wrong: the replaced data go on the same proof as data that never had room.
+   * @returns why they stay
+   */
+  async makeRoom(request: CopyRequest, method: string, signal: AbortSignal): Promise<string | null> {
+    const old = await oldDirectories(this.#parts.dataDirectory.path)
+    if (!old.some(({ suffix }) => suffix.startsWith('.replaced')))
+      return old.length > 0 ? 'they may be the real data' : null
+    const failure = method === 'basebackup' ? await this.#trialBackup(request, signal) : null
+    if (failure !== null) return failure
+    const system = await this.#sourceIdentifier(request, signal)
+    if (system === null) return 'the source does not tell its system identifier'
+    await this.deleteOldData('The new copy has no room', system)
+    return null
+  }
+
+  async deleteOldData(because: string, system?: string): Promise<void> {
+    const { dataDirectory, log } = this.#parts
+    await deleteReplacedData(dataDirectory.path, log, because, system).catch((error: unknown) =>
+      log.error(`The old data could not be removed: ${errorText(error)}`),
+    )
   }
 
   async setAside(kind: 'replaced' | 'kept'): Promise<void> {
@@ -127,7 +143,7 @@ export class Replacement {
 
   /** After each cycle. @param streams whether this member is meant to; one that is not has a whole copy when it answers */
   async notice(seen: Observation | null, streams: boolean): Promise<void> {
-    const { clock, dataDirectory, log, problems, server } = this.#parts
+    const { clock, problems, server } = this.#parts
     if (this.#refusalEnds !== null && clock.now() >= this.#refusalEnds) {
       this.#refusalEnds = null
       if (server.isAlive()) problems.report('cannot_copy', null)
@@ -135,8 +151,6 @@ export class Replacement {
     if (this.#waitsSince === null || !seen?.inRecovery || seen.at <= this.#waitsSince) return
     if (streams && (seen.walReceiver?.status !== 'streaming' || seen.walReceiver.latestEndLsn === null)) return
     this.#waitsSince = null
-    await deleteReplacedData(dataDirectory.path, log).catch((error: unknown) =>
-      log.error(`The old data could not be removed: ${errorText(error)}`),
-    )
+    await this.deleteOldData('The new copy streams')
   }
 }

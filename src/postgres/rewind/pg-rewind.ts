@@ -4,17 +4,18 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import type { RunOptions, RunResult } from '../command-runner.ts'
+import type { RunResult } from '../command-runner.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import { mainFilePath } from '../configuration/main-file.ts'
 import { valueOf } from '../configuration/parameters.ts'
-import { type ConnectionKeywords, printConninfo } from '../conninfo.ts'
+import type { ConnectionKeywords } from '../conninfo.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { walDirectory } from '../data-directory.ts'
 import { childrenOfOne, killTree, titleOf } from '../process-table.ts'
 import { MISSING_WAL_FACTOR } from '../restore-command/patience.ts'
 import { unwrapped } from '../restore-command/wrapper.ts'
 import { commandWords } from '../shell-words.ts'
+import { runSourceTool, type SourceTool, type SourceToolResult } from '../source-tool.ts'
 import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
@@ -26,12 +27,12 @@ type RewindContext = Pick<
   'commands' | 'config' | 'files' | 'log' | 'passwordFile' | 'clock' | 'settings'
 >
 
-/** `outage`: it failed because of the archive, the source or the connection, which says nothing about the local data. */
-export type RewindResult = RunResult & { readonly outage?: string }
-
 /** More segments than this are no gap in the local WAL but a broken archive. */
 const FETCHED_SEGMENTS_MAX = 100_000
 const LOOK_MS = 500
+/** How libpq of any version reports a connection that was refused or lost. */
+const NO_CONNECTION =
+  /(?:FATAL: |connection to server |could not (?:connect to|translate host|make a writable|(?:receive|send) data)|server closed the connection|no connection to|fe_sendauth|SSL (?:SYSCALL|error|connection))/
 
 /**
  * Runs pg_rewind until it is done, fetching from the archive each old segment that it misses (spec postgres.md 6.5
@@ -42,33 +43,36 @@ export async function runPgRewind(
   source: ConnectionKeywords,
   version: ServerVersion,
   signal: AbortSignal,
-): Promise<RewindResult> {
+): Promise<SourceToolResult> {
   const { log, passwordFile } = context
   const config = context.config()
   const restoreCommand = await wantedRestoreCommand(context, version, signal)
   const restore = restoreOptions(config, version, restoreCommand)
   const own = toolArguments('pg_rewind', config.postgresql.rewindOptions)
   for (const problem of own.problems) log.error(problem)
-  const { password: _hidden, sslpassword: _lent, ...open } = source
   // its report of progress names the moment when it begins to write
   const progress = own.args.includes('--progress') ? [] : ['--progress']
-  const args = [
+  const args = (conninfo: string): readonly string[] => [
     ...restore,
     '-D',
     config.postgresql.dataDir,
     '--source-server',
-    printConninfo({ ...open, target_session_attrs: 'read-write' }, majorOf(version)),
+    conninfo,
     ...progress,
     // The agent syncs afterwards, when it has put its note back into the data directory.
     ...(majorOf(version) >= 120000 ? ['--no-sync'] : []),
     ...own.args,
   ]
   return passwordFile.lend(source, async (passfile) => {
-    const env = { ...C_LOCALE, PGOPTIONS: '-c statement_timeout=0', ...passfile }
+    const env = { ...C_LOCALE, ...passfile }
+    // The session overrides a read-only default, so this refuses only a server in recovery, as the check before did.
+    const primary = { ...source, target_session_attrs: 'read-write' }
     let fetched = ''
     for (let i = 0; ; i++) {
-      const result = await watchedRewind(context, args, { env, signal })
+      const result = await watchedRewind(context, { name: 'pg_rewind', version, source: primary, args, env, signal })
       report(result, log)
+      const said = (result.code !== 0 && lastLine(result)) || ''
+      if (NO_CONNECTION.test(said)) return { outage: said, ...result }
       const segment = result.code === 0 || restore.length > 0 ? null : missingSegment(result)
       if (!segment || !restoreCommand || segment === fetched || i >= FETCHED_SEGMENTS_MAX) return result
       const { code, failure } = await withBudget(context.clock, fetchLimitMs(context), signal, (budget) =>
@@ -87,19 +91,15 @@ function fetchLimitMs({ settings }: RewindContext): number | null {
 }
 
 /** The next pg_rewind would take a part of the segment for the segment. */
-async function givenUp(context: RewindContext, result: RunResult, segment: string): Promise<RewindResult> {
+async function givenUp(context: RewindContext, result: RunResult, segment: string): Promise<SourceToolResult> {
   await rm(join(walDirectory(context.config().postgresql.dataDir), segment), { force: true })
   const within = `within ${(fetchLimitMs(context) ?? 0) / 1000} s`
   return { ...result, outage: `pg_rewind needs ${segment}, and restore_command has not delivered it ${within}` }
 }
 
 /** pg_rewind waits without limit for a restore_command that it runs itself, and exits when that is killed. */
-async function watchedRewind(
-  context: RewindContext,
-  args: readonly string[],
-  options: RunOptions,
-): Promise<RewindResult> {
-  const { commands, clock } = context
+async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<SourceToolResult> {
+  const { clock } = context
   const over = new AbortController()
   const late: string[] = []
   const watch = async (pid: number): Promise<void> => {
@@ -116,7 +116,7 @@ async function watchedRewind(
       await clock.sleep(LOOK_MS, over.signal)
     }
   }
-  const result = await commands.tool('pg_rewind', args, { ...options, onStart: (pid) => void watch(pid) })
+  const result = await runSourceTool(context, { ...tool, onStart: (pid) => void watch(pid) })
   over.abort()
   return late[0] === undefined || result.code === 0 ? result : givenUp(context, result, late[0])
 }

@@ -252,6 +252,26 @@ test('6.5 pg_rewind that fails before it writes leaves everything as it was', as
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
 })
 
+test('6.5 a source that refuses pg_rewind or freezes only postpones it, and a read-only default does not', async () => {
+  const { old, current } = await diverged()
+  await current.ask('ALTER ROLE rewinder SET default_transaction_read_only = on')
+  const rewind = async () => JSON.stringify(await old.recovery.rewind(current.upstream, AbortSignal.timeout(90_000)))
+  await replaceTool(old, 'export PGPASSWORD=wrong; real "$@"')
+  assert.match(await rewind(), /postponed.*password authentication failed/)
+
+  const pid = readPostmasterFile(current.dataDir)?.pid ?? assert.fail('no postmaster')
+  await replaceTool(old, `kill -STOP ${pid}; real "$@"`)
+  Object.assign(old.config(), { timing: { ...old.config().timing, ttl: 1 } })
+  try {
+    assert.match(await rewind(), /postponed.*its source has not responded for 1 s/)
+  } finally {
+    process.kill(pid, 'SIGCONT')
+  }
+
+  await replaceTool(old, 'real "$@"')
+  assert.match(await rewind(), /"done"/)
+})
+
 test('6.5 pg_rewind that fails after it has begun to write leaves nothing that could be started', async () => {
   const { old, current } = await diverged()
   await replaceTool(old, 'for f in $DATA/base/*/pg_filenode.map; do printf x >> $f; done; exit 1')

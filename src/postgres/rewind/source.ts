@@ -14,7 +14,7 @@ import { WRITE_WAL } from '../sql-sessions.ts'
 import { dataDirectoryVersion, type ServerVersion } from '../version.ts'
 
 const ANSWER_LIMIT_MS = 3000
-const OPTIONS = '-c statement_timeout=2000 -c search_path=pg_catalog'
+const OPTIONS = '-c statement_timeout=2000'
 
 type SourceContext = Pick<Context, 'config' | 'connector' | 'clock'>
 
@@ -33,7 +33,7 @@ export class UpstreamQuestions {
     const inRecovery = await this.#askRecovery(upstream, signal)
     if (inRecovery instanceof NoAnswer) return unreachable(inRecovery)
     if (inRecovery) return { kind: 'in-recovery' }
-    const stream = { ...replication, replication: 'true', options: '-c statement_timeout=2000' }
+    const stream = { ...replication, replication: 'true', options: OPTIONS }
     const found = await this.#ask(
       stream,
       async (query): Promise<RewindSource> => {
@@ -81,7 +81,7 @@ export class UpstreamQuestions {
     const keywords = this.#keywords(upstream, user)
     if (!keywords) return 'not accessible or not healthy'
     const mayCheckpoint = isSameUser(user, this.#context.config().postgresql.superuser)
-    const session = { ...keywords, options: mayCheckpoint ? '-c statement_timeout=0' : OPTIONS }
+    const session = mayCheckpoint ? keywords : { ...keywords, options: OPTIONS }
     const found = await this.#ask(
       session,
       async (query) => {

@@ -1,0 +1,41 @@
+import type { RunOptions } from '../command-runner.ts'
+import type { ConnectionKeywords } from '../conninfo.ts'
+import type { Context } from '../context.ts'
+import { runSourceTool } from '../source-tool.ts'
+import { complaintOf } from '../tool-complaint.ts'
+import type { ServerVersion } from '../version.ts'
+
+interface BaseBackup extends RunOptions {
+  readonly source: ConnectionKeywords
+  readonly version: ServerVersion
+}
+
+/** Runs pg_basebackup once. @returns why it failed; `null`: it exited with 0 */
+export async function baseBackup(
+  context: Context,
+  args: readonly string[],
+  backup: BaseBackup,
+): Promise<string | null> {
+  const { krbsrvname } = context.config().postgresql
+  let lastWord = ''
+  const { code, failure, outage } = await runSourceTool(context, {
+    ...backup,
+    name: 'pg_basebackup',
+    source: krbsrvname ? { ...backup.source, krbsrvname } : backup.source,
+    args: (conninfo) => [...args, `--dbname=${conninfo}`],
+    inheritOutput: true,
+    onErrorLine(line) {
+      if (backup.onErrorLine?.(line)) return true
+      // After its WAL stream has filled the disk, it says only that a child has exited.
+      if (!saysDiskIsFull(lastWord)) lastWord = complaintOf(lastWord, line)
+      return false
+    },
+  })
+  if (code === 0) return null
+  return outage ?? `pg_basebackup ${failure ?? `exited with code=${code}`}${lastWord && `: ${lastWord}`}`
+}
+
+/** An error that the server sent is about the source's disk. */
+export function saysDiskIsFull(complaint: string): boolean {
+  return /No space left on device|Disk quota exceeded/.test(complaint) && !/(?:ERROR|FATAL|PANIC): /.test(complaint)
+}
