@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { copyFile, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { syncDirectory } from '../files/sync.ts'
 import { removeTree } from '../pg-tools/copy.ts'
 import { withInService } from './core/timelines.ts'
 import { tablespacesOf } from './make-copy.ts'
@@ -42,17 +43,19 @@ const SETTINGS = [
   'patroni.dynamic.json',
 ] as const
 
-/** Puts the restored data in the place of those that are there; no server runs on either. */
+/** Puts the restored data in the place of those that are there; no server runs on either. PostgreSQL has synced its own files. */
 export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
   for (const name of SETTINGS) {
-    const from = join(dataDir, name)
-    if (existsSync(from)) await copyFile(from, join(restoredBeside(dataDir), name))
-    else await rm(join(restoredBeside(dataDir), name), { force: true })
+    const [from, to] = [join(dataDir, name), join(restoredBeside(dataDir), name)]
+    if (existsSync(from)) await copyFile(from, to).then(() => syncDirectory(to))
+    else await rm(to, { force: true })
   }
   await removeTree(join(walFolder(restoredBeside(dataDir)), '.wal-g'))
   await archiveTimeline(restoredBeside(dataDir), nowMs)
+  await syncDirectory(restoredBeside(dataDir))
   await rename(dataDir, replacedBy(dataDir))
   await rename(restoredBeside(dataDir), dataDir)
+  await syncDirectory(dirname(dataDir))
 }
 
 /**
@@ -66,7 +69,8 @@ export async function archiveTimeline(restored: string, nowMs: number): Promise<
   if (newest === null) return
   const path = join(walFolder(restored), newest)
   await writeFile(path, withInService(await readFile(path, 'latin1'), nowMs), { encoding: 'latin1', flush: true })
-  await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600 })
+  await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600, flush: true })
+  await syncDirectory(join(walFolder(restored), 'archive_status'))
 }
 
 /** @returns whether there was anything to put back */
@@ -74,5 +78,6 @@ export async function swapBack(dataDir: string): Promise<boolean> {
   if (!existsSync(replacedBy(dataDir))) return false
   if (existsSync(dataDir)) await rename(dataDir, restoredBeside(dataDir))
   await rename(replacedBy(dataDir), dataDir)
+  await syncDirectory(dirname(dataDir))
   return true
 }

@@ -7,6 +7,7 @@
  *   used nor deleted, and on another member's volume the link leads nowhere.
  * - The original is whole until `pg_wal` is a link to a whole copy that is on disk. Up to that rename, a crash undoes the move.
  */
+
 import { randomBytes } from 'node:crypto'
 import {
   chmod,
@@ -28,6 +29,7 @@ import { bytesText } from '../cluster/quantities.ts'
 import { SEGMENT_NAME } from '../cluster/wal-segment.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import type { Context } from './context.ts'
+import { removeSynced } from './data-change/remove.ts'
 import { dataDirectoryModes, entriesOf, errorText, exists, isInside, syncDirectory } from './files.ts'
 import { RESERVE_FILE } from './wal-space/reserve.ts'
 import { readSpace } from './wal-space/wal-disk.ts'
@@ -141,6 +143,8 @@ async function copyToDisk(from: string, to: string, mode: number, signal: AbortS
 export async function settleWalMove(dataDir: string): Promise<void> {
   const { wal, link, original } = pathsIn(dataDir)
   if (await exists(original)) {
+    // The rename that put the link in place may not be on disk yet.
+    await syncDirectory(dataDir)
     const found = await lstat(wal).catch(() => null)
     if (found === null) await rename(original, wal)
     else if (!found.isSymbolicLink())
@@ -151,7 +155,6 @@ export async function settleWalMove(dataDir: string): Promise<void> {
   }
   const copy = await readlink(link).catch(() => null)
   if (copy === null) return
-  await rm(copy, { recursive: true, force: true })
-  await rm(link)
-  await syncDirectory(dataDir)
+  await removeSynced(copy)
+  await removeSynced(link)
 }

@@ -8,6 +8,7 @@ import { setUpCitus } from '../citus/setup.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { printConninfo } from '../conninfo.ts'
 import type { Context } from '../context.ts'
+import { syncData } from '../data-change/sync-data.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { commandWords } from '../shell-words.ts'
@@ -62,7 +63,7 @@ export class ClusterBootstrap implements Bootstrap {
     this.#isCustom = method !== null
     const make = (): Promise<boolean> =>
       method ? this.#makeByScript(method, config, signal) : this.#makeByInitdb(config, signal)
-    if (!(await this.#noted(make))) return false
+    if (!(await this.#noted(make, signal))) return false
     await files.appendBootstrapHba(config.bootstrap?.pgHba ?? [])
     await files.backupConfiguration()
     if (method) files.custom = customBootstrapOf(method)
@@ -98,17 +99,18 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   /** A data directory that was never finished is of no use to the next agent, if we are killed meanwhile. */
-  async #noted(make: () => Promise<boolean>): Promise<boolean> {
+  async #noted(make: () => Promise<boolean>, signal: AbortSignal): Promise<boolean> {
     const { log, note } = this.#parts
     try {
       await note().write({ kind: 'copy' })
+      if (!(await make())) return false
+      await syncData(this.#parts, signal)
+      await note().remove()
+      return true
     } catch (error) {
       log.error(errorText(error))
       return false
     }
-    const made = await make()
-    await note().remove()
-    return made
   }
 
   async #makeByInitdb(config: Config, signal: AbortSignal): Promise<boolean> {

@@ -57,7 +57,8 @@ export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix =
   const obstacle = await whyNotMovable(dataDir)
   if (obstacle !== null) throw new Error(obstacle)
   log.info(`renaming data directory to ${await resolved(dataDir)}${suffix}`)
-  await noteWalLink(dataDir, log)
+  // An interrupted attempt has noted where the WAL belongs.
+  if (!(await resolved(join(dataDir, 'pg_wal'))).endsWith(suffix)) await noteWalLink(dataDir, log)
   await moveLinkedPlaces(await resolved(dataDir), dataDir, suffix, 'replace')
   await renameAside(dataDir, suffix, 'replace')
 }

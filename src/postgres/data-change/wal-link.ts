@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { readOwn } from '../../files/own-file.ts'
 import { putFile } from '../../files/put-file.ts'
 import type { Log } from '../../ports/log.ts'
-import { errorText, isInside } from '../files.ts'
+import { errorText, isInside, syncDirectory } from '../files.ts'
 
 /*
  * A pg_wal that is a link to another disk is often in no configuration. Its target is noted beside the data directory from the
@@ -29,11 +29,13 @@ async function linkTarget(dataDir: string): Promise<string | null> {
 export async function noteWalLink(dataDir: string, log: Log): Promise<void> {
   const target = await linkTarget(dataDir)
   if (target === null || isInside(target, dataDir)) return
-  await putFile(notePath(dataDir), target, 0o600).catch((error: unknown) =>
-    log.warning(
-      `pg_wal is a link to ${target}. A new copy keeps it only with waldir in postgresql.basebackup: ${errorText(error)}`,
-    ),
-  )
+  await putFile(notePath(dataDir), target, 0o600)
+    .then(() => syncDirectory(dirname(dataDir)))
+    .catch((error: unknown) =>
+      log.warning(
+        `pg_wal is a link to ${target}. A new copy keeps it only with waldir in postgresql.basebackup: ${errorText(error)}`,
+      ),
+    )
 }
 
 /** After a copy has succeeded, by whichever method. */
