@@ -1,16 +1,19 @@
 import { tally } from './membership.ts'
 import { newProgress } from './progress.ts'
 import { appendOwn, broadcastAppend } from './replication.ts'
+import { isInSlowSync } from './slow-disk.ts'
 import { becomeFollower, drawPatience, mayCampaign, type State, send } from './state.ts'
 import type { Body, Message, NodeId } from './types.ts'
 
 /** The follower has waited long enough for a leader. Asks first whether it could win, which disturbs nobody. */
 export function preCampaign(state: State): void {
   if (!mayCampaign(state)) return
+  const { log, hardState, options, votes } = state
   begin(state, 'pre-candidate')
-  const { log, hardState, options } = state
+  // The term is still the same, so a vote that waits for a slow disk can still win it.
+  state.votes = votes
   ask(state, { kind: 'pre-vote', lastIndex: log.lastIndex, lastTerm: log.lastTerm }, hardState.term + 1)
-  count(state, options.id, true)
+  countPreVote(state, options.id, true)
 }
 
 export function campaign(state: State, transfer: boolean): void {
@@ -19,7 +22,8 @@ export function campaign(state: State, transfer: boolean): void {
   state.hardState = { term: state.hardState.term + 1 + (options.termsToSkip?.() ?? 0), vote: options.id }
   begin(state, 'candidate')
   ask(state, { kind: 'vote', lastIndex: log.lastIndex, lastTerm: log.lastTerm, transfer }, state.hardState.term)
-  count(state, options.id, true)
+  state.votes.set(options.id, true)
+  countVote(state, options.id, true)
 }
 
 function begin(state: State, role: 'pre-candidate' | 'candidate'): void {
@@ -31,22 +35,21 @@ function ask(state: State, body: Body, term: number): void {
   for (const id of state.log.membership.voters) if (id !== state.options.id) send(state, id, body, term)
 }
 
-/** One vote has come in. */
-export function count(state: State, from: NodeId, granted: boolean): void {
-  const { role } = state
-  if (role !== 'pre-candidate' && role !== 'candidate') return
-  if (!state.votes.has(from)) state.votes.set(from, granted)
-  switch (tally(state.log.membership.voters, state.votes)) {
-    case 'won':
-      if (role === 'pre-candidate') campaign(state, false)
-      else becomeLeader(state)
-      return
-    case 'lost':
-      becomeFollower(state, state.hardState.term, null)
-      return
-    case 'open':
-      return
-  }
+export function countPreVote(state: State, from: NodeId, granted: boolean): void {
+  if (state.role === 'pre-candidate' && count(state, state.preVotes, from, granted)) campaign(state, false)
+}
+
+export function countVote(state: State, from: NodeId, granted: boolean): void {
+  const isCampaigning = state.role !== 'leader' && state.votes.has(state.options.id)
+  if (isCampaigning && count(state, state.votes, from, granted)) becomeLeader(state)
+}
+
+/** A member that has lost becomes a follower. @returns whether it has won */
+function count(state: State, votes: Map<NodeId, boolean>, from: NodeId, granted: boolean): boolean {
+  if (!votes.has(from)) votes.set(from, granted)
+  const outcome = tally(state.log.membership.voters, votes)
+  if (outcome === 'lost') becomeFollower(state, state.hardState.term, null)
+  return outcome === 'won'
 }
 
 function becomeLeader(state: State): void {
@@ -77,6 +80,8 @@ export function isDisturbance(state: State, { term, body }: Message): boolean {
 }
 
 export function answerPreVote(state: State, from: NodeId, term: number, body: Body & { kind: 'pre-vote' }): void {
+  // The answer would leave together with this member's vote, and start a campaign against the winner.
+  if (isInSlowSync(state) && state.hardState.term > state.syncedTerm) return
   const granted = term > state.hardState.term && state.log.isUpToDate(body.lastIndex, body.lastTerm)
   // A promise about the future term; a refusal tells him the present one.
   send(state, from, { kind: 'pre-vote-answer', granted }, granted ? term : state.hardState.term)

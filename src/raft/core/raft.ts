@@ -1,4 +1,4 @@
-import { answerPreVote, answerVote, campaign, count, isDisturbance, preCampaign } from './election.ts'
+import { answerPreVote, answerVote, campaign, countPreVote, countVote, isDisturbance, preCampaign } from './election.ts'
 import { heardLeader, onAppend, onHeartbeat, onSnapshot } from './following.ts'
 import { broadcastHeartbeat } from './heartbeat.ts'
 import { changed, isMember, type MembershipChange, majority } from './membership.ts'
@@ -13,6 +13,7 @@ import {
   onHeartbeatAnswer,
   onRejected,
 } from './replication.ts'
+import { extraPatience, isDiskHung, isInSlowSync, takeHeartbeatAnswers } from './slow-disk.ts'
 import { answerRead, becomeFollower, newState, type State, send } from './state.ts'
 import type { Membership, Message, MessageKind, NodeId, Proposed, RaftOptions, Ready, Restored, Role } from './types.ts'
 
@@ -96,18 +97,34 @@ export class Raft {
     return this.#state.log
   }
 
-  /** To be called in even intervals. */
-  tick(): void {
+  /**
+   * To be called in even intervals.
+   * @param isWriting the caller waits for its disk
+   * @returns messages to send at once, ahead of that write
+   */
+  tick(isWriting = false): readonly Message[] {
     const state = this.#state
-    state.elapsed += 1
-    if (state.role !== 'leader') {
-      if (state.elapsed >= state.patience) {
+    if (isWriting) state.syncTicks += 1
+    if (state.role === 'leader') this.#tickAsLeader()
+    else {
+      state.elapsed += 1
+      if (state.elapsed >= state.patience + extraPatience(state)) {
         state.elapsed = 0
         preCampaign(state)
       }
+    }
+    return takeHeartbeatAnswers(state)
+  }
+
+  #tickAsLeader(): void {
+    const state = this.#state
+    state.heartbeatElapsed += 1
+    if (isInSlowSync(state) && !isDiskHung(state)) {
+      // The followers cannot answer heartbeats that have not left. One waits for the end of the sync.
+      if (!state.outbox.some(({ body }) => body.kind === 'heartbeat')) broadcastHeartbeat(state)
       return
     }
-    state.heartbeatElapsed += 1
+    state.elapsed += 1
     if (state.elapsed >= state.options.electionTicks) {
       state.elapsed = 0
       state.transferTo = null
@@ -155,11 +172,10 @@ export class Raft {
         answerVote(state, from, body)
         return
       case 'pre-vote-answer':
-        if (state.role === 'pre-candidate' && (!body.granted || term === state.hardState.term + 1))
-          count(state, from, body.granted)
+        if (!body.granted || term === state.hardState.term + 1) countPreVote(state, from, body.granted)
         return
       case 'vote-answer':
-        if (state.role === 'candidate') count(state, from, body.granted)
+        countVote(state, from, body.granted)
         return
       case 'append':
         heardLeader(state, from)
@@ -286,6 +302,7 @@ export class Raft {
   ready(): Ready | null {
     const state = this.#state
     if (this.#handed) throw new Error('the last ready was not advanced')
+    state.syncTicks = 0
     const { log, outbox, reads } = state
     const entries = log.unstable()
     const committed = log.unapplied()
@@ -317,6 +334,8 @@ export class Raft {
     if (!done) throw new Error('there is no ready to advance')
     this.#handed = null
     const { log } = state
+    if (done.hardState || done.entries.length > 0) state.lastSyncTicks = state.syncTicks
+    if (done.hardState) state.syncedTerm = done.hardState.term
     if (done.snapshot) log.installed(done.snapshot)
     const last = done.entries.at(-1)
     if (last) log.synced(last)

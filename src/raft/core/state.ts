@@ -26,7 +26,14 @@ export interface State {
   heartbeatElapsed: number
   /** Ticks of silence after which this member campaigns. */
   patience: number
+  /** For this member's campaign in the current term; empty once it follows. */
   votes: Map<NodeId, boolean>
+  preVotes: Map<NodeId, boolean>
+  /** Ticks that fell into the write that is under way, and into the last one. */
+  syncTicks: number
+  lastSyncTicks: number
+  /** The term on the disk. */
+  syncedTerm: number
   /** Leader only; of everybody but ourselves. */
   followers: Map<NodeId, Progress>
   /** Leader only: who is to lead next. */
@@ -51,6 +58,10 @@ export function newState(options: RaftOptions, restored: Restored): State {
     heartbeatElapsed: 0,
     patience: 0,
     votes: new Map(),
+    preVotes: new Map(),
+    syncTicks: 0,
+    lastSyncTicks: 0,
+    syncedTerm: restored.hardState.term,
     followers: new Map(),
     transferTo: null,
     round: 0,
@@ -78,6 +89,7 @@ export function becomeFollower(state: State, term: number, leader: NodeId | null
   state.leader = leader
   state.elapsed = 0
   state.votes = new Map()
+  state.preVotes = new Map()
   state.followers = new Map()
   state.transferTo = null
   giveUpReads(state)

@@ -110,7 +110,8 @@ export class Driver {
     while (!signal.aborted && this.#failure === null) {
       await clock.sleep(TIMING.tickMs, signal)
       if (this.#isIdle()) continue
-      this.replica.tick()
+      // The pump awaits nothing but the disk.
+      for (const message of this.replica.tick(this.#isPumping)) this.#send(message)
       this.#noteLeader()
       this.kick()
     }

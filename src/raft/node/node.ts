@@ -3,7 +3,7 @@ import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { Session } from '../client/session.ts'
 import { type Message, type NodeId } from '../core/types.ts'
-import type { Command } from '../kv/command.ts'
+import type { Command, Result } from '../kv/command.ts'
 import { proposalOf } from '../replica/group.ts'
 import { addressOf, makeNodeId } from '../replica/identity.ts'
 import type { ChangeListener, Submitted } from '../replica/replica.ts'
@@ -12,6 +12,7 @@ import { stretchPassword } from '../transport/keys.ts'
 import { type CallOutcome, Mesh } from '../transport/mesh.ts'
 import { openTls, type Trust } from '../transport/trust.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from './access.ts'
+import { firstSuccess, type Pacing } from './attempts.ts'
 import { Driver } from './driver.ts'
 import { type Arrival, Joining } from './joining.ts'
 import { atMost } from './limits.ts'
@@ -26,6 +27,10 @@ import { Succession, storedSuccessor } from './succession.ts'
 export type NodeStart =
   | { readonly kind: 'started'; readonly node: RaftNode }
   | { readonly kind: 'impossible'; readonly text: string }
+
+type Attempt =
+  | { readonly kind: 'result'; readonly index: number; readonly result: Result }
+  | { readonly kind: 'unknown'; readonly reason: string }
 
 /** One attempt at the leader, before it is asked again or somebody else is. */
 const ATTEMPT_MS = 2000
@@ -223,39 +228,33 @@ export class RaftNode implements KeyAccess {
   }
 
   async submit(command: Command, budget: Budget): Promise<SubmitOutcome> {
-    let reason = 'no time left'
-    while (this.#mayTry(budget)) {
-      const attempt = await this.#attempt(command, budget)
-      if (attempt.kind === 'result') return attempt
-      reason = attempt.reason
-      await this.#pause(budget)
-    }
-    return { kind: 'unknown', reason: this.#obstacle ?? reason }
+    const attempt = (limited: Budget): Promise<Attempt> => this.#attempt(command, limited)
+    const outcome = await firstSuccess(budget, this.#pacing(budget), attempt, ({ kind }) => kind === 'result')
+    if (outcome?.kind !== 'result')
+      return { kind: 'unknown', reason: this.#obstacle ?? outcome?.reason ?? 'no time left' }
+    // A writer reads its own write here, too.
+    if (!budget.signal.aborted) await this.#untilApplied(outcome.index, budget)
+    return { kind: 'result', result: outcome.result }
   }
 
-  async #attempt(command: Command, budget: Budget): Promise<SubmitOutcome> {
+  async #attempt(command: Command, budget: Budget): Promise<Attempt> {
     const { raft } = this.replica
     const { leader } = raft
     if (leader === null) return { kind: 'unknown', reason: 'raft: no leader elected' }
     if (raft.isLeader) {
       const submitted = await this.#own(command, budget)
-      if (submitted.kind === 'applied') return { kind: 'result', result: submitted.result }
+      if (submitted.kind === 'applied') return { ...submitted, kind: 'result' }
       return {
         kind: 'unknown',
         reason: `raft: ${submitted.kind === 'waiting' ? submitted.reason : 'the leader changes'}`,
       }
     }
-    const limits = this.#whileSameLeader(budget)
     const address = this.#wayTo(addressOf(leader))
     const hops = address === addressOf(leader) ? 0 : 1
-    const called = await this.#mesh.call(address, printRequest({ do: 'submit', command, hops }), limits.budget)
-    limits.done()
+    const called = await this.#mesh.call(address, printRequest({ do: 'submit', command, hops }), budget)
     if (called.kind !== 'answer') return { kind: 'unknown', reason: `raft: ${called.reason}` }
     const answer = parseSubmitAnswer(called.body)
-    if (answer.kind === 'again') return { kind: 'unknown', reason: `raft: ${answer.reason}` }
-    // Who has written reads his own write here, too.
-    await this.#untilApplied(answer.index, budget)
-    return { kind: 'result', result: answer.result }
+    return answer.kind === 'again' ? { kind: 'unknown', reason: `raft: ${answer.reason}` } : answer
   }
 
   /** The leader itself, or without a connection to it each connected member in turn, which passes a request on. */
@@ -299,13 +298,7 @@ export class RaftNode implements KeyAccess {
 
   /** Waits until the keys here are at least as new as this call. @returns `null`, or why that cannot be told */
   async whenCurrent(budget: Budget): Promise<string | null> {
-    while (this.#mayTry(budget)) {
-      const limits = this.#whileSameLeader(budget)
-      const confirmed = await this.#confirm(limits.budget)
-      limits.done()
-      if (confirmed) return null
-      await this.#pause(budget)
-    }
+    if (await firstSuccess(budget, this.#pacing(budget), (limited) => this.#confirm(limited), Boolean)) return null
     return (
       this.#obstacle ??
       (this.replica.raft.leader === null ? 'raft: no leader elected' : 'raft: the leader does not answer')
@@ -361,8 +354,16 @@ export class RaftNode implements KeyAccess {
     return this.failure ?? this.#succession.dismissal
   }
 
+  #pacing(budget: Budget): Pacing {
+    return {
+      mayTry: () => this.#mayTry(budget),
+      headStart: () => this.#whileSameLeader(budget),
+      pause: () => this.#pause(budget),
+    }
+  }
+
   /** Ends early when somebody else leads. */
-  #whileSameLeader(budget: Budget): { readonly budget: Budget; readonly done: () => void } {
+  #whileSameLeader(budget: Budget): ReturnType<Pacing['headStart']> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)
     const change = new AbortController()
@@ -373,7 +374,7 @@ export class RaftNode implements KeyAccess {
     budget.signal.addEventListener('abort', abort, { once: true })
     const time = clock.deadline(limited.deadline, change.signal)
     return {
-      budget: { deadline: limited.deadline, signal: time.signal },
+      signal: time.signal,
       done: () => {
         time.done()
         signal.removeEventListener('abort', abort)

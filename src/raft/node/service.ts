@@ -29,8 +29,9 @@ interface ServiceDeps {
 
 type LeaderRequest = Extract<Request, { readonly hops: number }>
 
-/** Who asked may be gone after so long. */
-const LIMIT_MS = 5000
+/** Who asked may be gone after so long. A write can take several slow syncs. */
+const LIMIT_MS = 60_000
+const REPORT_MS = 2500
 
 /** Answers what other members and clients ask. Whatever only the leader can do is passed on to it, once. */
 export class Service {
@@ -153,7 +154,7 @@ export class Service {
 
   /** @returns a text: why there is none */
   async #reportFrom(address: string): Promise<MembershipReport | string> {
-    const time = withinMs(this.#deps.clock, LIMIT_MS / 2)
+    const time = withinMs(this.#deps.clock, REPORT_MS)
     const outcome = await this.#deps.call(address, { do: 'membership' }, time.budget)
     time.done()
     if (outcome.kind !== 'answer') return outcome.reason

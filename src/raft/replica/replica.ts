@@ -112,14 +112,14 @@ export class Replica {
     this.raft.step(message)
   }
 
-  tick(): void {
-    this.raft.tick()
-    if (!this.raft.isLeader) {
-      this.#giveUpSubmitted()
-      return
-    }
-    this.#endLeases()
-    this.#promoteLearners()
+  /** See `Raft.tick`. */
+  tick(isWriting = false): readonly Message[] {
+    const messages = this.raft.tick(isWriting)
+    if (this.raft.isLeader) {
+      this.#endLeases()
+      this.#promoteLearners()
+    } else this.#giveUpSubmitted()
+    return messages
   }
 
   #endLeases(): void {

@@ -9,6 +9,7 @@ export class Disk {
   fullUntil = 0
   /** Each sync takes up to so long. */
   syncMs = 2
+  leastSyncMs = 0.05
   readonly #rng: Rng
 
   constructor(rng: Rng) {
@@ -16,7 +17,7 @@ export class Disk {
   }
 
   latency(): number {
-    return this.#rng.between(0.05, this.syncMs)
+    return this.#rng.between(this.leastSyncMs, this.syncMs)
   }
 
   /** All of it has been synced. */

@@ -117,7 +117,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   },
   'slow disk'(world, rng) {
     const { disk } = any(world, rng)
-    disk.syncMs = rng.between(20, 1500)
+    disk.syncMs = rng.between(20, rng.pick([1500, 5000]))
     later(world, rng, 4000, () => {
       disk.syncMs = 2
     })

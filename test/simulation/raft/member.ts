@@ -165,7 +165,7 @@ export class SimMember {
       this.run(() => {
         if (this.#life !== life) return
         if (!this.#stalled) {
-          this.replica?.tick()
+          for (const message of this.replica?.tick(this.#writing !== null) ?? []) this.#send(message)
           this.pump()
         }
         this.#tick(life)

@@ -12,6 +12,7 @@ import { LeaseHolder } from './lease-holder.ts'
 import { isLinearizable } from './linearizable.ts'
 import { SimMember } from './member.ts'
 import { Network } from './network.ts'
+import { trySlowDisks } from './slow-disks.ts'
 import { STEADINESS_MS, tryPatience } from './steadiness.ts'
 
 export interface RaftRunResult {
@@ -107,6 +108,9 @@ export class RaftWorld {
       if (this.#rng.chance(STEADINESS_SHARE) && this.#canProgress()) {
         tryPatience(this)
         await scheduler.run(scheduler.now + STEADINESS_MS, () => false)
+      } else if (this.#appendBytesMax === APPEND_BYTES_MAX) {
+        // With one entry in each append, a slow disk cannot keep up with the clients.
+        await trySlowDisks(this, this.#rng.fork('slow disks'))
       }
       this.#judge(turbulentMs)
     } catch (error) {

@@ -51,6 +51,19 @@ export const PLANTS: readonly Plant[] = [
     edits: [['if (!this.#hasQuorum(state.log.membership)) {', 'if (false) {']],
     seeds: 60,
   },
+  // Slow disks.
+  {
+    name: 'a candidate ignores votes that arrive after its election timeout',
+    file: `${CORE}/election.js`,
+    edits: [['state.votes = votes', '']],
+    seeds: 60,
+  },
+  {
+    name: 'a slow sync is taken for the failure of its member',
+    file: `${CORE}/raft.js`,
+    edits: [['state.syncTicks += 1', '']],
+    seeds: 60,
+  },
   // Replication.
   {
     name: 'an append is taken without looking at the entry before it',

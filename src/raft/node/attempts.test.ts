@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '../../../test/support/clocks.ts'
+import { later } from '../../cluster/time.ts'
+import { type Budget, budgetOf } from '../../ports/clock.ts'
+import { firstSuccess } from './attempts.ts'
+
+/** A request with 10 s in all and 2 s for each head start. @param delaysMs of the answers; further attempts get none */
+async function request(delaysMs: readonly number[]) {
+  const clock = new ManualClock()
+  const budget = budgetOf(clock, 10_000, new AbortController().signal)
+  const pacing = {
+    mayTry: () => clock.now() < budget.deadline,
+    headStart: () => clock.deadline(later(clock.now(), 2000)),
+    pause: async () => {},
+  }
+  const attempts = { started: 0, ended: 0 }
+  const attempt = async ({ signal }: Budget): Promise<string> => {
+    attempts.started += 1
+    const number = attempts.started
+    await clock.sleep(delaysMs[number - 1] ?? Number.POSITIVE_INFINITY, signal)
+    attempts.ended += 1
+    return `${signal.aborted ? 'timeout' : 'answer'} ${number}`
+  }
+  const outcome = firstSuccess(budget, pacing, attempt, (text) => text.startsWith('answer'))
+  const timed = outcome.then((text) => `${text} after ${clock.now()} ms`)
+  await clock.advance(20_000)
+  assert.equal(attempts.ended, attempts.started, 'no attempt stays open')
+  return timed
+}
+
+test('an answer counts although later attempts have started', async () => {
+  assert.equal(await request([5000, 5000, 5000]), 'answer 1 after 5000 ms')
+})
+
+test('a lost attempt delays the next one only by its head start', async () => {
+  assert.equal(await request([Number.POSITIVE_INFINITY, 10]), 'answer 2 after 2010 ms')
+})
+
+test('without an answer the request ends with its budget and reports the last attempt', async () => {
+  assert.equal(await request([]), 'timeout 5 after 10000 ms')
+})

@@ -1,0 +1,41 @@
+import { aborted, type Budget } from '../../ports/clock.ts'
+
+export interface Pacing {
+  readonly mayTry: () => boolean
+  /** How long an attempt runs before the next one starts beside it. It ends with the budget at the latest. */
+  readonly headStart: () => { readonly signal: AbortSignal; readonly done: () => void }
+  readonly pause: () => Promise<void>
+}
+
+/**
+ * Repeats a request that is safe to repeat. An overdue attempt stays open beside the next one: it may have been lost, but with a
+ * slow disk every attempt is overdue.
+ * @param attempt must end when its signal aborts
+ * @returns the first success, or else the outcome of the last attempt; `undefined`: there was none
+ */
+export async function firstSuccess<T>(
+  { deadline }: Budget,
+  pacing: Pacing,
+  attempt: (budget: Budget) => Promise<T>,
+  isSuccess: (outcome: T) => boolean,
+): Promise<T | undefined> {
+  const open = new Map<AbortController, Promise<T>>()
+  const successes: T[] = []
+  const run = async (end: AbortController): Promise<T> => {
+    const outcome = await attempt({ deadline, signal: end.signal })
+    open.delete(end)
+    if (isSuccess(outcome)) successes.push(outcome)
+    return outcome
+  }
+  let last: Promise<T> | undefined
+  while (successes.length === 0 && pacing.mayTry()) {
+    const [end, headStart] = [new AbortController(), pacing.headStart()]
+    last = run(end)
+    open.set(end, last)
+    await Promise.race([...open.values(), aborted(headStart.signal)])
+    headStart.done()
+    if (successes.length === 0) await pacing.pause()
+  }
+  for (const end of open.keys()) end.abort()
+  return successes[0] ?? last
+}
