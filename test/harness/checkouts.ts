@@ -1,9 +1,17 @@
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 
 const LIMIT_MS = 10 * 60_000
+
+/** The commit of the last release, 5.1.0. */
+export const PREVIOUS_RELEASE = '8b1bd0d3'
+
+/** A reason to skip a test in a shallow clone. */
+export function lacksCommit(commit: string): string | false {
+  return spawnSync('git', ['cat-file', '-e', commit]).status !== 0 && `this checkout's history lacks ${commit}`
+}
 
 export async function sh(cwd: string, script: string, ...args: readonly string[]): Promise<string> {
   const options = { cwd, timeout: LIMIT_MS, maxBuffer: 1 << 24 }

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +7,7 @@ import { RaftClient } from '../../src/raft/client/client.ts'
 import { Session } from '../../src/raft/client/session.ts'
 import { RaftNode } from '../../src/raft/node/node.ts'
 import { folderName } from '../../src/raft/node/options.ts'
-import { buildRelease } from '../harness/checkouts.ts'
+import { buildRelease, lacksCommit } from '../harness/checkouts.ts'
 import { startProgram } from '../harness/processes.ts'
 import { until } from '../harness/wait.ts'
 import { budget, freePorts, LogBook, systemClock, systemRandom } from '../support/real.ts'
@@ -16,7 +15,7 @@ import { budget, freePorts, LogBook, systemClock, systemRandom } from '../suppor
 /** The last release without group IDs. */
 const RELEASE = '3666aeb3'
 const LIMIT_MS = 60_000
-const skip = spawnSync('git', ['cat-file', '-e', RELEASE]).status !== 0 && `this checkout's history lacks ${RELEASE}`
+const skip = lacksCommit(RELEASE)
 const deps = { clock: systemClock, random: systemRandom, log: new LogBook() }
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-group-id-'))
 const release = join(folder, 'release')

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { buildRelease } from '../harness/checkouts.ts'
+import { buildRelease, lacksCommit, PREVIOUS_RELEASE } from '../harness/checkouts.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { run } from '../harness/ctl.ts'
 import type { Member } from '../harness/member.ts'
@@ -11,9 +10,8 @@ import { Writer } from '../harness/writer.ts'
 import { assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { withLogs } from '../support/story.ts'
 
-const RELEASE = 'fee2955'
+const FIRST_RELEASE = 'fee2955'
 const HEAL_MS = 90_000
-const skip = spawnSync('git', ['cat-file', '-e', RELEASE]).status !== 0 && `this checkout's history lacks ${RELEASE}`
 
 /** Each field of a document with its type; the items of a list count as one. */
 function fields(value: unknown, path: string): string[] {
@@ -77,9 +75,9 @@ async function switchOver(cluster: Cluster, ctl: string, candidate: Member): Pro
   assert.equal((await settled(cluster)).name, candidate.name)
 }
 
-async function upgradeMemberByMember(cluster: Cluster): Promise<void> {
+async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<void> {
   const release = join(cluster.folder, 'release')
-  await buildRelease(RELEASE, release)
+  await buildRelease(commit, release)
   const [oldCtl, newCtl] = [join(release, 'bin/matriarchctl'), cluster.programs.ctl]
   for (const member of cluster.members) member.useAgent([join(release, 'bin/matriarch'), '{cfg}'])
   await cluster.bootstrap(HEAL_MS)
@@ -132,19 +130,20 @@ async function upgradeMemberByMember(cluster: Cluster): Promise<void> {
   assertNoBug(cluster)
 }
 
-test('a released cluster on Raft is upgraded under writes, and keeps its data and its interface', {
-  skip,
-}, async (t) => {
-  const cluster = await Cluster.create({
-    checkout: process.cwd(),
-    store: 'raft',
-    scope: 'released',
-    members: ['n1', 'n2', 'n3'],
-    timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
-    purpose: 'release',
+for (const commit of [FIRST_RELEASE, PREVIOUS_RELEASE])
+  test(`a Raft cluster of release ${commit} is upgraded under writes, and keeps its data and its interface`, {
+    skip: lacksCommit(commit),
+  }, async (t) => {
+    const cluster = await Cluster.create({
+      checkout: process.cwd(),
+      store: 'raft',
+      scope: 'released',
+      members: ['n1', 'n2', 'n3'],
+      timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
+      purpose: 'release',
+    })
+    t.after(() => cluster.destroy())
+    await upgradeMemberByMember(cluster, commit).catch((error: unknown) => {
+      throw withLogs(error, cluster)
+    })
   })
-  t.after(() => cluster.destroy())
-  await upgradeMemberByMember(cluster).catch((error: unknown) => {
-    throw withLogs(error, cluster)
-  })
-})
