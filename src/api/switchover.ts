@@ -27,7 +27,7 @@ import { topUpCandidates } from './warm-endpoint.ts'
 const PROBE_LIMIT_MS = 4_000
 /** Without a word from the store the view is read again after this time: a watch may have broken silently. */
 const READ_AGAIN_MS = 2_000
-/** The DCS does not show the moment when a new primary admits clients. */
+/** The DCS does not show the moment when a new primary takes writes. */
 const FIRST_POLL_MS = 30
 const POLL_MAX_MS = 1_000
 

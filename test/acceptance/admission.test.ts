@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import type { Member } from '../harness/member.ts'
+import { freePorts } from '../harness/ports.ts'
+import { startProgram } from '../harness/processes.ts'
+import { serverUser } from '../harness/server-user.ts'
 import { query } from '../harness/sql.ts'
 import { until } from '../harness/wait.ts'
 import { testStore } from '../support/store.ts'
@@ -39,6 +43,18 @@ async function freeze(member: Member, type: string): Promise<() => void> {
   const pid = Number(await value(member, `SELECT pid FROM pg_stat_activity WHERE backend_type = '${type}'`))
   process.kill(pid, 'SIGSTOP')
   return () => process.kill(pid, 'SIGCONT')
+}
+
+/** A PgBouncer with default settings: after one refused login it would fail all clients for 15 s. */
+async function startPgBouncer({ server }: Member) {
+  const [port = 0] = await freePorts(1)
+  const [file, logFile] = [join(cluster.folder, 'pgbouncer.ini'), join(cluster.folder, 'pgbouncer.log')]
+  const database = `postgres = host=127.0.0.1 port=${server.port} user=app password=${PASSWORD}`
+  const listen = `listen_addr = 127.0.0.1\nlisten_port = ${port}\nunix_socket_dir =\nauth_type = any`
+  writeFileSync(file, `[databases]\n${database}\n[pgbouncer]\n${listen}\n`)
+  const program = await startProgram(['pgbouncer', file], { cwd: cluster.folder, user: serverUser(), logFile })
+  await until('PgBouncer listens', LIMIT_MS, () => readFileSync(logFile, 'utf8').includes('process up'))
+  return { program, sql: (text: string) => query({ ...server, port }, text) }
 }
 
 async function pair(): Promise<readonly [leader: Member, standby: Member]> {
@@ -80,7 +96,9 @@ before(async () => {
   try {
     await cluster.bootstrap(LIMIT_MS)
     const [leader] = await pair()
-    await leader.sql(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'; CREATE TABLE orders (); GRANT ALL ON orders TO app`)
+    await leader.sql(
+      `CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'; CREATE TABLE orders (id int); GRANT ALL ON orders TO app`,
+    )
   } catch (error) {
     throw withLogs(error, cluster)
   }
@@ -136,6 +154,30 @@ told(
     await standby.start()
     await admitted(leader)
     assert.equal(await asClient(leader), 'sees 2')
+  },
+)
+
+told(
+  'while a leader waits, host lists reach readers, and PgBouncer writes on the connection that it has opened',
+  async () => {
+    const [leader, standby] = await pair()
+    const hosts = `host=127.0.0.1,127.0.0.1 port=${leader.server.port},${standby.server.port}`
+    const conninfo = `${hosts} user=app password=${PASSWORD} dbname=postgres target_session_attrs=any`
+    const pooler = await startPgBouncer(leader)
+    const thaw = await freeze(standby, 'walreceiver')
+    try {
+      await crashDuringCommit(leader)
+      assert.equal(
+        String(execFileSync(join(cluster.programs.postgresBin, 'psql'), ['-XAtc', 'SELECT 1', conninfo])),
+        '1\n',
+      )
+      const waiting = await pooler.sql('SELECT pg_backend_pid() WHERE pg_is_in_recovery()')
+      thaw()
+      await admitted(leader)
+      assert.deepEqual(await pooler.sql('INSERT INTO orders DEFAULT VALUES RETURNING pg_backend_pid()'), waiting)
+    } finally {
+      pooler.program.signal('SIGKILL')
+    }
   },
 )
 

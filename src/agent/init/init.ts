@@ -117,7 +117,7 @@ function replicationText(cluster: NewCluster): string {
     replication === 'quorum' ? `A failover needs ${replicas - count + 1} of them.` : 'Only those can take over.'
   return [
     `a commit waits for ${count} of the ${replicas} replicas. ${failover}`,
-    'Strict mode is on: while no replica streams, writes stop, and a primary that has just started refuses clients.',
+    'Strict mode is on: while no replica streams, writes stop, and a new leader stays read-only.',
     'To write on one copy instead: matriarchctl edit-config --set synchronous_mode_strict=false',
   ].join(NEXT_LINE)
 }
