@@ -12,10 +12,14 @@ export async function nameCaughtUpStandbys(c: SyncScope): Promise<void> {
   const seen = await observation(c)
   const live = seen && parseStandbyNames(seen.synchronousStandbyNames)
   if (!seen?.inRecovery || !live || live.count === 0) return
-  const caughtUp = standbySamples(c, seen).filter(({ isListed, lsn }) => isListed && lsn >= walPosition(seen))
-  if (caughtUp.length !== live.members.length) return
+  // The placeholder lets no commit through, and is replaced by the voters of the key.
+  const isHeld = live.members.length === 0
+  const caughtUp = standbySamples(c, seen).filter(
+    ({ isListed, lsn }) => (isListed || isHeld) && lsn >= walPosition(seen),
+  )
+  if (isHeld ? caughtUp.length === 0 : caughtUp.length !== live.members.length) return
   const voters = new NameSet(caughtUp.map(({ name }) => name))
-  const quorum = Math.max(voters.size - live.count, 0)
+  const quorum = isHeld ? 0 : Math.max(voters.size - live.count, 0)
   if (live.kind !== 'quorum' && quorum > 0) return
   const sync = knownSync(c)
   if (!voters.equals(votersOf(sync)) || quorum !== sync.quorum) await writeSync(c, c.name, voters, quorum)

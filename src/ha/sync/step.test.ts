@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type JsonObject, printJson } from '../../cluster/json.ts'
 import { lsn } from '../../cluster/lsn.ts'
-import { parseStandbyNames } from '../../cluster/standby-names.ts'
+import { parseStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { timeline } from '../../cluster/timeline.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
@@ -285,6 +285,23 @@ async function callsBeforePromotion(s: Synchronous): Promise<readonly string[]> 
   assert.equal(await prepareSyncForPromotion(newCycle(s.ha, view, NEVER)), 'ready')
   return s.calls
 }
+
+test('after a promotion at a torn record no standby confirms commits before it has the WAL after the fork', async () => {
+  const s = new Synchronous({ synchronous_mode: 'quorum', synchronous_mode_strict: true }).key('c', 'a,b', 1)
+  const segmentEnd = 2 ** 24
+  const observe = s.ha.sql.observe.bind(s.ha.sql)
+  s.ha.sql.observe = async (signal) => {
+    const seen = await observe(signal)
+    if (seen.kind !== 'observed') return seen
+    return { ...seen, observation: { ...seen.observation, receivedLsn: lsn(segmentEnd) } }
+  }
+  await callsBeforePromotion(s)
+  Object.assign(s.primary(), { withGap: ['b'], streaming: { b: 1000 } })
+  await s.step()
+  assert.equal(s.live, `ANY 1 (${STRICT_PLACEHOLDER})`)
+  s.withGap = []
+  assert.deepEqual(await s.step(), ['names ANY 1 (b)', 'sync a:b:0'])
+})
 
 const PROMOTIONS: readonly (readonly [
   title: string,

@@ -1,6 +1,6 @@
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings.ts'
-import { printStandbyNames } from '../../cluster/standby-names.ts'
+import { printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { later } from '../../cluster/time.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import { observation } from '../local-server.ts'
@@ -15,6 +15,7 @@ import { priorityStep } from './priority.ts'
 import { quorumStep } from './quorum.ts'
 import { watchStandbys } from './stalled-standbys.ts'
 import { awaitedMs } from './strict.ts'
+import { mayEndInTornRecord, nameStreamingVoters } from './torn-fork.ts'
 
 const POLL_MS = 30
 const POLL_MAX_MS = 500
@@ -25,6 +26,10 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<voi
   if (mode === 'off') return disable(c)
   if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
+  const seen = await observation(c)
+  // The fork is known only when the promotion has ended.
+  if (seen?.inRecovery && seen.synchronousStandbyNames.includes(STRICT_PLACEHOLDER)) return
+  await nameStreamingVoters(c)
   await (mode === 'quorum' ? quorumStep(c) : priorityStep(c))
   // No event tells that a standby has begun to stream, and commits may wait until it is named.
   const waitedMs = awaitedMs(c)
@@ -32,10 +37,11 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<voi
     c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
 }
 
+type Promoting = SyncScope & Pick<Cycle, 'recovery'>
 type Preparation = 'ready' | 'refused' | 'not enforced'
 
 /** Makes sure that no commit is acknowledged under rules of the leader before (spec ha.md 16.5, 17.3). */
-export async function prepareSyncForPromotion(c: SyncScope): Promise<Preparation> {
+export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation> {
   switch (syncMode(c.settings)) {
     case 'off':
       await disable(c)
@@ -52,7 +58,7 @@ export async function prepareSyncForPromotion(c: SyncScope): Promise<Preparation
  * before that: whom it names needs no votes, and the leader of yesterday may be back before the new one has written it; and
  * without any key everybody may take over, whatever was acknowledged.
  */
-async function prepareQuorum(c: SyncScope): Promise<Preparation> {
+async function prepareQuorum(c: Promoting): Promise<Preparation> {
   const sync = knownSync(c)
   const everybody = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   const quorum = isQuorumActive(c) ? sync.quorum : 0
@@ -63,7 +69,7 @@ async function prepareQuorum(c: SyncScope): Promise<Preparation> {
   return announce(c, 'quorum', others, Math.min(count, Math.max(others.size, minimumSync(c.settings))))
 }
 
-async function preparePriority(c: SyncScope): Promise<Preparation> {
+async function preparePriority(c: Promoting): Promise<Preparation> {
   const sync = knownSync(c)
   const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   // Any one voter of a quorum may lack commits, and in this key it could lead without votes.
@@ -73,12 +79,13 @@ async function preparePriority(c: SyncScope): Promise<Preparation> {
 }
 
 async function announce(
-  c: SyncScope,
+  c: Promoting,
   kind: 'priority' | 'quorum',
   names: NameSet,
   count: number,
 ): Promise<Preparation> {
-  const text = printStandbyNames({ kind, count, members: names.names() }, c.sql.serverVersion)
+  const members = count > 0 && (await mayEndInTornRecord(c)) ? [] : names.names()
+  const text = printStandbyNames({ kind, count, members }, c.sql.serverVersion)
   const hadNames = isEnforcing(await observation(c))
   await setNames(c, text ?? '')
   return text === null || hadNames || (await awaitEnforcement(c)) ? 'ready' : 'not enforced'

@@ -1,5 +1,6 @@
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync } from '../../cluster/settings.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import type { Cycle } from '../world.ts'
@@ -31,7 +32,9 @@ export async function holdInStrictMode(c: SyncScope, observed: SyncObservation):
   const kind = quorumMode ? 'quorum' : 'priority'
   const same = observed.liveNames.equals(voters) && observed.live.count === count && observed.live.kind === kind
   if (c.settings.synchronousModeStrict) warnOnce(c, same && voters.size > 0 ? observed.liveText : null)
-  if (!same) await assignNames(c, { kind, count, names: voters })
+  // Voters replace the placeholder only when they stream: see torn-fork.ts.
+  const isHeld = voters.size > 0 && observed.liveText.includes(STRICT_PLACEHOLDER)
+  if (!same && !isHeld) await assignNames(c, { kind, count, names: voters })
   return true
 }
 
