@@ -50,6 +50,8 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   if (view.initialize !== null) change(c.memory, { missingSince: null })
   if (!isLocked(view) && view.initialize === null && !nofailover && bootstrap.isConfigured())
     return mustWaitForData(c) ? result('wait-for-leader') : ((await raceForInitialize(c)) ?? storeOutage(c))
+  // A base backup fails at its end if its source was promoted meanwhile.
+  if (syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica') return result('wait-for-leader')
   const source = isLocked(view) ? chooseCloneSource(c) : copyOfRemote(c)
   if (source) {
     return beginOrBusy(c, longAction('clone', source.text), result('clone', source.text), (signal) =>

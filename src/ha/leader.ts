@@ -25,7 +25,8 @@ export async function locked(c: Cycle): Promise<CycleResult> {
 async function withLock(c: Cycle): Promise<CycleResult> {
   const { settings, view, name } = c
   const isOrderedAway = await hurryForFailover(c)
-  if (settings.paused && !(await isPrimary(c))) {
+  // A pause ends the wait for standbys: without the lock, no member would be promoted until the cluster is resumed.
+  if (settings.paused && c.memory.sync.catchUp === null && !(await isPrimary(c))) {
     if (pending(view.failover)?.candidate === name) return result('waiting-to-become-primary')
     if (!settings.standbyCluster) {
       await deleteLock(c, c.signal, null)

@@ -149,7 +149,7 @@ told(
     await restart()
     await commit
     assert.equal(await asClient(leader), 'read-only')
-    // The only standby comes back without its data, and copies the leader that waits for it.
+    // The only standby comes back without its data, and needs a primary for its copy.
     rmSync(standby.dataDir, { recursive: true })
     await standby.start()
     await admitted(leader)

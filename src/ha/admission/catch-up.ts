@@ -95,15 +95,12 @@ function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
 function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]): CatchUpVerdict {
   const { name, view, settings } = c
   const rising = reports.toSorted((a, b) => (a.lsn ?? 0) - (b.lsn ?? 0))
-  const standbys = possibleStandbys(c).map(
-    (member): Standby =>
-      rising.findLast((one) => one.name === member.name) ?? {
-        name: member.name,
-        lsn: null,
-        timeline: null,
-        isSilent: true,
-      },
-  )
+  const standbys = possibleStandbys(c).map((member): Standby => {
+    const unknown = { name: member.name, lsn: null, timeline: null }
+    if (member.data.role === 'uninitialized' || member.data.state === 'creating replica')
+      return { ...unknown, state: 'empty' }
+    return rising.findLast((one) => one.name === member.name) ?? { ...unknown, state: 'silent' }
+  })
   const now = c.clock.now()
   const before = waitOf(c)
   const reached = Object.fromEntries(standbys.map((one) => [one.name, maxLsn(one.lsn, before.reached[one.name])]))

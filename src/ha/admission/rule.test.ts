@@ -7,7 +7,7 @@ import { EMPTY_VIEW } from '../../cluster/view.ts'
 import { judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
 
 const at = (name: string, position: number, on = 2) => ({ name, lsn: lsn(position), timeline: timeline(on) })
-const SILENT: Standby = { name: 'b', lsn: null, timeline: null, isSilent: true }
+const SILENT: Standby = { name: 'b', lsn: null, timeline: null, state: 'silent' }
 
 function leader({ strict = true, voters = ['b', 'c'], quorum = 1, keyOf = 'a' }) {
   const settings = clusterSettings({ synchronous_mode: 'quorum', synchronous_mode_strict: strict }, DEFAULT_TIMING)
@@ -32,8 +32,9 @@ test('one copy is enough when the other standbys stand still for a second', () =
   assert.deepEqual([verdict([at('d', 1000)]), verdict([at('d', 1000)], 1000)], ['wait', 'replicated'])
 })
 
-test('a standby that needs a rewind is not waited for, and one before the fork is', () => {
+test('a standby that needs a rewind or a copy is not waited for, and one before the fork is', () => {
   assert.equal(verdict([at('b', 2000, 1)]), 'give up')
+  assert.equal(verdict([{ ...SILENT, state: 'empty' }]), 'give up')
   assert.equal(verdict([at('b', 100, 3)]), 'give up')
   assert.equal(verdict([at('b', 500, 1)]), 'wait')
   assert.equal(verdict([at('b', 2000, 1), at('c', 900)]), 'wait')
@@ -43,6 +44,11 @@ test('strict mode waits while there is no other member or one makes progress, an
   assert.equal(verdict([], 3_600_000), 'wait')
   assert.equal(verdict([at('b', 900)], 3_600_000, {}, 29_999), 'wait')
   for (const standby of [at('b', 900), SILENT]) assert.equal(verdict([standby], 30_000), 'give up')
+})
+
+test('strict mode waits only retry_timeout for a standby that does not open', () => {
+  const starting = { ...at('b', 900), state: 'not ready' } as const
+  assert.deepEqual([verdict([starting], 9999), verdict([starting], 10_000)], ['wait', 'give up'])
 })
 
 test('without strict mode the wait ends after retry_timeout, or a second if no standby answers', () => {

@@ -24,8 +24,11 @@ export interface Standby {
   readonly name: string
   readonly lsn: Lsn | null
   readonly timeline: Timeline | null
-  /** It does not stream, and its agent has said nothing about its server. */
-  readonly isSilent?: true
+  /**
+   * Absent: it streams, or runs and knows its position. `silent`: its agent has said nothing about its server. `empty`: it has no data.
+   * `not ready`: its server is stopped or starting.
+   */
+  readonly state?: 'silent' | 'empty' | 'not ready'
 }
 
 export interface CatchUpFacts extends Leader {
@@ -47,7 +50,7 @@ export const GRACE_MS = 1000
 
 export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
   const { view, settings, name, end, waitedMs, stalledMs } = facts
-  const standbys = facts.standbys.filter(({ isSilent }) => !isSilent)
+  const standbys = facts.standbys.filter(({ state }) => state !== 'silent')
   const holders = standbys.filter(({ lsn, timeline }) => timeline === end?.timeline && lsn !== null && lsn >= end.lsn)
   const voters = view.sync.voters.filter((voter) => voter.toLowerCase() !== name.toLowerCase())
   const needed = Math.max(1, Math.min(view.sync.voters.length - view.sync.quorum, voters.length))
@@ -58,14 +61,16 @@ export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
   if (counted.length >= needed) return { kind: 'replicated', because: count }
   if (holders.length > 0 && stalledMs >= GRACE_MS)
     return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
-  if (standbys.length > 0 && standbys.every((one) => hasDiverged(one, end)))
-    return { kind: 'give up', because: `${names(standbys)} must first be rewound from a primary` }
+  if (standbys.length > 0 && standbys.every((one) => one.state === 'empty' || hasDiverged(one, end)))
+    return { kind: 'give up', because: `${names(standbys)} must first be rewound or copied from a primary` }
   const behind = names(standbys.filter((one) => !holders.includes(one)))
   const because = `${count}; ${behind ? `it is missing on ${behind}` : 'no further standby answers'}`
+  // A server that does not open may be waiting for a primary.
+  const isNoneReady = standbys.length > 0 && standbys.every(({ state }) => state !== undefined)
   // Without any other member a strict primary could not commit either, so that wait has no limit.
   const isOverdue =
     minimumSync(settings) > 0
-      ? facts.standbys.length > 0 && stalledMs >= settings.ttlMs
+      ? facts.standbys.length > 0 && stalledMs >= (isNoneReady ? settings.retryTimeoutMs : settings.ttlMs)
       : waitedMs >= (standbys.length > 0 ? settings.retryTimeoutMs : GRACE_MS)
   return { kind: isOverdue ? 'give up' : 'wait', because }
 }
@@ -85,7 +90,7 @@ export function standbysAmong(answers: readonly PeerStatus[]): readonly Standby[
     const { name } = peer
     if (peer.kind === 'reachable') return peer.inRecovery ? [{ name, lsn: peer.lsn, timeline: peer.timeline }] : []
     const hasAnswered = peer.stopped || peer.unproven || peer.startsFrom !== undefined
-    return hasAnswered ? [{ name, lsn: null, timeline: null, ...peer.startsFrom }] : []
+    return hasAnswered ? [{ name, lsn: null, timeline: null, state: 'not ready', ...peer.startsFrom }] : []
   })
 }
 

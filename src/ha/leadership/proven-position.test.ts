@@ -82,7 +82,8 @@ test('a measurement from before a restart of the server is no proof, and replace
     await s.cycle()
     for (const i of order) await ends[i]?.()
     await s.cycle()
-    assert.deepEqual([ends.length, s.did('acquire')], [2, races])
+    // The winner also looks for a torn record.
+    assert.deepEqual([ends.length, s.did('acquire')], [races ? 3 : 2, races])
   }
 })
 

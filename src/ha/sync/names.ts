@@ -51,9 +51,16 @@ export async function assignNames(
   if (!text?.includes(STRICT_PLACEHOLDER)) await noteNamesChanged(c)
 }
 
-/** Whether this standby's commits will wait from the moment of its promotion. */
-export function isEnforcing(seen: Observation | null): boolean {
-  return seen !== null && seen.synchronousStandbyNames !== '' && seen.syncDoubt !== 'reload pending'
+/** Whether this standby's commits will wait from the moment of its promotion. An agent that took the lock earlier may just have set the names. */
+export function isEnforcing({ memory }: Pick<Cycle, 'memory'>, seen: Observation | null): boolean {
+  if (!seen?.synchronousStandbyNames) return false
+  return seen.syncDoubt === undefined || (seen.syncDoubt === 'unproven' && memory.lease.taken)
+}
+
+/** Before 14 a spread checkpoint shows no wait event, so the proof would have to wait for its end. */
+function hurryCheckpoint({ sql, signal }: Look, seen: Observation | null): void {
+  if (seen?.syncDoubt && sql.serverVersion < 140000 && seen.activity?.checkpointerWait === null)
+    void sql.checkpoint(signal)
 }
 
 /** For a standby that has run without names: in a standby cluster, in asynchronous mode, or under another agent. */
@@ -63,8 +70,11 @@ export async function awaitEnforcement(c: Look & Pick<Cycle, 'clock'>): Promise<
   for (;;) {
     sql.forgetObservation()
     const seen = await observation(c)
-    if (isEnforcing(seen)) return true
-    if (clock.now() >= limit || c.signal.aborted) return false
+    if (isEnforcing(c, seen)) return true
+    if (clock.now() >= limit || c.signal.aborted) {
+      hurryCheckpoint(c, seen)
+      return false
+    }
     await clock.sleep(LOOK_MS, c.signal)
   }
 }
@@ -79,9 +89,7 @@ export async function noteNamesChanged(
   // The end of a doubt counts as a change: commits up to then may be on no standby.
   const state = seen.syncDoubt ? `${text} (${seen.syncDoubt})` : text
   if (state === c.memory.sync.names) return
-  // Before 14 a spread checkpoint shows no wait event, so the proof would have to wait for its end.
-  if (seen.syncDoubt && c.sql.serverVersion < 140000 && seen.activity?.checkpointerWait === null)
-    void c.sql.checkpoint(c.signal)
+  hurryCheckpoint(c, seen)
   const listed = new NameSet(parseStandbyNames(text)?.members.map(memberNames(c)))
   noteNames(c.memory, state, walPosition(seen), (name) => listed.has(name))
   await c.sql.nudgeWal(c.signal)

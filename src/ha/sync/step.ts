@@ -86,7 +86,7 @@ async function announce(
 ): Promise<Preparation> {
   const members = count > 0 && (await mayEndInTornRecord(c)) ? [] : names.names()
   const text = printStandbyNames({ kind, count, members }, c.sql.serverVersion)
-  const hadNames = isEnforcing(await observation(c))
+  const hadNames = isEnforcing(c, await observation(c))
   await setNames(c, text ?? '')
   return text === null || hadNames || (await awaitEnforcement(c)) ? 'ready' : 'not enforced'
 }

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { printJson } from '../../cluster/json.ts'
+import { lsn } from '../../cluster/lsn.ts'
+import { Scene } from '../testing/scene.ts'
+
+const STRICT = { synchronous_mode: true, synchronous_mode_strict: true }
+
+/** The former primary a has the lock, and more WAL than its synchronous standby. */
+async function waitingLeader(): Promise<Scene> {
+  const s = new Scene()
+    .config(STRICT)
+    .leader('a')
+    .peer('b', { lsn: lsn(900) })
+  s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))
+  for (let i = 0; i < 3; i++) assert.equal((await s.cycle()).rule, 'promotion-postponed-standbys')
+  return s
+}
+
+const problems = (s: Scene) => s.ha.problems.list.map(({ text }) => text)
+
+test('a leader reports the standby that lacks its WAL, and is promoted when that has caught up', async () => {
+  const s = await waitingLeader()
+  assert.deepEqual(problems(s), [
+    'PostgreSQL stays read-only: 0 of 1 synchronous standbys have its WAL; it is missing on b',
+  ])
+  s.caughtUp = ['b']
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
+  assert.deepEqual(problems(s), [])
+})
+
+test('a pause during the wait leaves the cluster with a primary', async () => {
+  const s = (await waitingLeader()).config({ ...STRICT, pause: true })
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
+})
+
+test('an empty member copies the leader only after its promotion', async () => {
+  const s = new Scene().config(STRICT).leader('b').stopped('shut down')
+  s.server.directory = { kind: 'empty' }
+  assert.equal((await s.member('b', { role: 'replica' }).cycle()).rule, 'wait-for-leader')
+  assert.equal((await s.member('b', { role: 'primary' }).cycle()).rule, 'clone')
+})
