@@ -2,7 +2,7 @@ import { repositoryAccess } from '../backup/access.ts'
 import { backupTool } from '../backup/tools/choose.ts'
 import { isObject } from '../cluster/json.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
-import { type Instant, later } from '../cluster/time.ts'
+import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
 import type { Checkup, ServerCheckup } from '../ports/checkup.ts'
@@ -10,6 +10,7 @@ import { withBudget } from '../ports/clock.ts'
 import { checkServer } from '../postgres/checkup.ts'
 import { errorText } from '../postgres/files.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
+import { accessFileFaults } from '../postgres/unloadable-files.ts'
 import { hasGuard } from './guard.ts'
 import { Host } from './host.ts'
 
@@ -18,6 +19,8 @@ const SETTLE_MS = 60_000
 const EVERY_MS = 600_000
 /** A login costs the agent some 10 ms of CPU, so this keeps it near 0.1 % with any number of databases. */
 const PER_DATABASE_MS = 10_000
+/** A failover is a series of reloads and short cycles, which should not wait for the check of the files. */
+const FILES_PAUSE_MS = 3000
 const LIMIT_MS = 120_000
 
 interface Parts {
@@ -34,6 +37,12 @@ export class Checkups {
   readonly #parts: Parts
   #postmaster: number | null = null
   #dueAt: Instant | null = null
+  #loadedAt: string | null = null
+  /** Of postgresql.conf and its includes. After a reload, `parameter_refused` reports them. */
+  #parameterFaults: readonly string[] = []
+  /** `null`: not known since the last reload. */
+  #accessFaults: readonly string[] | null = null
+  #filesDueAt: Instant = LONG_AGO
   #looking: Promise<ServerCheckup | string> | null = null
   #reading: Promise<Checkup['repository']> | null = null
 
@@ -50,6 +59,38 @@ export class Checkups {
     if (pid !== this.#postmaster) this.#dueAt = later(now, SETTLE_MS)
     this.#postmaster = pid
     if (this.#dueAt !== null && now >= this.#dueAt) void this.#look()
+    this.#noticeReload(now)
+  }
+
+  /** The access files are checked after each reload, and then for as long as they have a fault. */
+  #noticeReload(now: Instant): void {
+    const { sql } = this.#parts.server.ports
+    const loadedAt = sql.lastObserved?.configurationLoadedAt ?? null
+    if (loadedAt !== this.#loadedAt) {
+      this.#loadedAt = loadedAt
+      this.#parameterFaults = []
+      this.#accessFaults = null
+      this.#filesDueAt = later(now, FILES_PAUSE_MS)
+    }
+    if (this.#accessFaults?.length === 0 || now < this.#filesDueAt || !sql.heartbeat.isOpen) return
+    this.#filesDueAt = later(now, FILES_PAUSE_MS)
+    void this.#checkFiles()
+  }
+
+  async #checkFiles(): Promise<void> {
+    const { ha, server, signal } = this.#parts
+    const { sql } = server.ports
+    const found = await accessFileFaults((text) => sql.query(text, [], signal), sql.serverVersion)
+    if (found === null) {
+      this.#filesDueAt = later(ha.clock.now(), SETTLE_MS)
+      return
+    }
+    this.#accessFaults = found
+    const isReported = (fault: string): boolean =>
+      ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
+    const faults = [...found, ...this.#parameterFaults.filter((fault) => !isReported(fault))]
+    const text = faults.length === 0 ? null : `PostgreSQL could not load this at its next start: ${faults.join('; ')}`
+    if (ha.problems.report('file_unloadable', text) && text) ha.log.error(text)
   }
 
   async checkup(): Promise<Checkup> {
@@ -83,6 +124,8 @@ export class Checkups {
     this.#dueAt = later(clock.now(), hasFailed ? SETTLE_MS : Math.max(EVERY_MS, outcome.databases * PER_DATABASE_MS))
     if (hasFailed) return outcome
     const before = problems.list
+    this.#parameterFaults = outcome.fileFaults
+    await this.#checkFiles()
     for (const [code, what, names] of [
       ['library_missing', 'libraries that functions or slots need are not installed', outcome.found.missing_libraries],
       ['collation_mismatch', 'collations differ from their recorded versions', outcome.found.changed_collations],

@@ -1,6 +1,6 @@
-import { stat } from 'node:fs/promises'
+import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { MemberProblems } from '../cluster/member-problem.ts'
+import { type MemberProblems, NO_INODES } from '../cluster/member-problem.ts'
 import type { Instant } from '../cluster/time.ts'
 import { parseInteger } from '../cluster/values.ts'
 import type { Config } from '../config/types.ts'
@@ -15,6 +15,7 @@ const GB = 10 ** 9
 /** PostgreSQL makes WAL in files of 16 MB. */
 const FULL_BYTES = 16 * MB
 const ALMOST_FULL_BYTES = 64 * MB
+const FEW_INODES = 10_000
 const DEFAULT_MAX_WAL_MB = 1024
 
 type Space = Pick<DiskSpace, 'of' | 'freeBytes' | 'totalBytes'>
@@ -48,6 +49,7 @@ export class Disks {
       raft: store.kind === 'raft' ? raftDataDir(store.section) : null,
     }
     const disks = await spacesOf(paths, wal)
+    const inodes = await inodeProblem(paths)
     this.#isLooking = false
     // The pg_wal of a new server grows to its usual size and no further: that is no trend.
     const usualBytes = (parseInteger(postgresql.parameters['max_wal_size'], 'MB') ?? DEFAULT_MAX_WAL_MB) * MB
@@ -61,7 +63,10 @@ export class Disks {
       return { ...disk, fullInMs: leftMs ?? trend.fullInMs(), retained: { by: retention.by, bytes: retention.bytes } }
     })
     const isRaftTold = this.#problems.list.some(({ code }) => code === 'raft_storage')
-    this.#problems.report('disk_full', diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftTold)))
+    this.#problems.report(
+      'disk_full',
+      diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftTold)) ?? inodes,
+    )
   }
 
   #timeLeft(now: Instant, retention: WalLook['retention']): number | null {
@@ -111,4 +116,19 @@ function diskProblem(disks: readonly Space[]): string | null {
       return `the disk of ${what} is almost full: make room before ${risk}`
   }
   return null
+}
+
+async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Promise<string | null> {
+  for (const kind of ['data', 'wal'] as const) {
+    const lack = inodeLack(await statfs(paths[kind]).catch(() => null))
+    if (lack)
+      return `the disk of ${WORDS[kind][0]} ${lack}: move other files away (see df -i). Never delete files in pg_wal`
+  }
+  return null
+}
+
+/** A file system without a limit, such as Btrfs, reports no inodes at all. */
+export function inodeLack(found: { readonly files: number; readonly ffree: number } | null): string | null {
+  if (!found || found.ffree < 0 || found.ffree >= Math.min(found.files * 0.02, FEW_INODES)) return null
+  return found.ffree === 0 ? NO_INODES : 'has few inodes left'
 }

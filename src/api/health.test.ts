@@ -156,6 +156,8 @@ test('with ?writable=true a leader is healthy only once its server takes writes'
   assert.equal(isDecidedByLock(target, statusOf()), false)
   for (const [status, look, code] of [
     [statusOf(), seen(primarySeen()), 200],
+    [statusOf(), seen({ ...primarySeen(), writeLimit: 'read-only' }), 200],
+    [statusOf(), seen({ ...primarySeen(), writeLimit: 'wraparound' }), 503],
     [statusOf({ role: 'promoted' }), seen(replicaSeen()), 503],
     [statusOf(), FAILED, 503],
     [replicaStatus(), seen(replicaSeen()), 503],

@@ -96,6 +96,8 @@ const COMMIT_PATIENCE_MS = 12_000
 
 function isWritable({ observation, status }: Picture): boolean {
   if (observation?.inRecovery !== false || status.awaitsStandbys) return false
+  // A read-only default is a choice, and sessions can override it.
+  if (observation.writeLimit === 'wraparound') return false
   const stall = writeStall(status.progress ?? PROGRESSING)
   if (stall === null) return true
   return !['not_responding', 'login_fails', 'unreachable'].includes(stall.cause) && stall.forMs < COMMIT_PATIENCE_MS

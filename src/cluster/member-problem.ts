@@ -123,7 +123,8 @@ export const PROBLEMS = {
       "Stop the other server's archiving, and move its files of that timeline out of the archive. Archive this primary's history file, and take a new backup.",
   },
   disk_full: {
-    meaning: 'The disk of the data, the WAL or the Raft log is full or nearly full. PostgreSQL stops when it is full.',
+    meaning:
+      'The disk of the data, the WAL or the Raft log is full or nearly full, in bytes or inodes. PostgreSQL stops when it is full.',
     remedy:
       'Enlarge the volume or move other files away. Look for failing archiving and inactive replication slots. Never delete files in `pg_wal`.',
   },
@@ -178,7 +179,7 @@ export const PROBLEMS = {
   },
   library_missing: {
     meaning:
-      "The library of a C function, such as an extension's, is not installed on this member. Calls of it fail there.",
+      "The library of a C function, such as an extension's, or the output plugin of a logical slot is not installed on this member. Its users fail there.",
     remedy:
       'Install the package of the extension on that host, or drop functions that are left over. Then `matriarchctl doctor` checks again.',
   },
@@ -271,6 +272,23 @@ export const PROBLEMS = {
     remedy:
       'Find the [foreign client](replication-modes.md#a-foreign-standby-uses-a-members-name) in `pg_stat_replication` on the primary, and rename or stop it.',
   },
+  writes_refused: {
+    meaning:
+      'The primary refuses writes: it has reached the limit of transaction ID wraparound, or `default_transaction_read_only` is on for the whole server.',
+    remedy:
+      'Follow the text. A failover does not cure wraparound. Connect to the primary directly for the `VACUUM`, because `/primary?writable=true` answers 503 until it is done.',
+  },
+  wraparound_near: {
+    meaning:
+      'A database is over 1.5 billion transaction IDs old, and well beyond `autovacuum_freeze_max_age`. PostgreSQL refuses writes at 2.1 billion.',
+    remedy:
+      'Find what holds back `VACUUM` in `pg_stat_activity`, `pg_prepared_xacts` and `pg_replication_slots`. Then run `VACUUM` in the databases with the greatest `age(datfrozenxid)`.',
+  },
+  file_unloadable: {
+    meaning:
+      'PostgreSQL runs, but could not load `postgresql.conf`, `pg_hba.conf`, `pg_ident.conf` or an included file at its next start.',
+    remedy: 'Correct the named line before this member restarts. Then `matriarchctl doctor` checks again.',
+  },
   checksum_failures: {
     meaning: 'PostgreSQL has read pages with a wrong checksum on this member (PostgreSQL 15 and later).',
     remedy:
@@ -283,6 +301,9 @@ export const PROBLEMS = {
 } satisfies Readonly<Record<string, ProblemEntry>>
 export type ProblemCode = keyof typeof PROBLEMS
 export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
+
+/** In the text of `disk_full`, where PostgreSQL cannot create a file although bytes are free. */
+export const NO_INODES = 'has no free inodes'
 
 export interface MemberProblem {
   readonly code: ProblemCode

@@ -94,6 +94,7 @@ export interface Observation {
   readonly activity?: ServerActivity
   /** Pages that were read with a wrong checksum since the statistics were reset. Absent: none, or not known. */
   readonly checksumFailures?: number
+  readonly writeLimit?: WriteLimit
   readonly synchronousStandbyNames: string
   /**
    * Why commits may not wait although there are names. `reload pending`: the server has run without names, and its checkpointer may
@@ -160,3 +161,6 @@ export interface SlotFact {
   /** From 13 on: `reserved`, `extended`, `unreserved`, `lost`. */
   readonly walStatus?: string | null
 }
+
+/** Why a primary refuses writes, or soon will. */
+export type WriteLimit = 'wraparound' | 'read-only' | 'near wraparound'

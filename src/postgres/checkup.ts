@@ -3,6 +3,7 @@ import type { Clock } from '../ports/clock.ts'
 import { MISSING_LIBRARIES } from './configuration/preload-libraries.ts'
 import { askOnce, failureText, type SqlOutcome, type SqlRow, textColumn } from './sql.ts'
 import type { SqlSessions } from './sql-sessions.ts'
+import { parameterFileFaults } from './unloadable-files.ts'
 
 const LIMIT_MS = 15_000
 const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
@@ -60,7 +61,9 @@ export async function checkServer(
   clock: Clock,
   signal: AbortSignal,
   plugins: readonly string[] = [],
-): Promise<{ readonly found: ServerCheckup; readonly databases: number } | string> {
+): Promise<
+  { readonly found: ServerCheckup; readonly databases: number; readonly fileFaults: readonly string[] } | string
+> {
   const keywords = { ...superuserKeywords, application_name: 'Matriarch checkup', options: OPTIONS }
   const ask: Ask = (sql, { dbname, parameters = [] } = {}) =>
     askOnce(
@@ -88,7 +91,7 @@ export async function checkServer(
     physical_slots: texts(server, 'slots'),
     unchecked,
   }
-  return { found, databases: databases.length }
+  return { found, databases: databases.length, fileFaults: await parameterFileFaults(ask) }
 }
 
 async function readDatabases(

@@ -6,6 +6,7 @@ import type { Observation, OpenTransaction, ServerActivity, SlotFact, WalSender 
 import { parseConninfo } from './conninfo.ts'
 import type { SqlRow } from './sql.ts'
 import type { ServerVersion } from './version.ts'
+import { isWriteLimit, writeLimitQuery } from './write-refusal.ts'
 
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 
@@ -48,6 +49,7 @@ SELECT r.in_recovery,
     'failed_file', last_failed_wal, 'failed_at', pg_catalog.date_part('epoch', last_failed_time),
     'segment_bytes', pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')))
     FROM pg_catalog.pg_stat_archiver, pg_catalog.current_setting('archive_mode') m(mode)) AS archiver,
+  CASE WHEN NOT r.in_recovery THEN ${writeLimitQuery(version)} END AS write_limit,
   clients.*, others.*,
   pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())::text AS next_xid,
   ${since(150000, '(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)', 'NULL')}::text AS sessions,
@@ -136,6 +138,7 @@ export function readObservation(row: SqlRow, at: Instant, own: OwnActivity): Obs
     slots: row['slots'].map((one) => slotFact(one as SqlRow)),
     commitsWaitFor: waitOf(text(row['commits_wait_for'])),
     activity: activity(row, own),
+    ...(isWriteLimit(row['write_limit']) ? { writeLimit: row['write_limit'] } : {}),
     ...(Number(row['checksum_failures']) > 0 ? { checksumFailures: Number(row['checksum_failures']) } : {}),
     synchronousStandbyNames: text(row['synchronous_standby_names']) ?? '',
     synchronousCommit: text(row['synchronous_commit']) ?? 'on',

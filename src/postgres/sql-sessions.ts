@@ -31,6 +31,7 @@ import { SyncEnforcement } from './sync-enforcement.ts'
 import { TimelineSession } from './timeline-session.ts'
 import { dataDirectoryVersion, majorNumber } from './version.ts'
 import type { WatchedServer } from './watched-server.ts'
+import { reportWriteLimit } from './write-refusal.ts'
 
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /** These sessions change no table and parse no date, and must see the values that the server has loaded. */
@@ -116,6 +117,7 @@ export class SqlSessions implements ServerSql {
       this.forgetObservation()
       this.logins.note(null)
       context.problems.report('cannot_query', null)
+      reportWriteLimit(context, undefined)
     }
   }
 
@@ -220,6 +222,7 @@ export class SqlSessions implements ServerSql {
     const seen = await this.#seen
     if (seen.kind !== 'observed') return seen
     this.lastObserved = seen.observation
+    reportWriteLimit(this.#context, seen.observation.writeLimit)
     await this.onObserved(seen.observation, signal)
     return seen
   }

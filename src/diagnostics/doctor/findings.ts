@@ -99,7 +99,7 @@ function reported(member: string, { code: told, text }: Checkup['problems'][numb
     .replaceAll(/\[([^\]]*)\]\((#[^)]*)\)/g, '$1 (docs/problems.md$2)')
     .replaceAll(/\[([^\]]*)\]\(([^)]*)\)/g, '$1 (docs/$2)')
     .replaceAll('`', '')
-  const isMild = ['slot_unmanaged', 'certificate_expires'].includes(code)
+  const isMild = ['slot_unmanaged', 'certificate_expires', 'wraparound_near'].includes(code)
   return { code, severity: isMild ? 'warning' : 'error', member, text, remedy }
 }
 

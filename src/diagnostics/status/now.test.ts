@@ -195,6 +195,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     { members: { n1: replica(stalled('replay_stuck'), { holds_lock: true }) } },
     'not-writable: n1 has the lock. Its promotion cannot finish while WAL replay is stuck.',
   ],
+  'the leader waits until its standbys have its WAL': [
+    { members: { n1: leader({ problems: [{ code: 'clients_not_admitted', text: 'It waits for n2' }] }) } },
+    'not-writable: n1 leads. It waits for n2.',
+  ],
   'the leader is being promoted': [
     { members: { n1: replica({}, { holds_lock: true }) } },
     'not-writable: n1 has the lock and is being promoted.',
@@ -206,6 +210,10 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'the data disk of the leader is full': [
     { members: { n1: leader({}, { disks: [{ of: 'data', free_bytes: 8192, total_bytes: 1e9 }] }) } },
     'not-writable: n1 leads, and its data disk is full: no table can grow.',
+  ],
+  'the server of the leader refuses writes': [
+    { members: { n1: leader({ problems: [{ code: 'writes_refused', text: 'it is read-only. Turn that off' }] }) } },
+    'not-writable: n1 leads, but it is read-only.',
   ],
   'commits wait for a synchronous standby': [
     { members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'standby' }) } },

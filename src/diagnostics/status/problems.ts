@@ -175,7 +175,7 @@ function reportedProblems({ report }: HeardMember, facts: ClusterFacts): readonl
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map(({ code, text }) => ({
       topic: code,
-      severity: code === 'slot_unmanaged' || code === 'wal_retained' ? 'warning' : 'error',
+      severity: ['slot_unmanaged', 'wal_retained', 'wraparound_near'].includes(code) ? 'warning' : 'error',
       text,
       todo: '',
       ...(isDefect({ code }) ? { command: commandLine`matriarchctl doctor ${facts.scope}` } : {}),

@@ -1,3 +1,4 @@
+import { NO_INODES } from '../../cluster/member-problem.ts'
 import { writeStall } from '../../cluster/progress.ts'
 import { namesText, spanText } from '../../cluster/quantities.ts'
 import { syncMode } from '../../cluster/settings.ts'
@@ -157,6 +158,12 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   ofLeader('the data disk of the leader is full', ({ name, report }) =>
     isDataDiskFull(report) ? say('not-writable', `${name} leads, and its data disk is full: no table can grow.`) : null,
   ),
+  ofLeader('the server of the leader refuses writes', ({ name, report }) => {
+    const refusal = report.problems.find(
+      ({ code, text }) => code === 'writes_refused' || (code === 'disk_full' && text.includes(NO_INODES)),
+    )
+    return refusal ? say('not-writable', `${name} leads, but ${refusal.text.split(/[.:] /)[0]}.`) : null
+  }),
   ofLeader('commits wait for a synchronous standby', ({ name, report }) => {
     return report.stuck?.on === 'standby'
       ? say(

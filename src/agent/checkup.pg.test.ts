@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict'
+import { readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
+import { until } from '../../test/support/real.ts'
+import { serverOf, type TestServer } from '../../test/support/server.ts'
+import type { JsonObject } from '../cluster/json.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings.ts'
+import { Checkups } from './checkup.ts'
+
+const signal = new AbortController().signal
+let cluster: TestCluster
+let agent: TestServer
+
+before(async () => {
+  await leaveRoot()
+  cluster = await newCluster()
+  agent = serverOf(cluster)
+  await agent.lifecycle.start({ timeoutMs: null, callback: false }, signal)
+})
+after(() => {
+  agent.close()
+  return cluster.remove()
+})
+
+function checkups(dynamic: JsonObject = {}): Checkups {
+  const memory = { settings: clusterSettings(dynamic, DEFAULT_TIMING) }
+  const config = { ...agent.config(), fence: { mode: 'off' }, watchdog: { mode: 'off' } }
+  const parts = { ha: { ...agent, memory }, config: () => config, server: { ports: agent }, wake() {}, signal }
+  return new Checkups(parts as unknown as ConstructorParameters<typeof Checkups>[0])
+}
+
+const reported = (): string => agent.problems.list.map(({ code, text }) => `${code}: ${text}`).join('\n')
+
+test('the output plugin of a permanent slot is a missing library where it is not installed', async () => {
+  const slot = (plugin: string): JsonObject => ({ type: 'logical', database: 'postgres', plugin })
+  await checkups({ slots: { a: slot('pgoutput'), b: slot('absent'), c: null } }).checkup()
+  assert.match(reported(), /^library_missing: .*\(1\): absent$/)
+})
+
+test('a checkup finds a file that the next start could not load, and none that only needs a restart', async () => {
+  const cases: readonly (readonly [file: string, text: string | null, expected: RegExp])[] = [
+    [
+      'pg_hba.conf',
+      'hots all all all trust',
+      /^file_unloadable: .*pg_hba.conf line 1: invalid connection type "hots"$/,
+    ],
+    ['pg_hba.conf', '# nothing', /pg_hba.conf has no rules$/],
+    ['pg_hba.conf', null, /could not open .*pg_hba.conf/],
+    ['pg_hba.conf', 'hostssl all all all trust', /^$/],
+    ['pg_ident.conf', 'incomplete', agent.sql.serverVersion >= 150000 ? /pg_ident.conf line 1: missing entry/ : /^$/],
+    ['pg_ident.conf', null, /^$/],
+    ['postgresql.auto.conf', 'shared_bufers = 1GB', /line 1: shared_bufers: unrecognized/],
+    ['postgresql.auto.conf', 'lock_timeout = soon', /line 1: lock_timeout/],
+    ['postgresql.auto.conf', 'shared_buffers = 16MB', /^$/],
+  ]
+  for (const [file, text, expected] of cases) {
+    const path = join(cluster.dataDir, file)
+    const original = await readFile(path)
+    await (text === null ? rm(path) : writeFile(path, `${text}\n`))
+    await checkups().checkup()
+    await writeFile(path, original)
+    assert.match(reported(), expected, `${file}: ${text}`)
+  }
+})
+
+test('rules that a reload has refused are reported without a checkup, until the file is corrected', async () => {
+  const watch = checkups()
+  const cyclesUntil = (expected: RegExp): Promise<unknown> =>
+    until(String(expected), 30_000, async () => {
+      agent.sql.forgetObservation()
+      await agent.sql.observe(signal)
+      watch.notice()
+      return expected.test(reported())
+    })
+  await cyclesUntil(/^$/)
+  await watch.checkup()
+  const path = join(cluster.dataDir, 'pg_hba.conf')
+  await writeFile(path, 'local all all turst\n')
+  await cluster.sql('SELECT pg_reload_conf()')
+  await cyclesUntil(/^file_unloadable: .*"turst"/)
+  await writeFile(path, 'local all all trust\n')
+  await cyclesUntil(/^$/)
+})
