@@ -12,6 +12,7 @@ import { fileObstacle, installedStorage, storageId, writeStorage } from '../../b
 import { parseBackupPlan } from '../../cluster/backup-plan.ts'
 import { splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { sessionOptions } from '../../cluster/session-settings.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
 import { version } from '../../cluster/stored.ts'
 import { type ClusterView, EMPTY_VIEW, isLocked } from '../../cluster/view.ts'
@@ -222,6 +223,7 @@ async function setPasswords({ sql, config }: Session, member: LocalMember, place
     user: member.superuser,
     dbname: 'template1',
     sslmode: 'disable',
+    options: sessionOptions({ major: 0, isSuperuser: true }, { synchronous_commit: 'local' }),
   }
   const connected = await sql.connect(keywords)
   const failure = (text: string): CtlError => new CtlError(`Nothing was changed: the restored copy says: ${text}`)
@@ -232,7 +234,6 @@ async function setPasswords({ sql, config }: Session, member: LocalMember, place
     return answer.kind === 'rows' ? (answer.rows[0]?.[0] ?? '') : ''
   }
   try {
-    await run('SET default_transaction_read_only = off')
     for (const kind of ['superuser', 'replication', 'rewind']) {
       const [user, password] = ['username', 'password'].map((key) =>
         textAt(config.document, ['postgresql', 'authentication', kind, key]),

@@ -2,6 +2,7 @@ import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
 import { MEASURING, parseHostReport } from '../../cluster/host-report.ts'
 import { type Member, raftAddressOf } from '../../cluster/member.ts'
 import { memberAddress } from '../../cluster/member-rows.ts'
+import { sessionOptions } from '../../cluster/session-settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { type ClusterView, EMPTY_VIEW, viewFromKeys } from '../../cluster/view.ts'
@@ -150,6 +151,7 @@ async function roleAt(
     user: member?.superuser ?? 'postgres',
     dbname: 'postgres',
     application_name: 'matriarchctl',
+    options: sessionOptions({ major: 0, isSuperuser: true }, { synchronous_commit: 'local' }),
     ...(member?.password ? { password: member.password } : {}),
   })
   if (connected.kind === 'failed') return UNREACHABLE.test(connected.message) ? null : { unknown: connected.message }

@@ -37,7 +37,8 @@ interface BootstrapParts extends Context {
 }
 
 const ROLE_LIMIT_MS = 60_000
-const OPTIONS = '-c synchronous_commit=local -c statement_timeout=0'
+/** The script is the user's work, so it keeps the user's other defaults, as with Patroni. */
+const SCRIPT_OPTIONS = '-c synchronous_commit=local -c statement_timeout=0'
 
 /** Makes a new cluster with initdb or the operator's script. */
 export class ClusterBootstrap implements Bootstrap {
@@ -74,8 +75,8 @@ export class ClusterBootstrap implements Bootstrap {
   async finish(signal: AbortSignal): Promise<boolean> {
     const { connector, log, sql: own } = this.#parts
     const config = this.#parts.config()
-    // A copy may be read-only for clients.
-    const options = `${OPTIONS} -c default_transaction_read_only=off -c search_path=pg_catalog`
+    // A restored database may have event triggers on GRANT, and has no standby yet.
+    const options = '-c synchronous_commit=local -c session_replication_role=replica'
     const sql = connector.connection({ ...own.superuserKeywords, options })
     try {
       const secret = await this.#secretFor(sql, signal)
@@ -187,7 +188,7 @@ export class ClusterBootstrap implements Bootstrap {
     const argv = [...words, printConninfo(open, files.majorVersion)]
     const withHost = { ...keywords, host: keywords['host'] || 'localhost' }
     const script = passwordFile.lend(withHost, (env) =>
-      commands.run(argv, { env: { PGOPTIONS: OPTIONS, ...env }, inheritOutput: true, signal }),
+      commands.run(argv, { env: { PGOPTIONS: SCRIPT_OPTIONS, ...env }, inheritOutput: true, signal }),
     )
     const { code, failure, stderr } = await releasingLocalCommits(this.#parts, script, signal)
     if (code === null) log.error(`post_init script ${command} failed: ${failure ?? stderr}`)
