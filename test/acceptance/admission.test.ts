@@ -142,6 +142,7 @@ told(
     await leader.sql('CREATE UNLOGGED TABLE cache AS SELECT 1')
     const before = await value(leader, state)
     await standby.killHost()
+    void leader.sql('SELECT pg_sleep(60)').catch(() => null)
     await restart()
     assert.equal(await value(leader, state), before)
     const commit = leader.sql('INSERT INTO orders DEFAULT VALUES').catch(() => null)

@@ -29,6 +29,7 @@ test('nothing waits where as many standbys have the WAL as a commit needs', () =
 
 test('one copy is enough when the other standbys stand still for a second', () => {
   assert.equal(verdict([at('b', 1000), at('c', 900)], 1000, { quorum: 0 }), 'replicated')
+  assert.equal(verdict([at('d', 1000), at('e', 10)], 1000, {}, 0), 'replicated')
   assert.deepEqual([verdict([at('d', 1000)]), verdict([at('d', 1000)], 1000)], ['wait', 'replicated'])
 })
 

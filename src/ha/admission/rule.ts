@@ -59,7 +59,8 @@ export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
   )
   const count = `${counted.length} of ${needed} synchronous standbys have its WAL`
   if (counted.length >= needed) return { kind: 'replicated', because: count }
-  if (holders.length > 0 && stalledMs >= GRACE_MS)
+  const isVoterBehind = standbys.some((one) => isVoter(view.sync, one.name) && !holders.includes(one))
+  if (holders.length > 0 && (isVoterBehind ? stalledMs : waitedMs) >= GRACE_MS)
     return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
   if (standbys.length > 0 && standbys.every((one) => one.state === 'empty' || hasDiverged(one, end)))
     return { kind: 'give up', because: `${names(standbys)} must first be rewound or copied from a primary` }

@@ -5,7 +5,7 @@ import type { SqlSessions } from '../sql-sessions.ts'
 
 const POLL_MS = 250
 const WAITING = `SELECT pid FROM pg_catalog.pg_stat_activity WHERE wait_event = 'SyncRep'
-  AND (client_addr IS NULL OR client_addr = ANY($1::pg_catalog.inet[]))`
+  AND (client_addr IS NULL OR client_addr = ANY($1::pg_catalog.inet[]) OR pg_catalog.now() - query_start > '30 s')`
 
 interface Parts extends Pick<Context, 'clock' | 'log'> {
   readonly sql: SqlSessions
@@ -15,6 +15,7 @@ interface Parts extends Pick<Context, 'clock' | 'log'> {
 /**
  * Commits wait until a new cluster has the lock. PGOPTIONS exempts those of `post_bootstrap`, but `sudo` or a JDBC driver ignores
  * that variable, and the script would never end. So the first commit from this host that waits ends the wait for all.
+ * A script in a container has another address, so any commit does after 30 s.
  */
 export async function releasingLocalCommits<T>(
   { clock, log, sql, configuration }: Parts,
@@ -26,7 +27,7 @@ export async function releasingLocalCommits<T>(
     const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
     while (!ended.signal.aborted) {
       if ((await sql.rows(WAITING, [own], signal))?.length) {
-        log.info('post_bootstrap does not use PGOPTIONS, so commits no longer wait for the leader lock')
+        log.info('post_bootstrap may be waiting for a commit, so commits no longer wait for the leader lock')
         return configuration.setSynchronousStandbyNames(null, signal)
       }
       await clock.sleep(POLL_MS, ended.signal)
