@@ -176,7 +176,7 @@ test('an ordinary crash amid DDL leaves no suspect', async () => {
 test('a torn page of pg_class costs no table its rows, and a crash recovery clears the suspicion', async () => {
   const member = await primaryWithSource()
   await restartAtOid(member, 60_000)
-  await run(member, 'VACUUM FULL pg_class', each('CREATE TABLE public.t%s AS SELECT 1 AS i', 150))
+  await run(member, 'VACUUM FULL pg_class', each('CREATE TABLE public.t%s AS SELECT generate_series(1, 299) AS i', 150))
   await restartAtOid(member, 50_000)
   const catalog = join(member.dataDir, String(await member.ask(`SELECT pg_relation_filepath('pg_class')`)))
   const page = Number(await member.ask(`SELECT (ctid::text::point)[0] FROM pg_class WHERE relname = 't75'`))
@@ -195,7 +195,7 @@ test('a torn page of pg_class costs no table its rows, and a crash recovery clea
 
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
   const all = Array.from({ length: 150 }, (_, i) => `TABLE public.t${i + 1}`).join(' UNION ALL ')
-  assert.equal(await member.ask(`SELECT count(*)::int FROM (${all}) AS rows`), 300)
+  assert.equal(await member.ask(`SELECT count(*)::int FROM (${all}) AS rows`), 150 * 300)
   await member.lifecycle.stop(CLEAN, never)
   assert.notEqual(await member.recovery.suspectFile(never), null)
   assert.equal(await member.recovery.recoverAlone(never), 'done')

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../../harness/cluster.ts'
+import { processTitle } from '../../harness/processes.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
 import { until } from '../../harness/wait.ts'
+import { interceptProgram } from '../../support/programs.ts'
 import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
@@ -40,5 +42,27 @@ story(
     const holders = readdirSync(parent).filter((name) => existsSync(join(parent, name, LEFTOVER)))
     assert.match(holders.join(), /^[^,]+\.kept-[^,]+$/)
     assert.doesNotMatch(old.logSince(), /crash recovery in a single user mode/)
+  },
+)
+
+story(
+  'the replay of a crashed primary ends by itself when its agent is killed, and the next agent starts the standby',
+  () => cluster,
+  async () => {
+    const old = await cluster.healthy(LIMIT_MS)
+    const next = cluster.members.find((one) => one !== old)
+    await old.killHost()
+    await until('the other is promoted', LIMIT_MS, async () => (await next?.report())?.role === 'primary')
+    const replay = join(old.folder, 'replay.pid')
+    interceptProgram(cluster, old, 'postgres', [
+      `case "$*" in *hot_standby=off*) echo $$ > ${replay}; kill -9 $PPID ;; esac`,
+    ])
+    await old.start()
+    await until('the agent is killed', LIMIT_MS, () => !old.isRunning)
+    const pid = Number(readFileSync(replay, 'utf8'))
+    await until('the replay has ended', LIMIT_MS, () => !processTitle(pid))
+    await old.start()
+    await until('it runs as a standby', LIMIT_MS, async () => (await old.report())?.state === 'running')
+    assert.deepEqual(await old.sql('SELECT pg_is_in_recovery() AS standby'), [{ standby: true }])
   },
 )
