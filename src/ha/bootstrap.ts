@@ -15,7 +15,13 @@ import { beginOrBusy } from './long-action.ts'
 import type { Memory } from './memory.ts'
 import { type CycleResult, fatal, result } from './messages.ts'
 import { checkpointAfterPromotion } from './promotion.ts'
-import { bootstrapStandbyLeader, chooseCloneSource, cloneAndFollow, copyOfRemote } from './recovery/clone.ts'
+import {
+  bootstrapStandbyLeader,
+  chooseCloneSource,
+  cloneAndFollow,
+  copyOfRemote,
+  isPromotionAhead,
+} from './recovery/clone.ts'
 import type { Bootstrapping } from './state/bootstrapping.ts'
 import { storeOutage } from './store-outage.ts'
 import { writeSync } from './sync/key.ts'
@@ -50,8 +56,7 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   if (view.initialize !== null) change(c.memory, { missingSince: null })
   if (!isLocked(view) && view.initialize === null && !nofailover && bootstrap.isConfigured())
     return mustWaitForData(c) ? result('wait-for-leader') : ((await raceForInitialize(c)) ?? storeOutage(c))
-  // A base backup fails at its end if its source was promoted meanwhile.
-  if (syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica') return result('wait-for-leader')
+  if (isPromotionAhead(c)) return result('wait-for-leader')
   const source = isLocked(view) ? chooseCloneSource(c) : copyOfRemote(c)
   if (source) {
     return beginOrBusy(c, longAction('clone', source.text), result('clone', source.text), (signal) =>

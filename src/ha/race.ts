@@ -1,6 +1,7 @@
 import { pending } from '../cluster/failover-request.ts'
 import { isNofailover } from '../cluster/tags.ts'
 import { elapsedMs } from '../cluster/time.ts'
+import { endCatchUp } from './admission/catch-up.ts'
 import { hasPromised } from './failsafe.ts'
 import { locked } from './leader.ts'
 import { noteFreeLock } from './leadership/free-lock.ts'
@@ -42,6 +43,7 @@ export async function race(c: Cycle): Promise<CycleResult> {
     return follow(c, RACE_LOST)
   }
   forgetPrePromote(c.memory)
+  endCatchUp(c)
   if (hasPromised(c)) {
     // Asked for our consent, and got it, while the lock was on its way to us.
     await releaseLock(c, c.signal)

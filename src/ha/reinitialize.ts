@@ -4,7 +4,7 @@ import { isLocked, leaderMember } from '../cluster/view.ts'
 import type { RequestAnswer } from '../ports/control.ts'
 import type { Upstream } from '../ports/upstream.ts'
 import { usableSlots } from './member-key.ts'
-import { type CopyScope, chooseCloneSource, obstacleToCopy } from './recovery/clone.ts'
+import { type CopyScope, chooseCloneSource, isPromotionAhead, obstacleToCopy } from './recovery/clone.ts'
 import { reinitializeFrom } from './recovery/repair.ts'
 import { freshCycle, type StoreReader } from './view-loading.ts'
 import { type Ha, holdsLock } from './world.ts'
@@ -60,6 +60,7 @@ async function planCopy(
   const c = await freshCycle(ha, signal)
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
+  if (isPromotionAhead(c)) return refused('Can not reinitialize: the leader is not promoted yet; try again')
   const lastSlots = lastSlotsWords(c, c.name, usableSlots(ha))
   if (lastSlots !== null && !allowSlotLoss)
     return refused(`Can not reinitialize: ${lastSlots}; use allow_slot_loss to go on`)

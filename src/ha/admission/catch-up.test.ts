@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printJson } from '../../cluster/json.ts'
 import { lsn } from '../../cluster/lsn.ts'
+import { reinitialize } from '../reinitialize.ts'
 import { Scene } from '../testing/scene.ts'
 
 const STRICT = { synchronous_mode: true, synchronous_mode_strict: true }
@@ -38,5 +39,24 @@ test('an empty member copies the leader only after its promotion', async () => {
   const s = new Scene().config(STRICT).leader('b').stopped('shut down')
   s.server.directory = { kind: 'empty' }
   assert.equal((await s.member('b', { role: 'replica' }).cycle()).rule, 'wait-for-leader')
+  const { text } = await reinitialize(s.ha, { force: false, fromLeader: true }, new AbortController().signal)
+  assert.match(text, /the leader is not promoted yet/)
   assert.equal((await s.member('b', { role: 'primary' }).cycle()).rule, 'clone')
+})
+
+test('a standby that has run without names is promoted when its checkpointer has them, without a second wait', async () => {
+  const s = await waitingLeader()
+  const observe = s.ha.sql.observe.bind(s.ha.sql)
+  s.ha.sql.observe = async (signal) => {
+    const seen = await observe(signal)
+    return seen.kind === 'observed'
+      ? { ...seen, observation: { ...seen.observation, syncDoubt: 'reload pending' } }
+      : seen
+  }
+  s.caughtUp = ['b']
+  assert.match((await s.cycle()).text, /commits would not wait for a standby/)
+  s.keys.set('status', printJson({ optime: 1000, timeline: 2 }))
+  s.caughtUp = []
+  s.ha.sql.observe = observe
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
 })

@@ -39,7 +39,7 @@ export async function letStandbysCatchUp(c: Scope): Promise<string | null> {
   return null
 }
 
-/** For every cycle that does not postpone a promotion. */
+/** For a new lock, and for every cycle that does not postpone a promotion. */
 export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problems'>): void {
   if (memory.sync.catchUp === null) return
   noteCatchUp(memory, null)
@@ -52,7 +52,10 @@ export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problem
  */
 function mustCatchUp(c: Scope): boolean {
   const { view, name, memory } = c
-  if (!needsStandbys(c)) return false
+  const { reserved, begun } = memory.promotion
+  // The timeline is reserved after this wait.
+  const isOver = reserved !== null && !begun && view.status.timeline === reserved
+  if (isOver || !needsStandbys(c)) return false
   if (isSyncLeader(view.sync, name)) return true
   const role = memberNamed(view, view.sync.leader)?.data.role
   const isOnOldPrimary = view.status.shutdownLsn !== undefined || role === 'demoted' || role === 'replica'

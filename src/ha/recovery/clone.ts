@@ -18,6 +18,11 @@ export interface CloneSource {
   readonly text: string
 }
 
+/** A base backup fails at its end if its source was promoted meanwhile. */
+export function isPromotionAhead({ view, settings }: Pick<Cycle, 'view' | 'settings'>): boolean {
+  return syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica'
+}
+
 /** Where an empty member copies from: any running member that offers itself, else the leader (spec ha.md 4.1). Its own site goes first. */
 export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random' | 'identity'>): CloneSource | null {
   const leader = leaderMember(c.view)
