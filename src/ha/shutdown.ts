@@ -118,6 +118,7 @@ async function stopServer(
       checkpoint: false,
       limitMs: primaryStopLimitMs(memory.settings),
       untilFenced: true,
+      callbackRole: role,
       stallLimitMs,
       onSafePoint: () => fence.disable(),
       beforeSignal: async () => {

@@ -52,7 +52,7 @@ export async function stopServer(
   sql.close()
   if (request.forRestart) return 'stopped'
   server.enters('stopped')
-  if (end === 'signalled') callbacks.fire('on_stop', server.role)
+  if (end === 'signalled') callbacks.fire('on_stop', request.callbackRole ?? server.role)
   return 'stopped'
 }
 
