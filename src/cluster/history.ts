@@ -65,6 +65,12 @@ export function clusterTimeline(history: History | null): Timeline {
 
 const PASSED_OVER = 'passed over, the number may be in use elsewhere'
 
+/** The last timeline before `current` that the cluster has really been on, as far as the history tells. */
+export function parentTimeline(history: History | null, current: Timeline): Timeline {
+  const real = history?.records?.findLast((record) => record.timeline < current && record.reason !== PASSED_OVER)
+  return real?.timeline ?? timeline(1)
+}
+
 /**
  * The switches of a timeline with the numbers that were passed over on the way to it, as timelines that ended where they
  * began. Without them nobody could tell the history of timeline 3, begun on 1, from that of timeline 2, and whoever really is

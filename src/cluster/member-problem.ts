@@ -35,6 +35,11 @@ export const PROBLEMS = {
     meaning: '`postgresql.auto.conf` overrides synchronous mode or the configured access rules.',
     remedy: 'On that member, run `ALTER SYSTEM RESET` for the named parameters and reload.',
   },
+  configuration_differs: {
+    meaning: 'Another program has changed a configuration file that the agent writes, and it is not repaired yet.',
+    remedy:
+      'Remove the cause that the text names, or end the pause. Put your own settings into `postgresql.base.conf`.',
+  },
   cannot_log_in: {
     meaning: 'The agent cannot log in to its own PostgreSQL. Clients may still be able to.',
     remedy:
@@ -115,6 +120,11 @@ export const PROBLEMS = {
     meaning: '`restore_command` hangs, or keeps failing with an exit code above 125.',
     remedy:
       'Repair the archive or the access to it. The text says whether PostgreSQL [went on without it](failover-timing.md#an-unreachable-archive).',
+  },
+  foreign_timeline: {
+    meaning: 'The archive has a later timeline than the cluster. A restore to the latest timeline would follow it.',
+    remedy:
+      "Stop the other server's archiving, and move the backups, WAL and history file of that timeline out of the archive.",
   },
   timeline_collision: {
     meaning:

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../cluster/json.ts'
-import { archiveNeed } from './archive-need.ts'
+import { archiveFacts, archiveNeed } from './archive-need.ts'
 import { Scene } from './testing/scene.ts'
 
 const LAST_LEADER = { name: 'b', conn_url: '', api_url: '', version: '4.1.0', lease_ms: 0 }
@@ -23,6 +23,25 @@ test('a promotion needs the archive only for WAL that the last primary may have 
   assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, { sync }), ['nothing', true])
   const ordered = { sync: { leader: 'b', sync_standby: 'c' }, failover: { member: 'a' } }
   assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, ordered), ['missing WAL', true])
+})
+
+test("the cluster's timelines are those of its history and its primary, except in a standby cluster", async () => {
+  const timelinesOf = async (s: Scene, keys: JsonObject = {}) => {
+    for (const [key, value] of Object.entries(keys)) s.keys.set(key, JSON.stringify(value))
+    await s.cycle()
+    return archiveFacts(s.ha).timelines()
+  }
+  const ledBy = (role: string): Scene => new Scene().leader('b').member('b', { role, timeline: 4 })
+  const history = [[2, 5000, '']]
+  const status = { last_leader: LAST_LEADER, timeline: 2 }
+  assert.equal(archiveFacts(new Scene().ha).timelines(), 'unknown')
+  assert.equal(await timelinesOf(ledBy('replica')), 'any')
+  assert.equal(
+    await timelinesOf(ledBy('standby_leader').config({ standby_cluster: { host: 'far' } }), { history }),
+    'any',
+  )
+  assert.deepEqual(await timelinesOf(ledBy('replica'), { status }), { current: 1, parent: 1, hasPrimary: false })
+  assert.deepEqual(await timelinesOf(ledBy('primary'), { history }), { current: 4, parent: 2, hasPrimary: true })
 })
 
 test('without a record of the last primary the archive is needed until the promotion has ended', async () => {

@@ -1,8 +1,10 @@
 import { pending } from '../cluster/failover-request.ts'
+import { clusterTimeline, parentTimeline } from '../cluster/history.ts'
 import { maxLsn } from '../cluster/lsn.ts'
 import { isNostream } from '../cluster/tags.ts'
+import { timeline } from '../cluster/timeline.ts'
 import { leaderMember, lockOwner } from '../cluster/view.ts'
-import type { ArchiveNeed } from '../ports/archive-watch.ts'
+import type { ArchiveFacts, ArchiveNeed, ClusterTimelines } from '../ports/archive-watch.ts'
 import { acknowledgedEnd } from './leadership/lost-bytes.ts'
 import { isSyncActive } from './sync/active.ts'
 import type { Cycle, Ha } from './world.ts'
@@ -23,6 +25,22 @@ function lacksPrimaryRecord({ name, memory, view }: Recorded): boolean {
 /** For the owner of the lock, before it writes its own record. */
 export function notePrimaryRecord(c: Recorded, isPrimary: boolean): void {
   c.memory.primaryRecord = { wasMissing: !isPrimary && lacksPrimaryRecord(c) }
+}
+
+export function archiveFacts(ha: Known): ArchiveFacts {
+  return { need: () => archiveNeed(ha), timelines: () => clusterTimelines(ha) }
+}
+
+/** A number that is only reserved for a promotion does not count: PostgreSQL may yet find it in use. */
+function clusterTimelines({ memory: { settings, store } }: Known): ClusterTimelines {
+  if (settings.standbyCluster) return 'any'
+  const { view } = store
+  if (!view) return 'unknown'
+  const leader = leaderMember(view)?.data
+  const published = leader?.role === 'primary' ? leader.timeline : null
+  const current = timeline(Math.max(clusterTimeline(view.history), published ?? 0, view.status.leader ? 1 : 0))
+  if (current === 0) return 'any'
+  return { current, parent: parentTimeline(view.history, current), hasPrimary: published === current }
 }
 
 export function archiveNeed({ name, memory, identity, postgres }: Known): ArchiveNeed {

@@ -18,6 +18,7 @@ import { forgetDivergence } from './recovery/divergence.ts'
 import { notRunning } from './recovery/recover.ts'
 import { learnWalOnDisk, settleWalOnDisk } from './recovery/start.ts'
 import { stillStarting, verifyStart } from './recovery/starting.ts'
+import { endWaitToFollow } from './recovery/starting-standby.ts'
 import { settleDoubt } from './recovery/wal-doubt.ts'
 import { CycleRecorder } from './replay/recorder.ts'
 import { scheduledRestart } from './scheduled-restart.ts'
@@ -101,6 +102,7 @@ async function decide(c: Cycle): Promise<CycleResult> {
   if (postgres.hasKilledProcesses) return waitForKilledProcesses(c)
   const yielded = await yieldToEarlierCluster(c)
   if (yielded) return yielded
+  if (actions.running) await endWaitToFollow(c)
   if (actions.running) return whileBusy(c, actions.running)
   const unusable =
     (await stillStarting(c)) ??

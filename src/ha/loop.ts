@@ -4,7 +4,7 @@ import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { isLocked, lockOwner } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
-import { archiveNeed } from './archive-need.ts'
+import { archiveFacts } from './archive-need.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lease.ts'
 import { type CycleResult, isHeartbeat } from './messages.ts'
@@ -51,7 +51,7 @@ export class Loop {
       dcs.onChange((event) => void this.#onStoreEvent(ha, event, signal)),
       postgres.onEnded(this.wake),
     ]
-    void ha.archiveWatch?.run(() => archiveNeed(ha), signal)
+    void ha.archiveWatch?.run(archiveFacts(ha), signal)
     this.nextRunAt = clock.now()
     try {
       while (!signal.aborted) {

@@ -77,6 +77,8 @@ export interface ServerLifecycle {
   restart(request: RestartRequest, signal: AbortSignal): Promise<StartOutcome>
   /** Ends a start that is on its way: forgets a launch that has not happened, SIGQUITs one that has. */
   cancelStart(): Promise<void>
+  /** Makes the start that waits for a launched server return `starting` now. The server is not touched. */
+  endStartWait(): void
   /** Ends the state `starting` by asking the server; fires the pending callback when it became `running`. */
   resolveStarting(signal: AbortSignal): Promise<void>
   hasPrePromoteScript(): boolean

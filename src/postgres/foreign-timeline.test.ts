@@ -1,40 +1,38 @@
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { lsn } from '../cluster/lsn.ts'
 import { timeline } from '../cluster/timeline.ts'
-import { removeForeignTimeline } from './foreign-timeline.ts'
+import { setForeignTimelinesAside } from './foreign-timeline.ts'
 
-test('the history of a copy that went its own way is removed, that of the next failover is not', async (t) => {
-  const dataDir = await mkdtemp(join(tmpdir(), 'mt-timeline-'))
-  t.after(() => rm(dataDir, { recursive: true }))
-  const wal = join(dataDir, 'pg_wal')
-  await mkdir(wal)
-  const history = (name: string, leftAt: string) =>
-    writeFile(
-      join(wal, name),
-      `1\t0/3000000\tno recovery target specified\n2\t${leftAt}\tno recovery target specified\n`,
+const HISTORY = ['00000002.history']
+const WITH_WAL = [...HISTORY, '000000020000000000000005']
+const early = {
+  checkpointTimeline: timeline(1),
+  checkpointLsn: lsn(0x4000000),
+  minRecoveryTimeline: null,
+  minRecoveryLsn: null,
+}
+const late = { ...early, checkpointLsn: lsn(0x5000000) }
+const replayedOn = (id: number) => ({ ...early, minRecoveryTimeline: timeline(id), minRecoveryLsn: lsn(0x6000000) })
+
+for (const [what, files, limit, control, stays] of [
+  ['the cluster has it', WITH_WAL, 2, late, true],
+  ['the server is on it', HISTORY, 1, replayedOn(2), true],
+  ['its WAL may hold commits', WITH_WAL, 1, early, true],
+  ['there is no WAL of it', HISTORY, 1, early, false],
+  ['it lacks the checkpoint', WITH_WAL, 1, late, false],
+  ['it lacks the minimum recovery point', WITH_WAL, 1, replayedOn(1), false],
+] as const)
+  test(`a timeline in pg_wal ${stays ? 'stays' : 'is set aside'} if ${what}`, async (t) => {
+    const wal = await mkdtemp(join(tmpdir(), 'mt-timeline-'))
+    t.after(() => rm(wal, { recursive: true }))
+    for (const name of files) await writeFile(join(wal, name), '1\t0/5000000\tno recovery target specified\n')
+    assert.deepEqual(await setForeignTimelinesAside(wal, limit, control), stays ? [] : HISTORY)
+    assert.deepEqual(
+      (await readdir(wal)).sort(),
+      files.map((name) => (stays ? name : `${name}.foreign`)),
     )
-  await history('00000002.history', '0/3000000')
-  await history('00000003.history', '0/5000000')
-  const here = {
-    checkpointTimeline: timeline(2),
-    checkpointLsn: lsn(0x4000000),
-    minRecoveryTimeline: null,
-    minRecoveryLsn: null,
-  }
-  assert.equal(await removeForeignTimeline(dataDir, timeline(2), here), null, 'it was left after the checkpoint')
-  const beyond = { ...here, checkpointLsn: lsn(0x6000000) }
-  assert.equal(
-    await removeForeignTimeline(dataDir, timeline(3), beyond),
-    null,
-    'the leader is on it: this is for pg_rewind',
-  )
-  assert.equal(await removeForeignTimeline(dataDir, timeline(2), beyond), '00000003.history')
-  assert.deepEqual(await readdir(wal), ['00000002.history'])
-  await history('00000003.history', '0/5000000')
-  const rewound = { ...here, minRecoveryTimeline: timeline(2), minRecoveryLsn: lsn(0x6000000) }
-  assert.equal(await removeForeignTimeline(dataDir, timeline(2), rewound), '00000003.history')
-})
+  })

@@ -1,36 +1,35 @@
-import { readdir, readFile, rm } from 'node:fs/promises'
+import { readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Lsn } from '../cluster/lsn.ts'
-import { parseTimeline, parseTimelineHistory, type Timeline } from '../cluster/timeline.ts'
+import { type Lsn, lsn } from '../cluster/lsn.ts'
+import { parseTimelineHistory, type Timeline } from '../cluster/timeline.ts'
+import { historyFiles } from '../pg-tools/history-files.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
-import { walDirectory } from './data-directory.ts'
+
+type Position = Pick<ControlData, 'checkpointTimeline' | 'checkpointLsn' | 'minRecoveryTimeline' | 'minRecoveryLsn'>
 
 /**
- * A copy of this cluster that was made writable while it still archived into the same place has left the history of its timeline there.
- * Each standby that starts takes the newest timeline of the archive for its goal, cannot reach it, and ends: "requested timeline 3 is
- * not a child of this server's history". PostgreSQL keeps the file in pg_wal, where it would go on to do harm after the archive is mended.
- * @param newest the timeline of the server that is to be followed
- * @returns the name of the file, which is removed here; `null`: there is none
+ * A standby takes the newest history file in pg_wal for its goal. Those beyond the cluster's timeline are renamed, with their segments.
+ * The DCS may be behind, so a timeline stays if the stopped server is on it, or has WAL of it that it can reach: that may hold commits.
+ * @returns the names of the renamed history files
  */
-export async function removeForeignTimeline(
-  dataDir: string,
-  newest: Timeline,
-  control: Pick<ControlData, 'checkpointTimeline' | 'checkpointLsn' | 'minRecoveryTimeline' | 'minRecoveryLsn'>,
-): Promise<string | null> {
+export async function setForeignTimelinesAside(wal: string, limit: number, control: Position): Promise<string[]> {
   const { checkpointTimeline, checkpointLsn, minRecoveryTimeline, minRecoveryLsn } = control
-  if (checkpointTimeline === null || checkpointLsn === null || checkpointTimeline > newest) return null
-  const directory = walDirectory(dataDir)
-  let found: string | null = null
-  for (const name of await readdir(directory).catch(() => [])) {
-    const number = /^[0-9A-F]{8}\.history$/.test(name) ? parseTimeline(Number.parseInt(name, 16)) : null
-    if (number === null || number <= newest) continue
-    const history = parseTimelineHistory(await readFile(join(directory, name), 'utf8').catch(() => ''))
+  const renamed: string[] = []
+  if (checkpointTimeline === null) return renamed
+  const names = await readdir(wal)
+  for (const name of (await historyFiles(wal)).toReversed()) {
+    if (Number.parseInt(name, 16) <= Math.max(limit, checkpointTimeline, minRecoveryTimeline ?? 0)) break
+    const history = parseTimelineHistory(await readFile(join(wal, name), 'utf8'))
     const contains = (on: Timeline | null, at: Lsn | null): boolean =>
       !on || !at || history.some(({ timeline, switchpoint }) => timeline === on && switchpoint >= at)
+    const segments = names.filter((one) => /^[0-9A-F]{24}$/.test(one) && one.startsWith(name.slice(0, 8)))
     // After a rewind the checkpoint lies before the fork, and only the minimum recovery point behind it.
-    if (contains(checkpointTimeline, checkpointLsn) && contains(minRecoveryTimeline, minRecoveryLsn)) continue
-    await rm(join(directory, name), { force: true })
-    if (found === null || name > found) found = name
+    const isReachable =
+      contains(checkpointTimeline, checkpointLsn && lsn(checkpointLsn + 1)) &&
+      contains(minRecoveryTimeline, minRecoveryLsn)
+    if (isReachable && segments.length > 0) break
+    for (const one of [...segments, name]) await rename(join(wal, one), join(wal, `${one}.foreign`))
+    renamed.push(name)
   }
-  return found
+  return renamed
 }

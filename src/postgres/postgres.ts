@@ -11,6 +11,7 @@ import { LocalDataDirectory } from './data-directory.ts'
 import { dataDirectoryModes, errorText } from './files.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { LocalProbes } from './probes.ts'
+import { TimelineLimit } from './restore-command/timeline-limit.ts'
 import { ArchivedTimelines } from './restore-command/timelines.ts'
 import { RestoreWatch } from './restore-command/watch.ts'
 import { ArchiveBacklog } from './rewind/backlog.ts'
@@ -74,12 +75,21 @@ function createPorts(context: Context, guard: StartGuard) {
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
-  const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files })
+  const timelineLimit = new TimelineLimit({ ...context, server, dataDirectory, files })
+  const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, (signal) =>
+    timelineLimit.beforeStart(signal),
+  )
   const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
   const timelines = new ArchivedTimelines({ ...context, server, files })
   const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
   const archiveWatch: ArchiveWatch = {
-    run: async (need, signal) => void (await Promise.all([restoreCalls.run(need, signal), timelines.run(signal)])),
+    async run(facts, signal) {
+      await Promise.all([
+        restoreCalls.run(facts.need, signal),
+        timelines.run(facts.timelines, signal),
+        timelineLimit.run(facts.timelines, signal),
+      ])
+    },
     newestTimeline: () => timelines.newest,
     inherit: (left) => void backlog.inherit(left),
   }

@@ -12,6 +12,7 @@ export const NO_DIVERGENCE: Divergence = {
   loss: null,
   judged: null,
   checkpoint: 'none',
+  startCheckedAt: LONG_AGO,
   ...NOTHING_TO_REPAIR,
 }
 
@@ -58,6 +59,10 @@ export function noteComparison(
 ): void {
   if (isRepairNeeded) change(memory, { ...found, state: 'needed' })
   else change(memory, { ...found, state: 'not-needed', ...NOTHING_TO_REPAIR })
+}
+
+export function noteStartChecked(memory: Known, startCheckedAt: Instant): void {
+  change(memory, { startCheckedAt })
 }
 
 export function noteJudged(memory: Known, judged: Divergence['judged']): void {

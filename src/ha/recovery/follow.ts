@@ -15,6 +15,7 @@ import { type Cycle, holdsLock } from '../world.ts'
 import { repairIsPending, requestDivergenceCheck } from './divergence.ts'
 import { type FollowFacts, planFollowing } from './follow-plan.ts'
 import { type RepairScope, repairDivergence } from './repair.ts'
+import { startsOnAnotherTimeline } from './starting-standby.ts'
 
 export interface FollowReasons {
   /** The result when this server was a primary and has been demoted. */
@@ -34,7 +35,8 @@ export async function follow(c: Cycle, reasons: FollowReasons): Promise<CycleRes
     if (postgres.role !== 'standby_leader') postgres.becomes('replica')
     if (!upstream) return result('no-action', c.name)
   }
-  if (await isPromotedBehindOurBack(c)) await requestDivergenceCheck(c, c.signal)
+  if ((await isPromotedBehindOurBack(c)) || (await startsOnAnotherTimeline(c)))
+    await requestDivergenceCheck(c, c.signal)
   const repair = await repairDivergence(c)
   if (repair) return repair
   await resumeReplay(c)
@@ -120,7 +122,7 @@ async function followFacts(
     role,
     currentRole: c.postgres.role,
     difference: await c.configuration.recoveryDifference(upstream, c.signal),
-    timeline: c.memory.position.timeline,
+    timeline: isStarting(c.postgres.state) ? null : c.memory.position.timeline,
     leaderTimeline: leaderMember(c.view)?.data.timeline ?? null,
     isStreaming: seen !== null && streamedTimeline(seen) !== null,
   }

@@ -29,6 +29,8 @@ export interface Divergence {
   readonly awaitsRemoval: boolean
   /** No further attempt before that moment. */
   readonly retryAt: Instant
+  /** When the timeline of a starting standby was last compared with the leader's. */
+  readonly startCheckedAt: Instant
   /** Background checkpoint after a promotion. */
   readonly checkpoint: 'none' | 'running' | 'done' | 'failed'
 }

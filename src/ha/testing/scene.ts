@@ -532,6 +532,7 @@ export class Scene {
           return act('restart', 'running')
         },
         cancelStart: async () => act('cancel start', undefined),
+        endStartWait: () => {},
         resolveStarting: async () => {},
         hasPrePromoteScript: () => server.prePromoteScript !== null,
         prePromote: async () => act('pre_promote', server.prePromoteScript !== 'fails'),

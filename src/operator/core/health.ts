@@ -37,7 +37,7 @@ type Verdict = readonly [status: Condition['status'], reason: string, message: s
 
 const OF_ARCHIVING: readonly Code[] = ['archive_fails']
 const OF_BACKUP: readonly Code[] = ['backup_fails', 'backup_unconfigured']
-const OF_WINDOW: readonly Code[] = ['archive_gap', 'wal_not_archived', 'timeline_collision']
+const OF_WINDOW: readonly Code[] = ['archive_gap', 'wal_not_archived', 'timeline_collision', 'foreign_timeline']
 const MESSAGE_MAX = 1000
 
 /**

@@ -1,4 +1,4 @@
-import { type Role, roleClass } from '../../cluster/instance.ts'
+import { isStarting, type Role, roleClass } from '../../cluster/instance.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type {
   FollowRequest,
@@ -10,7 +10,6 @@ import type {
 } from '../../ports/postgres.ts'
 import type { StandbyRole } from '../../ports/upstream.ts'
 import { errorText } from '../files.ts'
-import { removeForeignTimeline } from '../foreign-timeline.ts'
 import { signalProcess } from '../process-table.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
 import { endOldReceiver } from './old-receiver.ts'
@@ -31,6 +30,7 @@ import { stopServer } from './stop.ts'
 /** Starts, stops and promotes the server of this member. */
 export class Lifecycle implements ServerLifecycle {
   readonly #parts: LifecycleParts
+  readonly #beforeStart: (signal: AbortSignal) => Promise<void>
   readonly #startup: Startup = { pending: null }
   /** The start, or the start half of a restart, that is on its way. */
   #launch: Launch | null = null
@@ -43,7 +43,9 @@ export class Lifecycle implements ServerLifecycle {
   /** The agent's own question before a promotion. While it applies, it counts as a `pre_promote` script. */
   promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> } | null = null
 
-  constructor(parts: LifecycleParts) {
+  /** @param beforeStart awaited before each start, also that of a restart */
+  constructor(parts: LifecycleParts, beforeStart: (signal: AbortSignal) => Promise<void> = async () => {}) {
+    this.#beforeStart = beforeStart
     this.#parts = parts
   }
 
@@ -53,7 +55,12 @@ export class Lifecycle implements ServerLifecycle {
 
   async start(request: ServerStart, signal: AbortSignal): Promise<StartOutcome> {
     if (this.#parts.server.hasKilledProcesses) return 'failed'
-    return this.#launching((launch) => startServer(this.#parts, this.#startup, request, launch, signal))
+    return this.#launching((launch) => this.#start(request, launch, signal))
+  }
+
+  async #start(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
+    await this.#beforeStart(signal)
+    return startServer(this.#parts, this.#startup, request, launch, signal)
   }
 
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
@@ -88,7 +95,7 @@ export class Lifecycle implements ServerLifecycle {
       const outcome =
         stopped === 'stopped' && !launch.cancelled
           ? ((await request.startInstead?.(signal)) ??
-            (await startServer(this.#parts, this.#startup, { ...request, callback: false }, launch, signal)))
+            (await this.#start({ ...request, callback: false }, launch, signal)))
           : 'failed'
       if (outcome === 'failed') server.enters('restart failed')
       return outcome
@@ -116,26 +123,17 @@ export class Lifecycle implements ServerLifecycle {
     await server.waitForEnd(launch.postmaster, server.life)
   }
 
+  endStartWait(): void {
+    if (this.#launch?.postmaster) this.#launch.isWaitOver = true
+  }
+
   async resolveStarting(signal: AbortSignal): Promise<void> {
     await resolveStarting(this.#parts, this.#startup, signal)
   }
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
     if (!this.#parts.server.isAlive()) await this.beforeFollowing(signal)
-    const outcome = await this.#follow(request, signal)
-    if (outcome === 'failed') await this.#tellForeignTimeline(request, signal)
-    return outcome
-  }
-
-  async #tellForeignTimeline({ upstream }: FollowRequest, signal: AbortSignal): Promise<void> {
-    const { dataDirectory, log, problems, server } = this.#parts
-    const newest = upstream?.kind === 'member' ? upstream.member.data.timeline : null
-    const control = newest === null || server.isAlive() ? null : await dataDirectory.controlData(signal)
-    const file = control && newest && (await removeForeignTimeline(dataDirectory.path, newest, control))
-    if (!file) return
-    const text = `the archive of the cluster has ${file}, left there by a copy that went its own way. No replica can start until it is removed from the archive`
-    problems.report('cannot_start', text)
-    log.error(`PostgreSQL cannot start as a replica: ${text}`)
+    return this.#follow(request, signal)
   }
 
   /** Spec postgres.md 1.10. */
@@ -159,7 +157,7 @@ export class Lifecycle implements ServerLifecycle {
     const start = { role, timeoutMs, callback: !changesRole, launched: tell, following: request }
     if (!server.isAlive()) return this.start(start, signal)
     if (!request.reload) return this.#restart(start, signal)
-    this.#startup.pending = null
+    if (!isStarting(server.state)) this.#startup.pending = null
     await files.writeServerConfiguration(signal)
     if (server.reload() && !changesRole) callbacks.fire('on_reload', server.role)
     if (request.upstream) void endOldReceiver(this.#parts)

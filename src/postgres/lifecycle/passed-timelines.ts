@@ -11,7 +11,7 @@ import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files
  * timeline without ancestors, so that no standby takes it for one to follow. It stays, because standbys fetch the
  * files of all numbers up to the one they follow.
  */
-const MARK = '# passed over: this number may be in use elsewhere\n'
+export const MARK = '# passed over: this number may be in use elsewhere\n'
 
 /**
  * Makes the coming promotion of a server that is on `own` begin `begins`.

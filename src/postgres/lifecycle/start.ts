@@ -77,6 +77,8 @@ export interface Launch {
   /** When the start itself began. */
   since: Instant
   cancelled: boolean
+  /** The server goes on starting, and the caller waits no longer. */
+  isWaitOver?: boolean
   postmaster: Postmaster | null
 }
 
@@ -274,6 +276,7 @@ async function waitUntilRunning(
     const status = server.file()?.status ?? ''
     // Servers before 10 write no status; a server that recovers without hot standby never gets ready by itself.
     if (status === 'ready') becomeRunning(parts, startup)
+    else if (launch.isWaitOver) return 'starting'
     else {
       const waitedMs = elapsedMs(launch.since, clock.now())
       if (waitedMs > limitMs) {

@@ -1,11 +1,13 @@
 /**
  * PostgreSQL asks the archive for a free timeline ID at the moment of a promotion, when the archive may not answer. So a standby asks
- * ahead of time, and a primary checks afterwards that the archive has its own history under its ID.
+ * ahead of time, and a primary checks afterwards that the archive has its own history under its ID. Both report a later timeline
+ * than the cluster's.
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseTimelineHistory, type Timeline, timeline, timelineHex } from '../../cluster/timeline.ts'
 import { historyFiles } from '../../pg-tools/history-files.ts'
+import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { valueOf } from '../configuration/parameters.ts'
 import type { Context } from '../context.ts'
@@ -17,11 +19,13 @@ import type { WatchedServer } from '../watched-server.ts'
 import { type FetchParts, fetchFromArchive } from './fetch.ts'
 
 export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'log' | 'problems'> {
-  readonly server: Pick<WatchedServer, 'role' | 'state'>
+  readonly server: Pick<WatchedServer, 'role' | 'state' | 'identity'>
   readonly files: Pick<ConfigurationFiles, 'inForce'>
 }
 
-const CYCLES_BETWEEN_LOOKS = 10
+/** Between two requests to the archive. */
+const PRIMARY_CYCLES = 3
+const STANDBY_CYCLES = 10
 const FILES_IN_ONE_LOOK = 8
 
 const historyFile = (id: Timeline): string => `${timelineHex(id)}.history`
@@ -41,31 +45,51 @@ export class ArchivedTimelines {
     return this.#newest
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    const { clock, settings, log } = this.#parts
+  async run(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
+    const { clock, settings, log, server } = this.#parts
+    let last = { facts: '', cycles: 0 }
     for (;;) {
-      await clock.sleep(CYCLES_BETWEEN_LOOKS * Math.max(1000, settings().loopWaitMs), signal)
+      await clock.sleep(Math.max(1000, settings().loopWaitMs), signal)
       if (signal.aborted) return
-      await this.#look(signal).catch((error: unknown) =>
+      const facts = JSON.stringify([server.identity, server.state, server.role, cluster()])
+      const every = server.role === 'primary' ? PRIMARY_CYCLES : STANDBY_CYCLES
+      if (facts === last.facts && ++last.cycles < every) continue
+      last = { facts, cycles: 0 }
+      await this.#look(cluster, signal).catch((error: unknown) =>
         log.warning(`The timelines in the archive cannot be checked: ${errorText(error)}`),
       )
     }
   }
 
-  async #look(signal: AbortSignal): Promise<void> {
-    const { server, files, config, problems } = this.#parts
+  async #look(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
+    const { server, files, config, problems, log } = this.#parts
     if (server.state !== 'running') return
     const command = valueOf(files.inForce.recoveryConf, 'restore_command')
-    if (!command) return
+    if (!command) return void problems.report('foreign_timeline', null)
     const wal = walDirectory(config().postgresql.dataDir)
     const own = timeline(Number.parseInt((await historyFiles(wal)).at(-1) ?? '1', 16))
-    if (server.role === 'primary') return this.#compare(command, wal, own, signal)
-    problems.report('timeline_collision', null)
-    const from = Math.max(own, this.#newest ?? 0) + 1
-    for (let id = from; id < from + FILES_IN_ONE_LOOK; id++) {
-      if ((await this.#history(command, timeline(id), signal)) === null) return
+    if (server.role === 'primary') await this.#compare(command, wal, own, signal)
+    else problems.report('timeline_collision', null)
+    const current = primaryTimeline(cluster())
+    const later = await this.#firstAfter(command, current ?? own, signal)
+    const isForeign = later !== null && current !== null && current === primaryTimeline(cluster())
+    const text = isForeign
+      ? `the archive has ${historyFile(later)}, but this cluster is on timeline ${current}. Another server, such as a restored copy, archives to the same place. A restore to the latest timeline would follow that server`
+      : null
+    if (problems.report('foreign_timeline', text) && text !== null) log.error(text)
+  }
+
+  /** Also notes the newest. @returns the next timeline, if the archive has it */
+  async #firstAfter(command: string, known: Timeline, signal: AbortSignal): Promise<Timeline | null> {
+    const first = timeline(known + 1)
+    if ((await this.#history(command, first, signal)) === null) return null
+    const from = timeline(Math.max(first, this.#newest ?? 0))
+    this.#newest = from
+    for (let id = from + 1; id < from + FILES_IN_ONE_LOOK; id++) {
+      if ((await this.#history(command, timeline(id), signal)) === null) break
       this.#newest = timeline(id)
     }
+    return first
   }
 
   async #compare(command: string, wal: string, own: Timeline, signal: AbortSignal): Promise<void> {
@@ -105,6 +129,11 @@ export class ArchivedTimelines {
     const fetched = await fetchFromArchive(this.#parts, { command, name: historyFile(id) }, textOf, signal)
     return fetched.kind === 'delivered' ? switchPoints(fetched.value) : null
   }
+}
+
+/** `null`: a promotion may be under way, so a later timeline proves nothing. */
+function primaryTimeline(cluster: ClusterTimelines): Timeline | null {
+  return typeof cluster !== 'string' && cluster.hasPrimary ? cluster.current : null
 }
 
 function switchPoints(history: string): string {

@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { MARK } from '../lifecycle/passed-timelines.ts'
+import { notePromotion } from '../lifecycle/promotion-note.ts'
 import { processStat } from '../process-table.ts'
 import { endCall, programOf, restoreCall } from './calls.ts'
-import { SKIP_FILE, unwrapped, wrapped } from './wrapper.ts'
+import { LIMIT_FILE, SKIP_FILE, unwrapped, wrapped } from './wrapper.ts'
 
 const cwd = mkdtempSync(join(tmpdir(), 'mt-restore-'))
 after(() => rmSync(cwd, { recursive: true, force: true }))
@@ -69,6 +71,29 @@ test('a command that would end the server is repeated, and never taken for the e
     const line = wrapped('[ -e tried ] && rm tried && exit 0; : > tried; no-such-program 2>/dev/null', 150000)
     const { status, stderr } = spawnSync(shell, ['-c', line], { cwd, encoding: 'utf8' })
     assert.deepEqual([status, stderr], [0, 'restore_command exited with 127\n'])
+  }
+})
+
+test('a history file above the limit is not fetched, and a promotion gets a mark in its place', async () => {
+  const self = processStat(process.pid)
+  assert.ok(self)
+  for (const shell of SHELLS) {
+    const data = mkdtempSync(join(cwd, 'data-'))
+    mkdirSync(join(data, 'pg_wal'))
+    const fetch = (name: string): string => {
+      const line = wrapped('printf asked; [ %f != 0000000C.history ]', 120000).replaceAll('%f', name)
+      const { status, stdout, stderr } = spawnSync(shell, ['-c', line], { cwd: data, encoding: 'utf8' })
+      return `${status} ${stdout}${stderr}`.trim()
+    }
+    assert.equal(fetch('0000000B.history'), '0 asked')
+    writeFileSync(join(data, LIMIT_FILE), '10\n')
+    writeFileSync(join(data, 'pg_wal/00000009.history'), '')
+    const names = ['00000009.history', '0000000A.history', '0000000B.history', '0000000B0000000000000001']
+    assert.deepEqual(names.map(fetch), ['1', '0 asked', '1', '0 asked'])
+    await notePromotion(data, self)
+    assert.deepEqual(['0000000B.history', '0000000C.history'].map(fetch), ['1 asked', '1 asked'])
+    assert.equal(readFileSync(join(data, 'pg_wal/0000000B.history'), 'utf8'), MARK)
+    assert.equal(existsSync(join(data, 'pg_wal/0000000C.history')), false)
   }
 })
 

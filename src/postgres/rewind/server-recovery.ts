@@ -29,6 +29,7 @@ import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { measureWal } from '../measure-wal.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
+import { startingPosition } from '../starting-position.ts'
 import { BEYOND_REPAIR, dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import { archiveCommand, archiveSegment } from './archive.ts'
@@ -96,6 +97,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       const position = await this.#runningPosition(signal)
       if (position || !isStarting(server.state)) return position
       log.info('PostgreSQL is still starting, will use pg_controldata as a fallback')
+      return startingPosition(this.#parts, signal)
     }
     return stoppedPosition(await dataDirectory.controlData(signal))
   }

@@ -19,6 +19,7 @@ const PATIENCE_MS = 60_000
 
 interface Launch {
   cancelled: boolean
+  isWaitOver: boolean
   readonly mayLaunch: MayLaunch
 }
 
@@ -100,6 +101,10 @@ export class SimLifecycle implements ServerLifecycle {
     await pause(this.#local, 5, new AbortController().signal)
   }
 
+  endStartWait(): void {
+    if (this.#launch) this.#launch.isWaitOver = true
+  }
+
   async resolveStarting(signal: AbortSignal): Promise<void> {
     const postgres = this.#postgres
     if (!isStarting(postgres.state)) return
@@ -141,7 +146,7 @@ export class SimLifecycle implements ServerLifecycle {
       this.#postgres.enters('start failed')
       return 'failed'
     }
-    const outcome = await startServer(this.#local, request.timeoutMs, signal)
+    const outcome = await startServer(this.#local, request.timeoutMs, signal, () => launch.isWaitOver)
     if (outcome === 'running') {
       this.#postgres.enters('running')
       if (!this.#local.server.postmaster?.inRecovery) this.#postgres.becomes('primary')
@@ -170,5 +175,5 @@ export class SimLifecycle implements ServerLifecycle {
 }
 
 function newLaunch({ mayLaunch = () => true }: Pick<LaunchRequest, 'mayLaunch'>): Launch {
-  return { cancelled: false, mayLaunch }
+  return { cancelled: false, isWaitOver: false, mayLaunch }
 }

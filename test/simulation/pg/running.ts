@@ -13,11 +13,16 @@ const SENDERS_MS = 10_000
 const IMMEDIATE_STOP_MS = 5000
 
 /** Launches the server with the files as they are and waits for it. */
-export async function startServer(local: Local, timeoutMs: number | null, signal: AbortSignal): Promise<StartOutcome> {
+export async function startServer(
+  local: Local,
+  timeoutMs: number | null,
+  signal: AbortSignal,
+  isWaitOver = (): boolean => false,
+): Promise<StartOutcome> {
   const { server, clock } = local
   if (server.postmaster === null && !server.launch()) return 'failed'
   const deadline = later(clock.now(), timeoutMs || DEFAULT_START_MS)
-  await waitUntil(local, () => server.postmaster?.phase !== 'starting', { deadline, signal })
+  await waitUntil(local, () => server.postmaster?.phase !== 'starting' || isWaitOver(), { deadline, signal })
   if (server.postmaster === null) return 'failed'
   return server.postmaster.phase === 'starting' ? 'starting' : 'running'
 }

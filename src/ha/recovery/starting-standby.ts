@@ -1,0 +1,40 @@
+/* A standby may be unable to open until it gets more WAL. So it has to follow a new leader, or be rewound, while it still starts. */
+import { elapsedMs, later } from '../../cluster/time.ts'
+import { leaderMember } from '../../cluster/view.ts'
+import { chooseUpstream } from '../upstream.ts'
+import { type Cycle, holdsLock } from '../world.ts'
+import { noteStartChecked } from './divergence.ts'
+
+/** Most starts succeed or fail within this time, and are not disturbed. */
+const USUAL_START_MS = 2000
+const CHECK_EVERY_MS = 5000
+
+/** Ends the long action that waits for the start, so that the next cycle can make the standby follow. */
+export async function endWaitToFollow(c: Cycle): Promise<void> {
+  const { postgres, lifecycle } = c
+  if (postgres.state !== 'starting' || postgres.role !== 'replica' || !postgres.isAlive()) return
+  const kind = c.actions.running?.kind
+  if (holdsLock(c) || c.memory.bootstrap.active || kind === 'upgrade' || kind === 'wait-for-disk') return
+  const upstream = chooseUpstream(c)
+  if (!upstream) return
+  const differs = (await c.configuration.recoveryDifference(upstream, c.signal)) !== 'none'
+  if (!differs && !(await startsOnAnotherTimeline(c))) return
+  const due = later(postgres.stateSince, USUAL_START_MS)
+  if (c.clock.now() < due) c.alarm.set(due)
+  else lifecycle.endStartWait()
+}
+
+/** True at most every few seconds, because cycles follow each other quickly during a start. */
+export async function startsOnAnotherTimeline(
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery'>,
+): Promise<boolean> {
+  const { postgres, memory } = c
+  const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null
+  if (postgres.state !== 'starting' || leaderTimeline === null) return false
+  const now = c.clock.now()
+  if ([postgres.stateSince, memory.divergence.startCheckedAt].some((at) => elapsedMs(at, now) < CHECK_EVERY_MS))
+    return false
+  noteStartChecked(memory, now)
+  const local = await c.recovery.localPosition(c.signal)
+  return local !== null && local.timeline !== leaderTimeline
+}

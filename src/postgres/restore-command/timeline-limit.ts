@@ -1,0 +1,128 @@
+/*
+ * A standby follows the `latest` timeline, because a number could only be changed by a restart. But a restored copy may have archived
+ * a later timeline than the cluster's.
+ *
+ * Invariant: the wrapper of restore_command fetches no history file above the number in the limit file, and that number is a timeline
+ * of this cluster. A new leader's history arrives by streaming, which the limit does not delay.
+ */
+import { join } from 'node:path'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import { type Timeline, timelineHex } from '../../cluster/timeline.ts'
+import { historyFiles } from '../../pg-tools/history-files.ts'
+import type { ClusterTimelines } from '../../ports/archive-watch.ts'
+import { withBudget } from '../../ports/clock.ts'
+import { valueOf } from '../configuration/parameters.ts'
+import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import { dataDirectoryModes, errorText, exists, readText, updateFile } from '../files.ts'
+import { setForeignTimelinesAside } from '../foreign-timeline.ts'
+import { forgetPassedTimelines } from '../lifecycle/passed-timelines.ts'
+import type { WatchedServer } from '../watched-server.ts'
+import { fetchFromArchive } from './fetch.ts'
+import type { TimelineParts } from './timelines.ts'
+import { LIMIT_FILE } from './wrapper.ts'
+
+interface LimitParts extends TimelineParts {
+  readonly server: WatchedServer
+  readonly dataDirectory: LocalDataDirectory
+}
+
+const NO_LIMIT = 2 ** 31 - 1
+const TICK_MS = 1000
+
+/** Keeps a standby from following a timeline that its cluster never had. No method throws. */
+export class TimelineLimit {
+  readonly #parts: LimitParts
+  #cluster: () => ClusterTimelines = () => 'unknown'
+  /** PostgreSQL can get the history file of this timeline. */
+  #available: Timeline | null = null
+  /** A restored backup needs the history of its own timeline, whatever the DCS says. */
+  #ofBackup = 0
+  #writing: Promise<void> = Promise.resolve()
+  #failure: string | null = null
+
+  constructor(parts: LimitParts) {
+    this.#parts = parts
+  }
+
+  async run(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
+    const { clock, server, settings } = this.#parts
+    this.#cluster = cluster
+    let last: { readonly facts: string; readonly at: Instant } = { facts: '', at: LONG_AGO }
+    while (!signal.aborted) {
+      const facts = JSON.stringify(cluster())
+      const isDue = facts !== last.facts || elapsedMs(last.at, clock.now()) >= settings().loopWaitMs
+      if (isDue && (server.state === 'running' || server.state === 'starting') && server.isAlive()) {
+        last = { facts, at: clock.now() }
+        await this.#findHistory(signal)
+          .then(() => this.#write())
+          .catch((error: unknown) => this.#complain(error))
+      }
+      await clock.sleep(TICK_MS, signal)
+    }
+  }
+
+  async beforeStart(signal: AbortSignal): Promise<void> {
+    await this.#prepare(signal).catch((error: unknown) => this.#complain(error))
+  }
+
+  async #prepare(signal: AbortSignal): Promise<void> {
+    const { clock, dataDirectory, log, server, settings } = this.#parts
+    if (server.isAlive() || !(await dataDirectory.hasRecoverySignal())) return
+    const backup = (await dataDirectory.hasBackupLabel()) ? await dataDirectory.controlData(signal) : null
+    this.#ofBackup = Math.max(backup?.checkpointTimeline ?? 0, backup?.minRecoveryTimeline ?? 0)
+    this.#available = null
+    const limitMs = backup ? null : settings().restoreCommandTimeoutMs || null
+    await withBudget(clock, limitMs, signal, (budget) => this.#findHistory(budget.signal))
+    await this.#write()
+    await forgetPassedTimelines(dataDirectory.path)
+    const limit = await this.#limit()
+    const wal = walDirectory(dataDirectory.path)
+    if (Number.parseInt((await historyFiles(wal)).at(-1) ?? '0', 16) <= (limit ?? NO_LIMIT)) return
+    const control = await dataDirectory.controlData(signal)
+    for (const name of control && limit ? await setForeignTimelinesAside(wal, limit, control) : [])
+      log.warning(`${name} is not a timeline of this cluster: its files in pg_wal now end in .foreign`)
+  }
+
+  get #command(): string | undefined {
+    return valueOf(this.#parts.files.inForce.recoveryConf, 'restore_command')
+  }
+
+  /** PostgreSQL counts up until a file is missing. Without that of the current timeline it would stop at a number that was passed over. */
+  async #findHistory(signal: AbortSignal): Promise<void> {
+    const cluster = this.#cluster()
+    if (typeof cluster === 'string' || cluster.current === this.#available) return
+    const [command, name] = [this.#command, `${timelineHex(cluster.current)}.history`]
+    const isAvailable =
+      cluster.current <= cluster.parent + 1 ||
+      (await exists(join(walDirectory(this.#parts.dataDirectory.path), name))) ||
+      (command && (await fetchFromArchive(this.#parts, { command, name }, exists, signal)).kind === 'delivered')
+    if (isAvailable) this.#available = cluster.current
+  }
+
+  async #limit(): Promise<number | null> {
+    const written = Number(await readText(join(this.#parts.dataDirectory.path, LIMIT_FILE))) || null
+    const cluster = this.#cluster()
+    if (cluster === 'unknown') return written
+    // A restored member, or a former standby cluster, takes all of the archive until its promotion has ended.
+    if (cluster === 'any' || (written === NO_LIMIT && !cluster.hasPrimary)) return NO_LIMIT
+    return Math.max(this.#ofBackup, cluster.current === this.#available ? cluster.current : cluster.parent)
+  }
+
+  #write(): Promise<void> {
+    const { path } = this.#parts.dataDirectory
+    this.#writing = this.#writing
+      .then(async () => {
+        const limit = this.#command ? await this.#limit() : null
+        if (limit === null || !(await exists(join(path, 'pg_wal')))) return
+        await updateFile(join(path, LIMIT_FILE), `${limit}\n`, (await dataDirectoryModes(path)).file)
+      })
+      .catch((error: unknown) => this.#complain(error))
+    return this.#writing
+  }
+
+  #complain(error: unknown): void {
+    const text = `The timelines that a standby follows cannot be limited: ${errorText(error)}`
+    if (text !== this.#failure) this.#parts.log.error(text)
+    this.#failure = text
+  }
+}
