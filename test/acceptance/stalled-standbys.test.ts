@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import type { Member } from '../harness/member.ts'
@@ -105,6 +107,19 @@ told('ALTER SYSTEM does not switch strict synchronous mode off', async () => {
   await journaled(leader, 'undo ALTER SYSTEM')
   const { name } = await synchronousStandby()
   assert.deepEqual(await leader.sql('SHOW synchronous_standby_names'), [{ synchronous_standby_names: name }])
+})
+
+told('an overwritten postgresql.conf does not switch strict synchronous mode off', async () => {
+  const leader = await cluster.healthy(HEAL_MS)
+  await synchronousStandby()
+  const path = join(leader.dataDir, 'postgresql.conf')
+  writeFileSync(path, 'work_mem = 1MB\n')
+  await leader.sql('SELECT pg_reload_conf()')
+  await until('the file is repaired, and the standby is back', HEAL_MS, async () => {
+    const { name } = await synchronousStandby()
+    const [row] = await leader.sql('SHOW synchronous_standby_names')
+    return existsSync(`${path}.replaced`) && row?.['synchronous_standby_names'] === name
+  })
 })
 
 told('a synchronous_commit of ALTER SYSTEM that defeats synchronous mode is reported until it is reset', async () => {

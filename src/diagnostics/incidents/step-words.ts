@@ -102,7 +102,8 @@ const WORDS: StepWords = {
       `promotion: ${plain(outcome)}${numberOf(timeline) === null ? '' : `, timeline ${numberOf(timeline)}`}`,
     'terminate sessions blocking replay': ({ pids }) =>
       `terminated the sessions that blocked WAL replay: pid ${list(pids)}`,
-    'undo ALTER SYSTEM': ({ parameter, value }) => `undid ALTER SYSTEM SET ${plain(parameter)} = '${plain(value)}'`,
+    'undo ALTER SYSTEM': ({ parameter, value }) =>
+      `undid ${plain(parameter)} = '${plain(value)}', set by ALTER SYSTEM or in a file`,
     'reserve timeline': ({ timeline, outcome }) =>
       isDone(outcome) ? `reserved timeline ${plain(timeline)}` : `could not reserve timeline ${plain(timeline)}`,
     'win initialize': () => 'may make the new cluster: it was the first to say so in the DCS',

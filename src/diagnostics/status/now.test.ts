@@ -34,6 +34,11 @@ const replica = (changes: JsonObject = {}, own: JsonObject = {}): JsonObject => 
   ...changes,
 })
 
+const strictWith = (shown: JsonObject): Scene => ({
+  config: { synchronous_mode: true, synchronous_mode_strict: true },
+  members: { n1: leader({}, { commit_settings: shown }) },
+})
+
 interface Scene {
   /** `null`: silent. */
   readonly members?: Readonly<Record<string, JsonObject | null>>
@@ -224,7 +229,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     'follows: n1 leads, and takes no clients during an upgrade: see matriarchctl upgrade status.',
   ],
   'strict synchronous mode has no standby': [
-    { config: { synchronous_mode: true, synchronous_mode_strict: true } },
+    strictWith({ fsync: true, synchronous_standby_names: 'n2' }),
     'commits-wait: n1 leads. No synchronous standby is connected, and synchronous_mode_strict makes commits wait for one.',
   ],
   'the leader hears neither the store nor another member': [
@@ -287,6 +292,11 @@ describe('can clients write', () => {
       const { code, sentence } = stateOf(facts).verdict
       assert.deepEqual([rule?.name, `${code}: ${sentence}`], [name, said])
     })
+
+  test('commits are said to wait only if the server shows its standby names', () => {
+    const codeOf = (shown: JsonObject): string => stateOf(factsOf(strictWith(shown))).verdict.code
+    assert.deepEqual([codeOf({ fsync: true, synchronous_standby_names: '' }), codeOf({})], ['writable', 'not-known'])
+  })
 
   test('what nobody can know is said to be so, with what is missing', () => {
     const cutOff = factsOf({ members: { n1: null, n3: null }, facts: { storeHeardMsAgo: 40_000 } })

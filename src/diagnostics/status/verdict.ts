@@ -177,14 +177,20 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       ? say('follows', `${name} leads, and takes no clients during an upgrade: see matriarchctl upgrade status.`)
       : null,
   ),
-  ofLeader('strict synchronous mode has no standby', ({ name, report }, { settings }) =>
-    syncMode(settings) !== 'off' && settings.synchronousModeStrict && !settings.paused && !report.hasSyncStandby
-      ? say(
-          'commits-wait',
-          `${name} leads. No synchronous standby is connected, and synchronous_mode_strict makes commits wait for one.`,
-        )
-      : null,
-  ),
+  ofLeader('strict synchronous mode has no standby', ({ name, report }, { settings }) => {
+    if (syncMode(settings) === 'off' || !settings.synchronousModeStrict || settings.paused || report.hasSyncStandby)
+      return null
+    const names = report.commitSettings?.standbyNames
+    if (names === '')
+      return say(
+        'writable',
+        `${name} leads. Commits wait for no standby despite synchronous_mode_strict: synchronous_standby_names is empty.`,
+      )
+    const alone = `${name} leads. No synchronous standby is connected`
+    return names === undefined
+      ? say('not-known', `${alone}, and it does not report whether commits wait for one.`)
+      : say('commits-wait', `${alone}, and synchronous_mode_strict makes commits wait for one.`)
+  }),
   ofLeader('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && heardMembers(facts).length === 1
     const heard = report.storeHeardMsAgo ?? 0

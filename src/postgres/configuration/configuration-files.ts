@@ -33,6 +33,7 @@ import { LastGoodParameters } from './last-good.ts'
 import { parseRecoveryFile, printAccessFile } from './layout.ts'
 import { removeLeftoverBlock } from './leftover-block.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
+import { ManagedFiles } from './managed-files.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 import { putRecoveryFiles, removeRecoveryFiles } from './recovery-files.ts'
 import { triggerFileName } from './recovery-names.ts'
@@ -62,6 +63,7 @@ export interface ConfigurationParts extends Context {
 export class ConfigurationFiles implements ServerFiles {
   readonly #parts: ConfigurationParts
   readonly #binary: BinaryFacts
+  readonly managed: ManagedFiles
   readonly watch: RecoveryWatch
   readonly lastGood: LastGoodParameters
   readonly installed: InstalledVersion
@@ -70,6 +72,9 @@ export class ConfigurationFiles implements ServerFiles {
   /** Remembered for the next time postgresql.conf is written. */
   recovery: RecoverySettings | null = null
   syncNames: ManagedSyncNames = undefined
+  /** A `synchronous_standby_names` under which this primary has run, and which the agent had not set. */
+  syncOverride: string | null = null
+  #writtenSyncNames = ''
   forcedForSlots: Readonly<Record<string, string>> = {}
   custom: CustomBootstrap | null = null
   pendingRestart: PendingRestart = {}
@@ -94,6 +99,7 @@ export class ConfigurationFiles implements ServerFiles {
   constructor(parts: ConfigurationParts) {
     this.#parts = parts
     this.#binary = binaryFacts(parts.commands)
+    this.managed = new ManagedFiles(parts)
     this.watch = new RecoveryWatch(parts)
     this.lastGood = new LastGoodParameters(parts)
     this.installed = new InstalledVersion(parts, this.#binary)
@@ -243,6 +249,27 @@ export class ConfigurationFiles implements ServerFiles {
   // -- postgresql.conf
 
   async writeServerConfiguration(signal: AbortSignal, role = this.#parts.server.role): Promise<void> {
+    const path = mainFilePath(this.config(role))
+    await this.managed.write(path, async () => {
+      const [state, names] = [await this.managed.stateOf(path), this.#writtenSyncNames]
+      try {
+        return await this.#writeMainFile(role, signal)
+      } finally {
+        if (state === 'touched' || state === 'changed') await this.#noteSyncOverride(names, signal)
+      }
+    })
+  }
+
+  /** The reload that follows the write removes the evidence. A server that does not answer may have had no names. */
+  async #noteSyncOverride(written: string, signal: AbortSignal): Promise<void> {
+    const { server, sql } = this.#parts
+    if (server.state !== 'running' || !this.#isSynchronousPrimary(server.role)) return
+    const seen = await sql.look(signal)
+    const live = seen.kind === 'observed' ? (seen.observation.synchronousStandbyNames ?? '') : ''
+    if (live !== written) this.syncOverride = live
+  }
+
+  async #writeMainFile(role: Role, signal: AbortSignal): Promise<string> {
     const { originalUmask, passwordFile, log } = this.#parts
     const { forcedForSlots, custom: customBootstrap, isReadElsewhere } = this
     const version = await this.exactVersion(signal)
@@ -251,17 +278,24 @@ export class ConfigurationFiles implements ServerFiles {
     const { parameters } = this.inForce
     const written = { config, parameters, recovery, version, forcedForSlots, customBootstrap }
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
-    await writeMainFile({ ...written, originalUmask, isReadElsewhere, ownsSyncNames }, this.#binary, log, signal)
+    const text = await writeMainFile(
+      { ...written, originalUmask, isReadElsewhere, ownsSyncNames },
+      this.#binary,
+      log,
+      signal,
+    )
     this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)
+    this.#writtenSyncNames = valueOf(parameters, SYNC_NAMES) ?? ''
     this.rewriteAfterJoin = false
     if (recovery) await this.watch.wrote(recovery, config, version)
+    return text
   }
 
   // -- pg_hba.conf, pg_ident.conf and pg_hosts.conf
 
   /** @returns whether one of them is new */
   async writeAccess(role = this.#parts.server.role): Promise<boolean> {
-    const { originalUmask, sql } = this.#parts
+    const { sql } = this.#parts
     const config = this.config(role)
     let isNew = false
     for (const file of accessFilesOf(this.majorVersion)) {
@@ -278,9 +312,17 @@ export class ConfigurationFiles implements ServerFiles {
       }
       const wanted = printAccessFile(lines)
       const text = provisional ? wanted : await this.#usableRules(file, config, wanted)
-      isNew = (await writeAccessFile(file, config, text, originalUmask)) || isNew
+      isNew = (await this.putAccessFile(file, config, text)) || isNew
     }
     return isNew
+  }
+
+  /** @returns whether its text is new */
+  putAccessFile(file: AccessFile, config: Config, text: string): Promise<boolean> {
+    return this.managed.write(accessPath(file, config), async () => {
+      await writeAccessFile(file, config, text, this.#parts.originalUmask)
+      return text
+    })
   }
 
   /** `config_dir` is still empty, and nothing is configured: the rules that initdb made count. */

@@ -10,10 +10,12 @@ import type { CallbackRunner } from '../callbacks.ts'
 import { parseConninfo } from '../conninfo.ts'
 import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
+import { SERVER_SETTINGS } from '../server-settings.ts'
 import { nullableText, type SqlRow, textColumn } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import type { WatchedServer } from '../watched-server.ts'
 import type { ConfigurationFiles } from './configuration-files.ts'
+import { Drift } from './drift.ts'
 import { mainFilePath, SYNC_NAMES } from './main-file.ts'
 import { Overrides } from './overrides.ts'
 import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
@@ -29,11 +31,10 @@ import { STANDBY_SLOTS } from './standby-slots.ts'
 const MAIN_FILE = 'config_file'
 const RELOAD_SERIES_MS = 300
 
-const SETTINGS =
-  'SELECT name, setting, unit, vartype, context FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) = ANY($1)'
+const SETTINGS = `SELECT name, setting, unit, vartype, context FROM ${SERVER_SETTINGS} s WHERE pg_catalog.lower(name) = ANY($1)`
 
 /** What somebody set. The environment is left out: nobody takes that away, and before 14 it is said to set max_stack_depth. */
-const LIVE_PARAMETERS = `SELECT name, pg_catalog.current_setting(name) AS value FROM pg_catalog.pg_settings
+const LIVE_PARAMETERS = `SELECT name, shown AS value FROM ${SERVER_SETTINGS} s
 WHERE source = 'command line' OR sourcefile = $1 OR name = ANY($2)`
 
 export interface RunningParts extends Context {
@@ -50,6 +51,9 @@ export class Configuration implements ServerConfiguration {
   readonly #refusals: Refusals
   readonly #overrides: Overrides
   readonly #recovery: RecoveryCheck
+  readonly #drift: Drift
+  /** What has to wait until this postmaster accepts connections. */
+  #postponed: { readonly step: 'join' | 'apply'; readonly server: string | null } | null = null
   /** Load time of the configuration for which the server was last asked what waits for a restart. */
   #askedFor: string | null = null
 
@@ -58,6 +62,7 @@ export class Configuration implements ServerConfiguration {
     this.#files = parts.files
     this.#refusals = new Refusals(parts)
     this.#overrides = new Overrides(parts)
+    this.#drift = new Drift(parts)
     this.#recovery = new RecoveryCheck(parts)
   }
 
@@ -69,11 +74,11 @@ export class Configuration implements ServerConfiguration {
   }
 
   get syncOverride(): string | null {
-    return this.#overrides.syncOverride
+    return this.#files.syncOverride
   }
 
   forgetSyncOverride(): void {
-    this.#overrides.syncOverride = null
+    this.#files.syncOverride = null
   }
 
   async recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference> {
@@ -127,6 +132,8 @@ export class Configuration implements ServerConfiguration {
       files.effective = files.compute()
     } else if (this.#parts.server.state === 'running') await this.#applyToRunning(force, signal)
     else {
+      const { identity } = this.#parts.server
+      if (this.#postponed?.server !== identity) this.#postponed = { step: 'apply', server: identity }
       await files.recallSyncNames()
       files.effective = files.compute()
       if (force) await this.#writeWhileNotRunning(signal)
@@ -137,19 +144,33 @@ export class Configuration implements ServerConfiguration {
   async adopt(signal: AbortSignal): Promise<void> {
     const { log, server, sql } = this.#parts
     await this.#files.removeLeftoverBlock()
-    try {
-      if (server.state === 'running') await this.#joinRunning(signal)
-    } catch (error) {
-      log.error(`The configuration of the running server could not be taken over: ${errorText(error)}`)
-    }
-    sql.onObserved = async ({ postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery }, until) => {
+    this.#postponed = { step: 'join', server: server.identity }
+    await this.#catchUp(signal)
+    sql.onObserved = async (seen, until) => {
+      const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
       if (inRecovery && this.#hasJustReloaded()) return
       this.#files.installed
         .refresh(server.life)
         .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
+      if (this.#postponed?.step === 'join') await this.#catchUp(until)
       if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
       await this.#overrides.check(loadedAt, until)
+      await this.#catchUp(until)
+      if (!this.#postponed) await this.#drift.check(seen, until)
       await this.#noticeReload(loadedAt, until)
+    }
+  }
+
+  async #catchUp(signal: AbortSignal): Promise<void> {
+    const { log, server } = this.#parts
+    const postponed = this.#postponed
+    if (!postponed || server.state !== 'running') return
+    this.#postponed = null
+    if (postponed.server !== server.identity) return
+    try {
+      await (postponed.step === 'join' ? this.#joinRunning(signal) : this.apply({ force: false }, signal))
+    } catch (error) {
+      log.error(`The configuration of the running server could not be taken over: ${errorText(error)}`)
     }
   }
 
@@ -166,6 +187,7 @@ export class Configuration implements ServerConfiguration {
     const rows = await sql.rows(LIVE_PARAMETERS, [ownFile, [...ENFORCED_PARAMETERS, MAIN_FILE]], signal)
     if (!rows) {
       log.error('The running server does not report its parameters; its configuration is left as it is for now')
+      this.#postponed = { step: 'join', server: server.identity }
       return
     }
     const live = new Map(
@@ -178,6 +200,8 @@ export class Configuration implements ServerConfiguration {
     live.delete(MAIN_FILE)
     await this.#overrides.adopt(signal)
     this.#takeOverSyncNames(valueOf(live, SYNC_NAMES))
+    // A strict primary without names has acknowledged commits alone.
+    if (this.#isSyncUnknown() && this.#parts.settings().synchronousModeStrict) files.syncOverride ??= ''
     const computed = files.compute()
     files.effective = { ...computed, parameters: running(live, computed.parameters) }
     const rewritten = await files.writeAccess()

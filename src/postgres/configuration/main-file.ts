@@ -46,13 +46,14 @@ export function autoConfPath(config: Config): string {
 /**
  * Writes postgresql.conf as a whole (spec postgres.md 2.4), moves the original out of the way the first time, and takes
  * the settings that only the agent may make out of postgresql.auto.conf. A server that does not read our file finds them there instead.
+ * @returns the text of postgresql.conf
  */
 export async function writeMainFile(
   content: MainFileContent,
   binary: BinaryFacts,
   log: Log,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<string> {
   const { config, version, customBootstrap } = content
   const { postgresql } = config
   const parameters = fileParameters(content)
@@ -79,9 +80,10 @@ export async function writeMainFile(
     recovery: checkedRecovery?.parameters ?? null,
   })
   await updateFile(path, text, mode)
-  if (majorOf(version) < 120000 || customBootstrap?.keepExistingRecoveryConf) return
+  if (majorOf(version) < 120000 || customBootstrap?.keepExistingRecoveryConf) return text
   const syncNames = checked.parameters.filter(({ name }) => content.ownsSyncNames && isSyncNames(name))
   await replaceInAutoConf(content, [...(checkedRecovery?.parameters ?? []), ...syncNames], log)
+  return text
 }
 
 function isSyncNames(name: string): boolean {

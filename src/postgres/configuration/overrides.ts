@@ -33,8 +33,6 @@ export class Overrides {
   #checked = ''
   #logged = ''
   #failedAt: string | null = null
-  /** A `synchronous_standby_names` of ALTER SYSTEM under which this primary has run. */
-  syncOverride: string | null = null
 
   constructor(parts: OverrideParts) {
     this.#parts = parts
@@ -82,7 +80,7 @@ export class Overrides {
 
   #noteSyncOverride(altered: Altered): boolean {
     const value = this.#foreignSyncNames(altered)
-    if (value !== null && roleClass(this.#parts.server.role) === 'primary') this.syncOverride = value
+    if (value !== null && roleClass(this.#parts.server.role) === 'primary') this.#parts.files.syncOverride = value
     return value !== null
   }
 

@@ -103,7 +103,7 @@ export class Refusals {
     const rest = good === null ? 'it will not start with them' : 'the last rules that it accepted stay in force'
     this.#files.refusedAccess.set(file, { text, complaint: `${what}; ${rest}` })
     this.#parts.log.error(`${what}; ${rest}`)
-    if (good !== null) await this.#write(accessPath(file, config), good)
+    if (good !== null) await this.#files.putAccessFile(file, config, good)
   }
 
   async #write(path: string, text: string): Promise<void> {

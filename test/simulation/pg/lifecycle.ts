@@ -103,6 +103,7 @@ export class SimLifecycle implements ServerLifecycle {
 
   endStartWait(): void {
     if (this.#launch) this.#launch.isWaitOver = true
+    this.#local.server.changed()
   }
 
   async resolveStarting(signal: AbortSignal): Promise<void> {

@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict'
+import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, beforeEach, test } from 'node:test'
+import type { TestMember } from '../../../test/support/member.ts'
+import { Herd, until } from '../../../test/support/pair.ts'
+import { leaveRoot } from '../../../test/support/postgres.ts'
+
+const never = new AbortController().signal
+const LIMIT_MS = 30_000
+const TEMPLATE = "work_mem = '1MB'\n"
+const STRICT = { synchronous_mode: true, synchronous_mode_strict: true }
+const parameters = { work_mem: '7MB' }
+const herd = new Herd()
+let member: TestMember
+let main: string
+
+before(async () => {
+  await leaveRoot()
+  member = await herd.primary('node-1', { parameters })
+  main = join(member.dataDir, 'postgresql.conf')
+})
+beforeEach(async () => {
+  member.change({ dynamic: STRICT })
+  await member.configuration.setSynchronousStandbyNames('n2', never)
+  await cyclesUntil(isRepaired)
+  member.configuration.forgetSyncOverride()
+})
+after(() => herd.removeAll())
+
+const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
+const problem = (): string => member.problems.list.find(({ code }) => code === 'configuration_differs')?.text ?? ''
+const repairs = (): number => member.log.lines.filter((line) => line.includes('Restoring the configuration')).length
+
+async function isRepaired(): Promise<boolean> {
+  const live = await member.ask("SELECT current_setting('work_mem') || current_setting('synchronous_standby_names')")
+  return live === '7MBn2' && /^work_mem = '7MB'$/m.test(await textOf(main)) && problem() === ''
+}
+
+async function cycle(): Promise<void> {
+  member.sql.forgetObservation()
+  await member.sql.observe(never)
+}
+
+const cyclesUntil = (holds: () => Promise<boolean> | boolean): Promise<void> =>
+  until(() => cycle().then(holds), holds.toString(), LIMIT_MS)
+
+async function reload(): Promise<void> {
+  const loaded = (): Promise<unknown> => member.ask('SELECT pg_conf_load_time()::text')
+  const earlier = await loaded()
+  await member.ask('SELECT pg_reload_conf()')
+  await until(async () => (await loaded()) !== earlier, 'it has reloaded', LIMIT_MS)
+}
+
+const overwrite = (): Promise<void> => writeFile(main, TEMPLATE).then(reload)
+
+for (const [what, change, override] of [
+  ['overwritten and reloaded', overwrite, ''],
+  ['overwritten without a reload', () => writeFile(main, TEMPLATE), null],
+  ['truncated', () => writeFile(main, '').then(reload), ''],
+  ['deleted', () => rm(main), null],
+  ['given another work_mem', () => appendFile(main, TEMPLATE).then(reload), null],
+  ['given other standbys', () => appendFile(main, "synchronous_standby_names = 'n3'\n").then(reload), 'n3'],
+  ['put back without a reload', () => textOf(main).then((own) => overwrite().then(() => writeFile(main, own))), ''],
+  [
+    'overwritten before a reload of the agent',
+    () => overwrite().then(() => member.configuration.apply({ force: true }, never)),
+    '',
+  ],
+] as const)
+  test(`postgresql.conf is repaired after it was ${what}`, async () => {
+    await change()
+    await cyclesUntil(isRepaired)
+    assert.equal(member.configuration.syncOverride, override)
+  })
+
+test('a managed pg_hba.conf is repaired and the other text is kept; an unmanaged pg_ident.conf is left alone', async () => {
+  const [hba, ident] = [join(member.dataDir, 'pg_hba.conf'), join(member.dataDir, 'pg_ident.conf')]
+  const own = await textOf(hba)
+  await writeFile(ident, 'map a b\n')
+  await writeFile(hba, 'local all all reject\n').then(reload)
+  await cyclesUntil(async () => (await textOf(`${hba}.replaced`)) === 'local all all reject\n')
+  assert.deepEqual([await textOf(hba), await textOf(ident)], [own, 'map a b\n'])
+})
+
+test("the agent's own changes of the standbys are no override", async () => {
+  for (const names of ['n3', 'n4', 'n2'])
+    await member.configuration.setSynchronousStandbyNames(names, never).then(cycle)
+  assert.equal(member.configuration.syncOverride, null)
+})
+
+test('in pause a changed file is reported, and repaired afterwards', async () => {
+  member.change({ dynamic: { ...STRICT, pause: true } })
+  await overwrite()
+  await cyclesUntil(() => /changed postgresql.conf/.test(problem()))
+  assert.equal(await textOf(main), TEMPLATE)
+  member.change({ dynamic: STRICT })
+  await cyclesUntil(isRepaired)
+  assert.equal(member.configuration.syncOverride, '')
+})
+
+test('a file that cannot be replaced is reported, and not tried in each cycle', async () => {
+  await rm(main)
+  await mkdir(main)
+  await cyclesUntil(() => /cannot be repaired.*postgresql.conf/.test(problem()))
+  const earlier = repairs()
+  for (let i = 0; i < 20; i++) await cycle()
+  assert.ok(repairs() - earlier < 10)
+  await rm(main, { recursive: true })
+  await cyclesUntil(isRepaired)
+})
+
+test('a reload that changes nothing is reported until it works', async () => {
+  const base = join(member.dataDir, 'postgresql.base.conf')
+  const good = await textOf(base)
+  await overwrite()
+  await appendFile(base, 'not a setting\n')
+  await cyclesUntil(() => /a reload has not changed that/.test(problem()))
+  await writeFile(base, good)
+  await cyclesUntil(isRepaired)
+})
+
+test('a new agent repairs a file that was overwritten while none ran', async () => {
+  member.close()
+  await writeFile(main, TEMPLATE)
+  member = await herd.member('node-1', { at: member, parameters, dynamic: STRICT })
+  await member.adopt()
+  await cyclesUntil(isRepaired)
+})

@@ -1,0 +1,67 @@
+import { stat } from 'node:fs/promises'
+import { dataDirectoryModes, errorText, readText, replaceFile } from '../files.ts'
+import type { ConfigurationParts } from './configuration-files.ts'
+import { HEADER } from './layout.ts'
+
+type ManagedParts = Pick<ConfigurationParts, 'dataDirectory' | 'log' | 'server'>
+
+/** Differs after any write, also after one that was taken back. */
+export async function stampOf(path: string): Promise<string> {
+  const found = await stat(path).catch(() => null)
+  return found ? [found.ino, found.size, found.ctimeMs].join() : 'missing'
+}
+
+/** Tells the agent's writes of its configuration files from those of other programs. */
+export class ManagedFiles {
+  readonly #parts: ManagedParts
+  readonly #written = new Map<string, { readonly stamp: string; readonly text: string | null }>()
+  #writing: Promise<unknown> = Promise.resolve()
+
+  constructor(parts: ManagedParts) {
+    this.#parts = parts
+  }
+
+  /** `unknown`: this agent has not written it yet. `touched`: it has the agent's text, but may have had another in between. */
+  async stateOf(path: string): Promise<'unknown' | 'intact' | 'touched' | 'changed'> {
+    const written = this.#written.get(path)
+    if (!written) return 'unknown'
+    if (written.stamp === (await stampOf(path))) return 'intact'
+    return written.text === (await readText(path)) ? 'touched' : 'changed'
+  }
+
+  /** Runs after all earlier work, so that an older text never replaces a newer one. */
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#writing.then(work)
+    this.#writing = done.catch(() => undefined)
+    return done
+  }
+
+  /**
+   * Keeps what another program has written while the server ran.
+   * @param put replaces the file, and returns its new text
+   * @returns whether that differs from the old one
+   */
+  write(path: string, put: () => Promise<string>): Promise<boolean> {
+    return this.inTurn(async () => {
+      const before = await readText(path)
+      const known = this.#written.get(path)
+      const text = await put()
+      const stamp = await stampOf(path)
+      // The other program may have written again just now.
+      this.#written.set(path, { stamp: text === (await readText(path)) ? stamp : '', text })
+      const isForeign = known ? before !== known.text : !before?.startsWith(HEADER)
+      if (before && before !== text && isForeign && this.#parts.server.isAlive()) await this.#keep(path, before)
+      return before !== text
+    })
+  }
+
+  async #keep(path: string, text: string): Promise<void> {
+    const { dataDirectory, log } = this.#parts
+    try {
+      await replaceFile(`${path}.replaced`, text, (await dataDirectoryModes(dataDirectory.path)).file)
+      log.info(`The former text of ${path} is kept in ${path}.replaced`)
+    } catch (error) {
+      log.error(`The former text of ${path} could not be kept: ${errorText(error)}`)
+    }
+  }
+}
