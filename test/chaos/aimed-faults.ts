@@ -87,21 +87,27 @@ async function cutOffThenPowerOff(stage: Stage, member: Member): Promise<readonl
   return hosts
 }
 
-/** Cuts the power soon after the tool's start, before one of its syncs, or soon after its end. */
+/** Cuts the power soon after the tool's start, before one of its syncs, or when the server starts on its result. */
 async function losePowerIn(stage: Stage, member: Member, tool: string, provoke: () => Promise<void>): Promise<End> {
   const { world, rng, say } = stage
   const aim = rng.pick(['start', 'end', ...SYNCED_FILES])
-  const disarm = SYNCED_FILES.includes(aim) ? stopBeforeSync(member, tool, aim) : () => {}
-  const title = new RegExp(`^\\S*${tool} (?!--version|--help)`)
-  const running = (): readonly number[] => descendants(member.agentPid).filter((pid) => title.test(processTitle(pid)))
+  // The agent may leave the syncs to `initdb --sync-only`.
+  const programs = [tool, 'initdb']
+  const disarm = SYNCED_FILES.includes(aim) ? stopBeforeSync(member, programs, aim) : () => {}
+  const running = (names: readonly string[]): readonly number[] => {
+    const title = new RegExp(`^\\S*(${names.join('|')}) (?!--version|--help)`)
+    return descendants(member.agentPid).filter((pid) => title.test(processTitle(pid)))
+  }
+  const isInSync = (): boolean => running(programs).some(isSuspended)
   await provoke()
-  const hasStarted = await happens(() => running().length > 0)
-  if (hasStarted && aim !== 'start') await happens(() => running().length === 0 || running().some(isSuspended))
+  const hasStarted = await happens(() => running(programs).length > 0)
+  if (hasStarted && aim === 'end') await happens(() => member.postmasterPid() !== null)
+  else if (hasStarted && aim !== 'start') await happens(isInSync)
   await sleep(rng.between(0, 300))
-  const pids = running()
+  const unlessInSync = running([tool]).length > 0 ? 'during' : 'after'
+  const moment = isInSync() ? 'in the sync of' : unlessInSync
   const hosts = await powerOff(world, [member])
   disarm()
-  const moment = pids.length > 0 ? 'during' : 'after'
   say(`${member.name} lost power ${hasStarted ? moment : 'without'} ${tool} (aimed at ${aim})`)
   return () => boot(hosts)
 }

@@ -54,6 +54,7 @@ export async function readOnlyDisk(world: World, member: Member): Promise<End> {
     signalHost(world.namespaceOf(member.name), 'SIGKILL')
     await member.agentEnd()
     await until(`the disk of ${member.name} is mounted again`, LIMIT_MS, () => disk.remount().then(() => true))
+    world.changeBootId(member)
     await member.start()
   }
 }

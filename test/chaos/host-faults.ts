@@ -148,6 +148,7 @@ export async function powerOff(world: World, members: readonly Member[]): Promis
       await member.agentEnd()
       await until(`${member.name} is off`, LIMIT_MS, () => processesOn(world.namespaceOf(member.name)).length === 0)
       await until(`the disk of ${member.name} is mounted again`, LIMIT_MS, () => disk.remount().then(() => true))
+      world.changeBootId(member)
       const lease = leaseFilePath(member.dataDir, serverUser()?.uid)
       for (const file of [lease, `${lease}.peer`]) rmSync(file, { force: true })
       return { member, plugIn }

@@ -43,10 +43,16 @@ export async function runRounds(
     // Not only at the end: a later round may replace the damaged copy.
     const differences = signal.aborted ? [] : await compareTables(world.cluster, COLD_TABLES)
     if (differences.length > 0) return differences
+    for (const member of world.cluster.members) await removeKeptData(member)
     const rows = clients.rows.filter(isAcknowledged).length
     say(`round ${round} ended after ${((clients.now() - from) / 1000).toFixed(0)} s; ${rows} rows acknowledged so far`)
   }
   return []
+}
+
+/** As an operator would. The disks are in memory, and an hour's old data directories would fill them. */
+function removeKeptData({ dataDir }: Member): Promise<string> {
+  return asServerUser('cd "$1"/.. && rm -rf ./*.kept-* ./*.replaced-*', [dataDir])
 }
 
 /** @returns what went wrong; `null`: the cluster is healthy */

@@ -27,10 +27,10 @@ static int path_contains(int fd, const char *part) {
 
 static int obey(long call, int fd) {
   int saved = errno;
-  char order[128], program[64], part[64];
+  char order[128], programs[64], part[64];
   long ms;
-  if (read_order(FOLDER "/sync-stop", order, sizeof order) && sscanf(order, "%63s %63s", program, part) == 2 &&
-      strcmp(program, program_invocation_short_name) == 0 && path_contains(fd, part))
+  if (read_order(FOLDER "/sync-stop", order, sizeof order) && sscanf(order, "%63s %63s", programs, part) == 2 &&
+      strstr(programs, program_invocation_short_name) && path_contains(fd, part))
     raise(SIGSTOP);
   if (read_order(FOLDER "/sync-delay", order, sizeof order) && sscanf(order, "%ld", &ms) == 1) {
     struct timespec left = {ms / 1000, ms % 1000 * 1000000};

@@ -15,9 +15,9 @@ export function delaySyncs(member: Member, ms: number): () => void {
   return order(join(member.folder, 'sync-delay'), String(Math.round(ms)))
 }
 
-/** The program stops itself with SIGSTOP before it syncs a file whose path contains `part`. @returns what ends it */
-export function stopBeforeSync(member: Member, program: string, part: string): () => void {
-  return order(join(member.folder, 'sync-stop'), `${program} ${part}`)
+/** Each program stops itself with SIGSTOP before it syncs a file whose path contains `part`. @returns what ends it */
+export function stopBeforeSync(member: Member, programs: readonly string[], part: string): () => void {
+  return order(join(member.folder, 'sync-stop'), `${programs.join(',')} ${part}`)
 }
 
 function order(file: string, text: string): () => void {

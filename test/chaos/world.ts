@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -49,7 +50,7 @@ export interface WorldOptions {
   readonly stores?: readonly (typeof STORES)[number][]
   /** The quick start's cluster with so many members, in place of three members and etcd. */
   readonly quickStart?: number | null
-  /** The hosts can have a tablespace. */
+  /** The hosts can have a tablespace, and each has its own boot ID. */
   readonly hasVolumes?: boolean
   /** Of its network; see `Network.open`. */
   readonly label?: string
@@ -87,12 +88,7 @@ export class World {
         parameters: machine.disk === true ? { fsync: 'on' } : {},
         storeHosts: stores.map(host),
         placeOf: (name, folder) => ({
-          host: {
-            ...host(name),
-            ...(options.hasVolumes
-              ? { volume: { disk: mountPointOf(folder), path: join(dirname(folder), VOLUME) } }
-              : {}),
-          },
+          host: { ...host(name), ...(options.hasVolumes ? { volume: volumeOf(folder) } : {}) },
           dataDir: join(mountPointOf(folder), 'data'),
           ...(machine.faketime === null ? {} : { env: fakeTime(machine.faketime, folder) }),
         }),
@@ -153,6 +149,11 @@ export class World {
     return disk
   }
 
+  /** By it an agent tells a reboot, which empties the page cache, from its own restart. */
+  changeBootId({ folder }: Member): void {
+    asUser(serverUser(), () => writeFileSync(volumeOf(folder).bootIdFile, `${randomUUID()}\n`))
+  }
+
   /** Makes an empty directory on every host; needs `hasVolumes`. @returns its path there */
   makeTablespaceDirectory(): string {
     for (const { folder } of this.cluster.members)
@@ -199,6 +200,7 @@ export class World {
     const user = serverUser()
     giveTo(user, disk, member.folder)
     setWallClock(member.folder, 0)
+    this.changeBootId(member)
     // What was done and why is wanted above all when the disk is full.
     member.config['journal'] = { dir: join(member.folder, 'journal') }
   }
@@ -219,6 +221,14 @@ async function fromInit(
         Object.assign(member.dynamicConfig, { ttl, loop_wait: loopWait, retry_timeout: retryTimeout })
       return member
     },
+  }
+}
+
+function volumeOf(memberFolder: string): NonNullable<Host['volume']> {
+  return {
+    disk: mountPointOf(memberFolder),
+    path: join(dirname(memberFolder), VOLUME),
+    bootIdFile: join(memberFolder, 'boot_id'),
   }
 }
 

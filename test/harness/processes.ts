@@ -75,8 +75,9 @@ export async function startProgram(argv: readonly string[], options: ProgramOpti
 function withVolume({ volume }: ProgramOptions): readonly string[] {
   if (!volume) return []
   const script = `findmnt -rn -t ext4 -o TARGET | grep "^$3/" | grep -Fxv "$1" | xargs -r umount -lcn
-    mount -n --bind "$1" "$2" && shift 3 && exec "$@"`
-  return ['unshare', '--mount', '--propagation=private', 'sh', '-c', script, 'sh', volume.disk, volume.path, tmpdir()]
+    mount -n --bind "$1" "$2" && mount -n --bind "$4" /proc/sys/kernel/random/boot_id && shift 4 && exec "$@"`
+  const words = [volume.disk, volume.path, tmpdir(), volume.bootIdFile]
+  return ['unshare', '--mount', '--propagation=private', 'sh', '-c', script, 'sh', ...words]
 }
 
 /**

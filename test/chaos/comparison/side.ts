@@ -53,7 +53,7 @@ export class Side {
     const { mode, timing, isDemanding, say } = options
     const machine = { ...options.machine, faketime: null }
     const label = kind === 'patroni' ? 'P' : 'M'
-    const world = await World.create({ mode, timing, machine, stores: ['etcd1'], hasVolumes: isDemanding, label })
+    const world = await World.create({ mode, timing, machine, stores: ['etcd1'], hasVolumes: true, label })
     const { cluster } = world
     try {
       say(`${kind} runs below ${cluster.folder}`)
