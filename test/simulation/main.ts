@@ -18,6 +18,7 @@ const USAGE = `Runs clusters of the real decision code in a virtual world with f
       --sites           the members are spread over sites
       --archive         primaries archive their WAL, and standbys restore from the archive
       --clones          members are cloned too
+      --recoveries N    then lose N primaries, with further faults during each recovery (8); alone with --hours 0
       --lines N         lines of log to show of a failure (60)
       --no-shrink       do not look for a smaller failure
       --keep-going      do not stop at the first seed that fails
@@ -45,6 +46,7 @@ async function main(): Promise<number> {
       sites: { type: 'boolean', default: false },
       archive: { type: 'boolean', default: false },
       clones: { type: 'boolean', default: false },
+      recoveries: { type: 'string', default: '8' },
       coverage: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
@@ -54,6 +56,7 @@ async function main(): Promise<number> {
     return 0
   }
   const hours = Number(values.hours)
+  const recoveries = Number(values.recoveries)
   const without = new Set(values.without.split(',').filter(Boolean).map(Number))
   const pardoned = new Set(values.pardon.split(',').filter(Boolean))
   const first = Number(values.first)
@@ -62,7 +65,7 @@ async function main(): Promise<number> {
       ? Array.from({ length: Number(values.seeds) }, (_, i) => String(first + i))
       : [values.seed]
   const store = values.store ?? null
-  if (!(hours > 0) || seeds.length === 0 || (store !== null && !isRealStore(store))) {
+  if (!(hours >= 0 && recoveries >= 0) || seeds.length === 0 || (store !== null && !isRealStore(store))) {
     say(USAGE)
     return 2
   }
@@ -83,6 +86,7 @@ async function main(): Promise<number> {
       hasSites: values.sites,
       hasArchive: values.archive,
       hasClones: values.clones,
+      recoveries,
     }
     const result = await runSeed(request)
     total.add(result)
@@ -124,7 +128,7 @@ async function explain(
   const option = smaller.without.size > 0 ? ` --without ${[...smaller.without].join(',')}` : ''
   const store = request.store === null ? '' : ` --store ${request.store}`
   say(
-    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasSites ? ' --sites' : ''}${request.hasArchive ? ' --archive' : ''}${request.hasClones ? ' --clones' : ''}${option}`,
+    `\nreplay: npm run sim -- --seed ${result.seed} --hours ${request.hours}${store}${request.fastFailover ? ' --fast-failover' : ''}${request.hasSites ? ' --sites' : ''}${request.hasArchive ? ' --archive' : ''}${request.hasClones ? ' --clones' : ''} --recoveries ${request.recoveries}${option}`,
   )
 }
 

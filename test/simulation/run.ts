@@ -1,11 +1,13 @@
 import type { Coverage } from './checks/coverage.ts'
 import { illness } from './checks/health.ts'
+import { healingBoundMs, mustRecover } from './checks/recovery.ts'
 import type { Violation } from './checks/violations.ts'
 import { Rng } from './engine/random.ts'
 import { putRight, sayWhichCopyCounts } from './faults/aftermath.ts'
 import { CATALOGUE } from './faults/catalogue.ts'
 import { drill } from './faults/drills.ts'
 import type { PlannedFault } from './faults/fault.ts'
+import { faultsDuringRecovery } from './faults/second-faults.ts'
 import { withSites } from './faults/sites.ts'
 import { planFaults, swarm, traitsOf } from './faults/swarm.ts'
 import type { RealStore } from './store/styles.ts'
@@ -29,6 +31,8 @@ export interface RunRequest {
   readonly hasArchive?: boolean
   /** `member cloned` is among the faults. */
   readonly hasClones?: boolean
+  /** How many lost primaries, with further faults during the recovery, follow the hours of random faults. */
+  readonly recoveries?: number
 }
 
 export interface RunResult {
@@ -52,11 +56,6 @@ const STRETCH_MS = 600_000
 const MEAN_MS = 50_000
 const DRILL_CHANCE = 0.5
 
-/** How long after the last fault the cluster may take to be whole: the lease, some cycles, restarts and copies. */
-export function healingBoundMs(ttlSeconds: number): number {
-  return 3 * ttlSeconds * 1000 + 150_000
-}
-
 /** One history: faults for ten minutes, then everything heals and must become whole, and again. */
 export async function runSeed(request: RunRequest): Promise<RunResult> {
   const rng = new Rng(`swarm/${request.seed}`)
@@ -68,7 +67,7 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
     request.fastFailover ? { ...options, dynamicConfig: { ...options.dynamicConfig, fast_failover: true } } : options,
   )
   const happened: PlannedFault[] = []
-  const bound = healingBoundMs(Number(options.dynamicConfig['ttl']))
+  const bound = healingBoundMs(world)
   for (const host of world.hosts.values()) world.startAgent(host)
   await mustHeal(world, bound)
   let orders = 0
@@ -81,12 +80,14 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
       firstIndex: stretch * 1000,
     }).filter((fault) => !request.without.has(fault.index))
     await endure(world, request.seed, faults, happened)
+    if (!world.remote && !world.exemptions.allows('healing alone')) await mustRecover(world, null)
     orders += await mustHeal(world, bound)
     const drills = new Rng(`drill/${request.seed}/${stretch}`)
     if (world.violations.found.length > 0 || !drills.chance(DRILL_CHANCE)) continue
     await drill({ world, rng: drills }, bound)
     orders += await mustHeal(world, bound)
   }
+  orders += await drillRecoveries(world, request)
   const result: RunResult = {
     seed: request.seed,
     violation: world.violations.found[0] ?? null,
@@ -103,6 +104,16 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
   }
   world.close()
   return result
+}
+
+/** @returns how often an operator had to say which copy of the data counts */
+async function drillRecoveries(world: World, { seed, recoveries = 0 }: RunRequest): Promise<number> {
+  let orders = 0
+  for (let round = 0; round < recoveries && world.violations.found.length === 0; round++) {
+    await faultsDuringRecovery({ world, rng: new Rng(`recovery/${seed}/${round}`) })
+    orders += await mustHeal(world, healingBoundMs(world))
+  }
+  return orders
 }
 
 async function endure(

@@ -31,7 +31,7 @@ export class Total {
       `(${Math.round(this.#simulatedMs / cpuMs)} times faster), ${faults} faults, ${this.#timelines} timelines, ` +
       `${this.#rows} rows acknowledged`
     const orders = `  an operator had to say which copy of the data counts: ${this.#orders} times`
-    return [headline, orders, ...table(this.#faults)].join('\n')
+    return [headline, orders, ...table(this.#faults), 'recoveries:', ...table(this.#coverage.recoveries)].join('\n')
   }
 
   coverageTables(): string {

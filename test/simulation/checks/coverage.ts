@@ -5,6 +5,8 @@ import type { CycleRecord } from '../../../src/ports/journal.ts'
 /** What the code under test was brought to do: how often each rule ended a cycle, and each step of the journal. */
 export class Coverage {
   readonly rules = new Map<string, number>()
+  /** By outcome, or by the reason why no safe leader existed. */
+  readonly recoveries = new Map<string, number>()
   readonly steps = new Map<string, number>()
 
   cycle({ rule }: Pick<CycleRecord, 'rule'>): void {
@@ -15,7 +17,12 @@ export class Coverage {
     if (kind !== 'asked' && kind !== 'considered') count(this.steps, `${kind} ${what}`)
   }
 
+  recovery(outcome: string): void {
+    count(this.recoveries, outcome)
+  }
+
   add(other: Coverage): void {
+    for (const [outcome, times] of other.recoveries) count(this.recoveries, outcome, times)
     for (const [rule, times] of other.rules) count(this.rules, rule, times)
     for (const [step, times] of other.steps) count(this.steps, step, times)
   }

@@ -13,6 +13,7 @@ export type Invariant =
   | 'no haste'
   | 'no ambient inputs'
   | 'heals'
+  | 'recovers'
   | 'fails over'
   | 'clients are let go'
   | 'as told'

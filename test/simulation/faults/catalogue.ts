@@ -22,6 +22,8 @@ export const CATALOGUE: Readonly<Record<FaultKind, Fault>> = {
   'member cloned': memberCloned,
   'disk hangs': processes.diskHangs,
   'disk slow': processes.diskSlow,
+  'syncs slow': processes.syncsSlow,
+  'restart in a long transaction': processes.restartInLongTransaction,
   'promotion hangs': processes.promotionHangs,
   'replay lags': processes.replayLags,
   'port blocked': stalls.portBlocked,

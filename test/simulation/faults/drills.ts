@@ -1,10 +1,11 @@
 import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings.ts'
 import { isVoter } from '../../../src/cluster/sync-state.ts'
-import { isNofailover } from '../../../src/cluster/tags.ts'
+import { isNofailover, isNosync } from '../../../src/cluster/tags.ts'
 import { viewFromKeys } from '../../../src/cluster/view.ts'
 import { includes, type WalPosition } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'
-import { primaryOf, type Scene } from './fault.ts'
+import type { World } from '../world/world.ts'
+import { holderOf, primaryOf, type Scene } from './fault.ts'
 import { powerFailure, standbysOf } from './hosts.ts'
 import { bootHost, crashHost } from './processes.ts'
 
@@ -57,9 +58,17 @@ function hasSuccessor({ world }: Scene, standbys: readonly Host[], best: WalPosi
   return hasVoters && standbys.some(mayLead) && status.lastLsn - best.lsn <= maximumLagOnFailover
 }
 
+/** In strict mode a leader without any possible standby stays read-only. */
+function successorOf(world: World): Host | null {
+  const holder = holderOf(world)
+  const isAlone = [...world.hosts.values()].every((host) => host === holder || !host.isUp || isNosync(host.tags))
+  const isStrict = world.options.dynamicConfig['synchronous_mode_strict'] === true
+  return isStrict && isAlone && holder?.isUp ? holder : primaryOf(world)
+}
+
 async function expectSuccessor({ world }: Scene, best: WalPosition, boundMs: number): Promise<void> {
-  await world.until(() => primaryOf(world) !== null, boundMs)
-  const { files, host } = primaryOf(world)?.server ?? {}
+  await world.until(() => successorOf(world) !== null, boundMs)
+  const { files, host } = successorOf(world)?.server ?? {}
   if (world.violations.found.length > 0) return
   if (!files) world.violations.report('fails over', `no primary after ${boundMs / 1000} s, although all standbys run`)
   else if (!includes(files.position, best))

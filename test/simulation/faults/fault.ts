@@ -55,6 +55,8 @@ export const FAULTS = [
   'power failure',
   'host paused',
   'member cloned',
+  'syncs slow',
+  'restart in a long transaction',
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 
@@ -85,8 +87,12 @@ export function twoHosts({ world, rng }: Scene): readonly [Host, Host] | null {
   return a && b ? [a, b] : null
 }
 
+export function holderOf(world: World): Host | undefined {
+  return world.hosts.get(world.store.tree.keys.get(KEYS.leader)?.text ?? '')
+}
+
 /** In a standby cluster who leads it. */
 export function primaryOf(world: World): Host | null {
-  if (world.remote) return world.hosts.get(world.store.tree.keys.get(KEYS.leader)?.text ?? '') ?? null
+  if (world.remote) return holderOf(world) ?? null
   return [...world.hosts.values()].find((host) => host.server.isWritable) ?? null
 }

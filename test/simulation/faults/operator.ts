@@ -31,7 +31,8 @@ export function cutReplication(world: World, standbys: readonly Host[]): () => v
     receiver.stop()
   }
   return () => {
-    for (const one of servers) if (one.phase === 'ready' && one.inRecovery && !one.isPromoting) one.receiver.start()
+    for (const one of servers)
+      if (['starting', 'ready'].includes(one.phase) && one.inRecovery && !one.isPromoting) one.receiver.start()
   }
 }
 

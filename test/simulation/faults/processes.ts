@@ -1,6 +1,7 @@
+import { lsn } from '../../../src/cluster/lsn.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
-import { type Fault, type Scene, victim } from './fault.ts'
+import { type Fault, primaryOf, type Scene, victim } from './fault.ts'
 
 export const agentKilled: Fault = (scene) => {
   const host = victim(scene)
@@ -153,5 +154,30 @@ export const replayLags: Fault = (scene) => {
   server.replayDelayMs = scene.rng.between(100, 5000)
   return () => {
     server.replayDelayMs = 0
+  }
+}
+
+export const syncsSlow: Fault = ({ world, rng }) => {
+  const { server, name } = rng.pick([...world.hosts.values()])
+  server.disk.syncMs = rng.int(200, 3000)
+  world.trace.add(name, `!!! each sync takes ${server.disk.syncMs} ms`)
+  return () => {
+    server.disk.syncMs = 0
+  }
+}
+
+/** The standby cannot open until it receives the end of that transaction, or a new timeline. */
+export const restartInLongTransaction: Fault = ({ world, rng }) => {
+  const streaming = [...world.hosts.values()].filter(({ server }) => server.postmaster?.receiver.link)
+  if (streaming.length === 0 || !primaryOf(world)) return undefined
+  const { server, name } = rng.pick(streaming)
+  const { files } = server
+  if (!files) return undefined
+  world.trace.add(name, '!!! restarts during a transaction with many subtransactions')
+  const { branch } = files.position
+  files.opensAfter = { branch, lsn: lsn(Number.MAX_SAFE_INTEGER) }
+  server.kill()
+  return () => {
+    if (files.opensAfter) files.opensAfter = { branch, lsn: branch.end }
   }
 }

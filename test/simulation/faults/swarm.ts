@@ -34,13 +34,21 @@ const SELDOM: ReadonlySet<FaultKind> = new Set([
   'guard broken',
 ])
 
+/** These come with a DCS, with an option, or in `faultsDuringRecovery`. */
+const NOT_DRAWN: ReadonlySet<FaultKind> = new Set([
+  'session lost',
+  'member cloned',
+  'syncs slow',
+  'restart in a long transaction',
+])
+
 /** Each seed turns some kinds of faults off altogether: many bugs show only where others do not hide them. */
 export function swarm(
   rng: Rng,
   seed: string,
   { store, ...given }: Pick<WorldOptions, 'traceLines' | 'pardoned'> & { readonly store: RealStore | null },
 ): Swarm {
-  const usual = FAULTS.filter((kind) => kind !== 'session lost' && kind !== 'member cloned')
+  const usual = FAULTS.filter((kind) => !NOT_DRAWN.has(kind))
   const drawn = usual.filter((kind) =>
     rng.chance(kind === 'paused' || kind === 'store restored' ? 0.25 : SELDOM.has(kind) ? 0.12 : 0.5),
   )

@@ -107,7 +107,8 @@ function simConfiguration(local: Local): ServerConfiguration {
     pendingRestart: {},
     async recoveryDifference(upstream) {
       const { postmaster, files } = server
-      if (!files || postmaster?.phase !== 'ready') return 'none'
+      const isStartingStandby = postmaster?.phase === 'starting' && postmaster.inRecovery
+      if (!files || (postmaster?.phase !== 'ready' && !isStartingStandby)) return 'none'
       if (!files.standbySignal) return 'restart'
       return files.upstream === upstreamHost(upstream) && files.usesSlot === usesSlot(upstream) ? 'none' : 'reload'
     },

@@ -111,6 +111,7 @@ export async function rewindTo(local: Local, source: PgServer, signal: AbortSign
     return { kind: 'failed', reason: 'no common ancestor', sourceHealthy: true }
   if (source.files?.position.branch.timeline === files.position.branch.timeline) return { kind: 'done' }
   const took = source.postmaster
+  const statements = source.clientStatements
   let copying = false
   const done = await work(
     local,
@@ -123,7 +124,12 @@ export async function rewindTo(local: Local, source: PgServer, signal: AbortSign
       return true
     },
     () => {
-      if (source.files) server.files = copiedDataFiles(source.files, source.files.position)
+      if (!source.files) return
+      const { position } = source.files
+      // Under load the copied WAL ends before the point at which the copied pages are consistent.
+      const isBusy = source.clientStatements > statements
+      const copied = isBusy ? { ...position, lsn: lsn(position.lsn - 1) } : position
+      server.files = { ...copiedDataFiles(source.files, copied), opensAfter: isBusy ? copied : null }
     },
   )
   if (done) return { kind: 'done' }

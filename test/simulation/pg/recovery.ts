@@ -30,6 +30,8 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
           inRecovery: pm.inRecovery,
         }))
         if (running !== null || server.postmaster?.phase !== 'starting') return running
+        const { hasReplayedLocalWal, files, replayLsn } = server.postmaster
+        if (hasReplayedLocalWal) return { timeline: files.position.branch.timeline, lsn: replayLsn, inRecovery: true }
       }
       return stoppedPosition(signal)
     },

@@ -23,6 +23,7 @@ export class Host {
   readonly peerGuard: SimPeerGuard
   tags: Tags
   isUp = true
+  refusesWhileDown = false
   agent: Agent | null = null
   /** The last dynamic configuration that an agent here knew: it is kept in a file. */
   dynamicConfig: JsonObject | null = null

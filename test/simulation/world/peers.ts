@@ -143,7 +143,7 @@ export class SimPeers implements Peers {
         if (!to) return finish(nothing)
         const reply = (value: T): void => network.send(to.name, from.name, () => finish(value))
         network.send(from.name, to.name, () => {
-          if (!to.isUp) return
+          if (!to.isUp && !to.refusesWhileDown) return
           const { agent } = to
           if (!agent) return reply(nothing)
           agent.process.deliver(() => handle(agent, reply))

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Rng } from './engine/random.ts'
+import { swarm } from './faults/swarm.ts'
+import { type Edit, importMutated } from './mutated.ts'
+import * as Run from './run.ts'
+
+const SEEDS = 3000
+
+/** Each takes away one way out. The first seed only shortens the search, which goes on when a change moves the schedules. */
+const MUTANTS: readonly (readonly [name: string, firstSeed: number, Edit])[] = [
+  // The agent decides this behind a port, so the mutant is in the port's model.
+  ['a starting standby keeps its old upstream', 12, ['test/simulation/pg/adapter.js', '!isStartingStandby', 'true']],
+  ['abandoned WAL counts as lag', 272, ['src/ha/leadership/own-position.js', 'end < lastLsn', 'false']],
+  [
+    'a member with abandoned WAL gives no vote',
+    35,
+    ['src/ha/leadership/comparison.js', 'replayed.lsn > own.lsn', 'false'],
+  ],
+  [
+    'the winner never waits for the old primary',
+    306,
+    ['src/ha/leadership/promises.js', '!needsOldPrimary(answers)', 'true'],
+  ],
+]
+
+function request(seed: number): Run.RunRequest {
+  return {
+    seed: String(seed),
+    hours: 0,
+    recoveries: 10,
+    without: new Set(),
+    traceLines: 0,
+    pardoned: new Set(),
+    store: null,
+  }
+}
+
+/** Only there does an election depend on one vote. */
+function isQuorumOfThree(asked: Run.RunRequest): boolean {
+  const { members, dynamicConfig } = swarm(new Rng(`swarm/${asked.seed}`), asked.seed, asked).options
+  return (
+    members.length === 3 && dynamicConfig['synchronous_mode'] === 'quorum' && !dynamicConfig['synchronous_node_count']
+  )
+}
+
+for (const [name, firstSeed, edit] of MUTANTS) {
+  test(`the simulator finds the mutant in which ${name}`, async (t) => {
+    const mutant = await importMutated<typeof Run>('run.js', [edit])
+    for (const asked of Array.from({ length: SEEDS }, (_, i) => request(firstSeed + i)).filter(isQuorumOfThree)) {
+      const { violation } = await mutant.runSeed(asked)
+      if (!violation) continue
+      t.diagnostic(`seed ${asked.seed}: ${violation.invariant}: ${violation.text}`)
+      assert.match(violation.invariant, /recovers|heals/)
+      assert.equal((await Run.runSeed(asked)).violation, null, 'the same seed passes without the mutation')
+      return
+    }
+    assert.fail(`no seed from ${firstSeed} to ${firstSeed + SEEDS - 1} finds it`)
+  })
+}
