@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { configure, statusMatches } from '../../harness/cdc.ts'
-import { buildRelease } from '../../harness/checkouts.ts'
+import { buildRelease, lacksCommit, PREVIOUS_RELEASE } from '../../harness/checkouts.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { armedPrimary, replaceAgent } from '../../harness/fast-failover.ts'
 import { dualWriteMs } from '../../harness/ledger.ts'
@@ -14,11 +13,10 @@ import { withLogs } from '../../support/story.ts'
 import { backElsewhere, whileWriting } from '../../support/writing.ts'
 
 /** The first release with fast failover. Its peer lease needs the consent of all voters. */
-const RELEASE = '3666aeb3'
+const FIRST_RELEASE = '3666aeb3'
 /** With this ttl, a failover that waits for the DCS lease cannot pass. */
 const TIMING = { ttl: 120, loopWait: 2, retryTimeout: 20 }
 const LIMIT_MS = 60_000
-const skip = spawnSync('git', ['cat-file', '-e', RELEASE]).status !== 0 && `this checkout's history lacks ${RELEASE}`
 
 async function ready(cluster: Cluster): Promise<Member> {
   await until(
@@ -59,9 +57,9 @@ async function upgrade(cluster: Cluster, member: Member): Promise<void> {
   assert.equal(member.postmasterPid(), postmaster)
 }
 
-async function upgradeThroughFailovers(cluster: Cluster): Promise<void> {
+async function upgradeThroughFailovers(cluster: Cluster, commit: string): Promise<void> {
   const release = join(cluster.folder, 'release')
-  await buildRelease(RELEASE, release)
+  await buildRelease(commit, release)
   for (const member of cluster.members) member.useAgent([join(release, 'bin/matriarch'), '{cfg}'])
   await cluster.bootstrap(LIMIT_MS)
   const upgraded = await ready(cluster)
@@ -72,25 +70,29 @@ async function upgradeThroughFailovers(cluster: Cluster): Promise<void> {
   await loseHost(cluster, upgraded)
 
   await lead(cluster, released)
-  await statusMatches(cluster, /does not list its hot blocks: it runs Patroni or an older Matriarch/)
+  if (commit === FIRST_RELEASE)
+    await statusMatches(cluster, /does not list its hot blocks: it runs Patroni or an older Matriarch/)
   await loseHost(cluster, released)
 
   for (const member of cluster.members) if (member !== upgraded) await upgrade(cluster, member)
   assertNoBug(cluster)
 }
 
-test('fast failover works in a rolling upgrade, whichever release the lost primary runs', { skip }, async (t) => {
-  const cluster = await Cluster.create({
-    checkout: process.cwd(),
-    store: 'raft',
-    scope: 'mixed',
-    members: ['n1', 'n2', 'n3'],
-    timing: TIMING,
-    purpose: 'release',
-    dcs: { synchronous_mode: 'quorum', fast_failover: true, fast_failover_timeout: 3 },
+for (const commit of [FIRST_RELEASE, PREVIOUS_RELEASE])
+  test(`fast failover works in a rolling upgrade from ${commit}, whichever release the lost primary runs`, {
+    skip: lacksCommit(commit),
+  }, async (t) => {
+    const cluster = await Cluster.create({
+      checkout: process.cwd(),
+      store: 'raft',
+      scope: 'mixed',
+      members: ['n1', 'n2', 'n3'],
+      timing: TIMING,
+      purpose: 'release',
+      dcs: { synchronous_mode: 'quorum', fast_failover: true, fast_failover_timeout: 3 },
+    })
+    t.after(() => cluster.destroy())
+    await upgradeThroughFailovers(cluster, commit).catch((error: unknown) => {
+      throw withLogs(error, cluster)
+    })
   })
-  t.after(() => cluster.destroy())
-  await upgradeThroughFailovers(cluster).catch((error: unknown) => {
-    throw withLogs(error, cluster)
-  })
-})
