@@ -5,12 +5,16 @@ import { chooseUpstream } from '../upstream.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { noteStartChecked } from './divergence.ts'
 
+type StartScope = Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery'>
+
 /** Most starts succeed or fail within this time, and are not disturbed. */
 const USUAL_START_MS = 2000
 const CHECK_EVERY_MS = 5000
 
 /** Ends the long action that waits for the start, so that the next cycle can make the standby follow. */
-export async function endWaitToFollow(c: Cycle): Promise<void> {
+export async function endWaitToFollow(
+  c: StartScope & Pick<Cycle, 'name' | 'settings' | 'identity' | 'actions' | 'alarm' | 'configuration' | 'lifecycle'>,
+): Promise<void> {
   const { postgres, lifecycle } = c
   if (postgres.state !== 'starting' || postgres.role !== 'replica' || !postgres.isAlive()) return
   const kind = c.actions.running?.kind
@@ -25,9 +29,7 @@ export async function endWaitToFollow(c: Cycle): Promise<void> {
 }
 
 /** True at most every few seconds, because cycles follow each other quickly during a start. */
-export async function startsOnAnotherTimeline(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery'>,
-): Promise<boolean> {
+export async function startsOnAnotherTimeline(c: StartScope): Promise<boolean> {
   const { postgres, memory } = c
   const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null
   if (postgres.state !== 'starting' || leaderTimeline === null) return false

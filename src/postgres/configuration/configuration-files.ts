@@ -11,6 +11,7 @@ import { errorText, exists, fileModeFor, readText } from '../files.ts'
 import type { LaunchPlan, ServerFiles } from '../lifecycle/start.ts'
 import { listeningBy } from '../local-address.ts'
 import type { StartGuard } from '../rewind/start-guard.ts'
+import { askOnce, textColumn } from '../sql.ts'
 import type { SqlSessions } from '../sql-sessions.ts'
 import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts'
 import type { WatchedServer } from '../watched-server.ts'
@@ -47,6 +48,8 @@ import {
   type ServerParameters,
   serverParameters,
 } from './server-parameters.ts'
+
+const ASK_MS = 5000
 
 /** What the files are made from. */
 export interface ConfigurationParts extends Context {
@@ -252,20 +255,29 @@ export class ConfigurationFiles implements ServerFiles {
     const path = mainFilePath(this.config(role))
     await this.managed.write(path, async () => {
       const [state, names] = [await this.managed.stateOf(path), this.#writtenSyncNames]
+      const { server, sql } = this.#parts
+      const isInDoubt =
+        (state === 'touched' || state === 'changed') &&
+        server.state === 'running' &&
+        this.#isSynchronousPrimary(server.role)
+      // sync-enforcement.ts has to see empty names before they are gone.
+      if (isInDoubt) await sql.look(signal)
       try {
         return await this.#writeMainFile(role, signal)
       } finally {
-        if (state === 'touched' || state === 'changed') await this.#noteSyncOverride(names, signal)
+        if (isInDoubt) await this.#noteSyncOverride(names, signal)
       }
     })
   }
 
-  /** The reload that follows the write removes the evidence. A server that does not answer may have had no names. */
+  /**
+   * Before the reload that removes the evidence. A new session has the postmaster's value, whereas an idle one reads the file only at
+   * its next statement. A server that does not answer may have had no names.
+   */
   async #noteSyncOverride(written: string, signal: AbortSignal): Promise<void> {
-    const { server, sql } = this.#parts
-    if (server.state !== 'running' || !this.#isSynchronousPrimary(server.role)) return
-    const seen = await sql.look(signal)
-    const live = seen.kind === 'observed' ? (seen.observation.synchronousStandbyNames ?? '') : ''
+    const question = { sql: `SHOW ${SYNC_NAMES}`, limitMs: ASK_MS }
+    const outcome = await askOnce(this.#parts, this.#parts.sql.superuserKeywords, question, signal)
+    const live = outcome.kind === 'rows' && outcome.rows[0] ? textColumn(outcome.rows[0], SYNC_NAMES) : ''
     if (live !== written) this.syncOverride = live
   }
 
