@@ -64,7 +64,8 @@ test('where everybody may write the note lies in a folder of its own, which goes
   await note().write({ kind: 'copy' })
   assert.deepEqual(await note().read(), { kind: 'copy' })
   assert.equal((await readdir(root)).filter((name) => /^\.matriarch-\d+-\w+$/.test(name)).length, 1)
-  await note().remove()
+  // The parent may be the home directory too.
+  await new WorkNote(dataDir, [root]).remove()
   assert.equal(await note().read(), null)
   assert.deepEqual(await readdir(root), ['data'])
 })

@@ -115,6 +115,8 @@ export class WorkNote {
   async remove(): Promise<void> {
     for (const { path, ownFolder: folder } of await this.#present()) {
       await rm(path, { force: true })
+      // Two places can be one, such as the parent and the home directory.
+      if (!(await exists(dirname(path)))) continue
       // A note that came back after a power loss would condemn good data.
       await syncDirectory(dirname(path))
       if (folder !== null) await rmdir(folder).catch(() => undefined)
