@@ -91,6 +91,14 @@ function primaryAlive({ answers }: AgeFacts): string | null {
   return alive ? `${alive.name} is still a primary` : null
 }
 
+/** A silent member may be a primary as well, such as the survivor of a disaster recovery. */
+function adviceFor(facts: AgeFacts, isBounded: boolean): string {
+  if (primaryAlive(facts) !== null) return 'Do not fail over: that would make a second primary'
+  return isBounded
+    ? 'Waiting, at most ttl'
+    : 'Start all members. Only if no host runs a primary, promote the one with the most data: matriarchctl failover --candidate NAME'
+}
+
 export const outdatedDcs: Rule<RaceFacts> = {
   name: 'with a DCS that is older than the data a member leads only with the WAL of all members',
   prevents: 'Keys from a snapshot elect a member that lacks commits, and the member that has them is rewound.',
@@ -107,10 +115,7 @@ export const outdatedDcs: Rule<RaceFacts> = {
       const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
       return { verdict: 'undecided', notes: [{ level: 'warning', text }] }
     }
-    const advice = isBounded
-      ? 'Waiting, at most ttl'
-      : 'Start all members, or promote the one with the most data: matriarchctl failover --candidate NAME'
-    const because = `${outdated}, and ${obstacle}. ${advice}`
+    const because = `${outdated}, and ${obstacle}. ${adviceFor(facts, isBounded)}`
     return { verdict: 'stand-back', because, ...waitAndCatchUp(facts) }
   },
 }

@@ -13,6 +13,7 @@ import { elect, RACE_RULES } from './contests.ts'
 import { NO_TRUST } from './dcs-trust.ts'
 import { areAnswersEnough } from './enough-answers.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
+import { outdatedDcs } from './outdated-dcs.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { decide, type Rule } from './rule.ts'
 
@@ -320,4 +321,13 @@ test('a member that does not leave the lock to the candidate waits for the answe
   assert.equal(isEnough({}), true)
   assert.equal(isEnough({ 'members/c': null }), false)
   assert.equal(isEnough({ 'members/c': { api_url: 'http://c:8008/', tags: { nofailover: true } } }), false)
+})
+
+test('with an outdated DCS no failover is advised beside a running primary', () => {
+  const advice = (c: Partial<PeerStatus> | null): string => {
+    const facts = { ...JUST_STARTED, position: ON_TIMELINE_2 }
+    return JSON.stringify(outdatedDcs.judge(situation({ config: SYNC, keys: SNAPSHOT, facts, c })))
+  }
+  assert.match(advice({ inRecovery: false }), /c is still a primary. Do not fail over/)
+  assert.match(advice(null), /Only if no host runs a primary, .* failover --candidate/)
 })

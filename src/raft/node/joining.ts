@@ -33,7 +33,8 @@ interface Answers {
   readonly foreign: readonly MembershipReport[]
 }
 
-const IF_LOST = 'If most Raft logs are lost for good, run matriarchctl recover on a host with data'
+const IF_LOST =
+  'Start the other hosts, or repair the network to them. Only if most Raft logs are lost for good, run matriarchctl recover on a host with data'
 const ROUND_MS = 300
 const ANSWER_MS = 1000
 /** A member that belongs to a group by its own log waits so long for the leader before it asks around. */
