@@ -54,6 +54,7 @@ async function hanging(scene: (s: Scene) => void) {
       commitSettings: async () => null,
       serverRole: async () => 'unknown',
       successors: () => [],
+      standbysOf: () => [],
     },
     journal: () => [],
     followUpgrade: async () => refuse(),

@@ -1,7 +1,7 @@
 import { elapsedMs } from '../cluster/time.ts'
 import { EMPTY_VIEW, memberNamed } from '../cluster/view.ts'
 import type { WalHistory } from '../diagnostics/status/wal-history.ts'
-import { previewSuccession } from '../ha/leadership/preview.ts'
+import { previewStandbys, previewSuccession } from '../ha/leadership/preview.ts'
 import type { Ha } from '../ha/world.ts'
 import { readPeerStatus } from '../peers/peers.ts'
 import type { Insight, RaftGroup } from '../ports/insight.ts'
@@ -55,6 +55,8 @@ export function createInsight(
       const member = memberNamed(view() ?? EMPTY_VIEW, name)
       return member?.data.connUrl ? recovery.roleOf({ kind: 'member', member }, signal) : 'unknown'
     },
+    standbysOf: (primary, gone) =>
+      previewStandbys({ view: view() ?? EMPTY_VIEW, settings: memory.settings }, primary, gone),
     successors(leader, documents) {
       const known = view()
       if (!known) return []

@@ -240,7 +240,7 @@ export const METRICS: readonly Metric[] = [
   ),
   gauge(
     'matriarch_successors',
-    'Members that could take over now if this leader were lost, by the rules of the election.',
+    'Members that could take over if this leader were lost now, by the rules of the election, strict mode and the built-in Raft.',
     ({ successors }) => successors,
   ),
   gauge(

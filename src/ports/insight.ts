@@ -121,4 +121,6 @@ export interface Insight {
     leader: string | null,
     documents: ReadonlyMap<string, string>,
   ): readonly { readonly member: string; readonly verdict: Verdict; readonly detail?: Position }[]
+  /** The members whose tags and sites let them be synchronous standbys of `primary` once `lost` is gone. */
+  readonly standbysOf: (primary: string, lost: string) => readonly string[]
 }

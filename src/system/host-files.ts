@@ -42,6 +42,11 @@ export function synchronousCount(hosts: number): number {
   return Math.floor(hosts / 2)
 }
 
+/** With two servers, strict mode would stop writes at the loss of either. */
+export function suitsStrictMode(servers: number): boolean {
+  return servers >= 3
+}
+
 /** What a witness needs of a member's file. The passwords of PostgreSQL and of the REST API stay off its host. */
 export function witnessFile({ scope = null, namespace, name = null, ctl, raft }: JsonObject): JsonObject {
   const { cacert } = isObject(ctl) ? ctl : {}

@@ -28,7 +28,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/system': { rooms: PURE, packages: ['node:'] },
   'src/ha': { rooms: PURE, packages: [] },
   'src/citus': { rooms: PURE, packages: [] },
-  'src/diagnostics': { rooms: PURE, packages: [] },
+  'src/diagnostics': { rooms: [...PURE, 'raft/core'], packages: [] },
   'src/dashboard': { rooms: [...PURE, 'diagnostics'], packages: ['preact', 'preact/hooks'] },
   'src/raft/core': { rooms: PURE, packages: [] },
   'src/raft/kv': { rooms: PURE, packages: [] },
@@ -111,7 +111,19 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'test/simulation/pg/contract': { rooms: [...PURE, 'test/simulation', 'test/harness'], packages: ['node:'] },
   // Of `agent` and `postgres` it runs two parts that do no I/O: the name check and the choice of slots.
   'test/simulation': {
-    rooms: [...PURE, 'agent', 'postgres', 'upgrade', 'upgrade/core', 'router/core', 'ha', 'dcs/tree', 'raft', ...RAFT],
+    rooms: [
+      ...PURE,
+      'diagnostics',
+      'agent',
+      'postgres',
+      'upgrade',
+      'upgrade/core',
+      'router/core',
+      'ha',
+      'dcs/tree',
+      'raft',
+      ...RAFT,
+    ],
     packages: ['node:'],
   },
   // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.

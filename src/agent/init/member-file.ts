@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { joinHostPort } from '../../cluster/host-port.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { hostNetwork } from '../../cluster/listed-hosts.ts'
-import { type Host, synchronousCount, TLS_FILES } from '../../system/host-files.ts'
+import { type Host, suitsStrictMode, synchronousCount, TLS_FILES } from '../../system/host-files.ts'
 import type { InitOptions } from './options.ts'
 
 /** What is the same on all hosts. */
@@ -17,9 +17,8 @@ const REPLICATION_USER = 'replicator'
 /** `StateDirectory` of the systemd unit. */
 const STATE_DIR = '/var/lib/matriarch'
 
-/** With two servers, strict mode would stop writes at the loss of either. */
 export function isStrict({ hosts }: NewCluster): boolean {
-  return hosts.length >= 3
+  return suitsStrictMode(hosts.length)
 }
 
 /** The `patroni.yml` of one host. */

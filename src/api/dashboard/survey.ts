@@ -118,6 +118,7 @@ export class Dashboard {
       strayPrimaries: await strays,
       raftGroup: control.insight.raftGroup?.() ?? null,
       candidates: control.insight.successors(leader, documents),
+      standbysOf: control.insight.standbysOf,
     }
     return stateOf(facts)
   }

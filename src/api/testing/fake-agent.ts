@@ -213,6 +213,7 @@ export function fakeAgent(
       ask: async () => ({ kind: 'silent', reason: 'connect ECONNREFUSED' }),
       serverRole: async () => 'unknown',
       successors: () => [],
+      standbysOf: () => [],
       commitSettings: async () => null,
       ...agentInsight,
     },

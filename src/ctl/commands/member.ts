@@ -21,8 +21,8 @@ import { confirm } from '../term/prompts.ts'
 export default defineCommand({
   description:
     'Change the hosts of a cluster made by matriarch init: add NAME=ADDRESS, remove OLD, or replace OLD NAME=ADDRESS. OLD is the name or ' +
-    "the address of a host whose agent is stopped. It writes the new host's files and certificate, and changes pg_hba, the Raft group and " +
-    'synchronous_node_count. Run it on a host that stays.',
+    "the address of a host whose agent is stopped. It writes the new host's files and certificate, and changes pg_hba, the Raft group, " +
+    'synchronous_node_count and strict mode. Run it on a host that stays.',
   arguments: { action: word(['add', 'remove', 'replace']), first: required('HOST'), second: optional('NAME=ADDRESS') },
   options: {
     ca: text('--ca', 'Directory with ca.crt and ca.key, as matriarch init wrote them', 'DIRECTORY'),
@@ -53,6 +53,7 @@ export default defineCommand({
       dynamic: view.config.document,
       running: view.members.map((member) => ({ name: member.name, address: memberHost({ member }) })),
       leader: lockOwner(view),
+      synchronous: view.sync.voters,
       group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),
     }
     const plan = planMembers(facts, request)

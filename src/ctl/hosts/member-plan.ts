@@ -2,11 +2,13 @@ import { isIP } from 'node:net'
 import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { fields, hostNetwork, hostsIn, rulesIn } from '../../cluster/listed-hosts.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import { parseInteger } from '../../cluster/values.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
-import { type Host, synchronousCount, witnessFile } from '../../system/host-files.ts'
+import { singlePointsOfFailure } from '../../diagnostics/status/forecast.ts'
+import { type Host, suitsStrictMode, synchronousCount, witnessFile } from '../../system/host-files.ts'
 import type { RaftMember } from '../session.ts'
 
 /*
@@ -22,6 +24,8 @@ export interface MemberFacts {
   /** Those with a member key. */
   readonly running: readonly Host[]
   readonly leader: string | null
+  /** By the `sync` key. */
+  readonly synchronous: readonly string[]
   readonly group: readonly RaftMember[]
 }
 
@@ -66,16 +70,18 @@ export function planMembers(
   const kept = rules.filter((rule) => leaving === null || leaving === server?.address || !isFor(rule, leaving))
   const changed = server && !isRepeated ? kept.flatMap((rule) => withCopy(rule, own.address, server.address)) : kept
   const { patch, notes } = countChange(dynamic, hosts.length, hostsIn(changed).length)
-  const next = mergePatch(dynamic, { ...patch, postgresql: { pg_hba: changed } })
+  const strict = strictChange(facts, hosts.length, hostsIn(changed).length)
+  const next = mergePatch(dynamic, { ...patch, ...strict.patch, postgresql: { pg_hba: changed } })
   const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
   const voters = group.filter((one) => voterHost(one) !== leaving)
   const file = joining && joiningFile(facts, joining, voters, next)
+  const voting = [...voters.map(voterHost), ...(joining ? [joining.address] : [])]
   return {
     leaving,
     leavingVoters,
     dynamic: next,
     file: file && isWitness ? witnessFile(file) : file,
-    notes: [...notes, ...(!joining && voters.length < 3 ? [FEW_HOSTS] : [])],
+    notes: [...notes, ...strict.notes, ...risks(own, next, voting)],
   }
 }
 
@@ -94,7 +100,20 @@ export function withHosts(dynamic: JsonObject, addresses: readonly string[]): Js
   return mergePatch(dynamic, { postgresql: { pg_hba: changed } })
 }
 
-const FEW_HOSTS = 'With fewer than three hosts, the loss of any one stops all writes. Add a host'
+/** The forecast for the planned cluster at its best: all hosts run, and any server may lead or be a standby. */
+function risks(own: Host, dynamic: JsonObject, voters: readonly string[]): readonly string[] {
+  const servers = hostsIn(rulesIn(dynamic))
+  const present = [...new Set([...servers, ...voters])]
+  const without = (...gone: readonly string[]): readonly string[] => servers.filter((one) => !gone.includes(one))
+  return singlePointsOfFailure({
+    settings: clusterSettings(dynamic, DEFAULT_TIMING),
+    leader: own.address,
+    servers,
+    voters: { present, total: present.length },
+    successors: without(own.address),
+    standbysOf: without,
+  }).map(({ text, todo }) => `Afterwards ${text}. ${todo}`)
+}
 
 const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host
 const isFor = (rule: string, address: string): boolean => fields(rule)[3] === hostNetwork(address)
@@ -137,12 +156,42 @@ function whyNotJoin({ name, address }: Host, leaving: string | null, { running, 
     : null
 }
 
+interface Change {
+  readonly patch: JsonObject
+  readonly notes: readonly string[]
+}
+
+/** Strict mode goes off below three servers and comes back at three. A cluster that never had the setting does not get it. */
+function strictChange({ dynamic, synchronous, running }: MemberFacts, before: number, after: number): Change {
+  const settings = clusterSettings(mergePatch(dynamic, { strict_mode_suspended: null }), DEFAULT_TIMING)
+  const wanted = suitsStrictMode(after)
+  const isInUse = settings.synchronousMode !== 'off' && dynamic['synchronous_mode_strict'] !== undefined
+  if (!isInUse || wanted === suitsStrictMode(before) || wanted === settings.synchronousModeStrict)
+    return { patch: {}, notes: [] }
+  const turnOn = 'matriarchctl edit-config --set synchronous_mode_strict=true'
+  if (!wanted)
+    return {
+      patch: { synchronous_mode_strict: false, strict_mode_suspended: null },
+      notes: [
+        `synchronous_mode_strict becomes false, for ${after} servers: while the replica is away, commits have one copy. To stop writes instead: ${turnOn}`,
+      ],
+    }
+  // The new host does not run yet, so strict mode would stop writes at once.
+  if (!running.some(({ name }) => synchronous.includes(name)))
+    return {
+      patch: {},
+      notes: [
+        `synchronous_mode_strict stays false, because there is no synchronous standby. When one streams: ${turnOn}`,
+      ],
+    }
+  return {
+    patch: { synchronous_mode_strict: true },
+    notes: [`synchronous_mode_strict becomes true, for ${after} servers: while no replica streams, writes stop`],
+  }
+}
+
 /** `synchronous_node_count` follows the hosts only while it is what `matriarch init` would choose. Another number is the user's. */
-function countChange(
-  dynamic: JsonObject,
-  before: number,
-  after: number,
-): { readonly patch: JsonObject; readonly notes: readonly string[] } {
+function countChange(dynamic: JsonObject, before: number, after: number): Change {
   const countFor = (hosts: number): number => Math.max(1, synchronousCount(hosts))
   const [present, wanted] = [parseInteger(dynamic['synchronous_node_count']) ?? 1, countFor(after)]
   if (!dynamic['synchronous_mode'] || present === wanted || before === after) return { patch: {}, notes: [] }

@@ -15,11 +15,22 @@ function cluster() {
   const { world, folder } = made
   const out = join(folder, 'out')
   const keys = () => world.clusters.get('orders') ?? {}
-  const config = () => keys()['config'] as { synchronous_node_count?: number; postgresql: { pg_hba: string[] } }
+  const config = () =>
+    keys()['config'] as {
+      synchronous_node_count?: number
+      synchronous_mode_strict?: boolean
+      postgresql: { pg_hba: string[] }
+    }
   return {
     made,
     out,
     config,
+    setStrict: (synchronous_mode_strict: boolean, sync_standby: string | null = 'db1') =>
+      world.clusters.set('orders', {
+        ...keys(),
+        config: { ...config(), synchronous_mode_strict },
+        sync: { leader: 'db2', sync_standby },
+      }),
     member: (...argv: string[]) => made.run('member', ...argv, '--ca', join(folder, 'ca'), '--out', out, '--force'),
     hosts: (database: string) =>
       config().postgresql.pg_hba.flatMap((rule) => new RegExp(` ${database} \\w+ (\\S+)/\\d+`).exec(rule)?.[1] ?? []),
@@ -92,9 +103,37 @@ test('member remove lowers the count of synchronous standbys again, and warns of
   assert.equal((await member('remove', '192.0.2.14')).code, 0)
   assert.equal(config().synchronous_node_count, 1)
   lose('db3', '192.0.2.13')
-  assert.match((await member('remove', '192.0.2.13')).out, /the loss of any one stops all writes/)
+  assert.match((await member('remove', '192.0.2.13')).out, /can stop all writes: .* would lose its quorum/)
   assert.deepEqual(hosts('all'), ['192.0.2.11', '192.0.2.12'])
 })
+
+test('strict mode goes off at two servers, and comes back with the third', async () => {
+  const { member, config, lose, setStrict } = cluster()
+  setStrict(true)
+  lose('db3', '192.0.2.13')
+  assert.match((await member('remove', '192.0.2.13')).out, /strict becomes false, .* commits have one copy/)
+  assert.equal(config().synchronous_mode_strict, false)
+  assert.doesNotMatch((await member('add', 'db4=192.0.2.14')).out, /can stop all writes/)
+  assert.equal(config().synchronous_mode_strict, true)
+})
+
+for (const [title, isStrict, flags, said] of [
+  ['a third server does not turn strict mode on while that would stop writes', false, [], /strict stays false/],
+  [
+    'strict mode that was chosen for two servers stays, with a warning',
+    true,
+    ['--witness'],
+    /no standby would be left/,
+  ],
+] as const)
+  test(title, async () => {
+    const { member, config, lose, setStrict } = cluster()
+    lose('db3', '192.0.2.13')
+    await member('remove', '192.0.2.13')
+    setStrict(isStrict, null)
+    assert.match((await member('add', 'new=192.0.2.14', ...flags)).out, said)
+    assert.equal(config().synchronous_mode_strict, isStrict)
+  })
 
 const REFUSED: readonly (readonly [string, RegExp, (one: ReturnType<typeof cluster>) => void])[] = [
   ['add db2=192.0.2.14', /the name db2 is in use/, () => {}],

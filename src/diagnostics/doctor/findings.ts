@@ -1,7 +1,9 @@
-import { PROBLEM_CODES, PROBLEMS } from '../../cluster/member-problem.ts'
+import { PROBLEM_CODES } from '../../cluster/member-problem.ts'
 import { bytesText } from '../../cluster/quantities.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
+import { remedyText } from '../remedy.ts'
+import { SINGLE_LOSS } from '../status/forecast.ts'
 import type { Problem } from '../status/problems.ts'
 import type { ClusterState, MemberState } from '../status/state.ts'
 
@@ -95,17 +97,14 @@ function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[]
 
 function reported(member: string, { code: told, text }: Checkup['problems'][number]): Finding {
   const code = PROBLEM_CODES.find((known) => known === told) ?? 'other'
-  const remedy = PROBLEMS[code].remedy
-    .replaceAll(/\[([^\]]*)\]\((#[^)]*)\)/g, '$1 (docs/problems.md$2)')
-    .replaceAll(/\[([^\]]*)\]\(([^)]*)\)/g, '$1 (docs/$2)')
-    .replaceAll('`', '')
+  const remedy = remedyText(code)
   const isMild = ['slot_unmanaged', 'certificate_expires', 'wraparound_near'].includes(code)
   return { code, severity: isMild ? 'warning' : 'error', member, text, remedy }
 }
 
 function fromStatus({ severity, member, text, todo, command }: Problem): Finding {
   const remedy = `${todo || 'See matriarchctl status.'}${command === null ? '' : ` Run: ${command}`}`
-  return { code: 'status', severity, member, text, remedy }
+  return { code: text.startsWith(SINGLE_LOSS) ? 'no_redundancy' : 'status', severity, member, text, remedy }
 }
 
 function notChecked(text: string): Found {

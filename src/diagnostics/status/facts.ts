@@ -6,7 +6,7 @@ import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
-import type { RaftGroup, StrayPrimary } from '../../ports/insight.ts'
+import type { Insight, RaftGroup, StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { verdictWords } from '../incidents/step-words.ts'
 import type { MemberReport } from './report.ts'
@@ -49,6 +49,7 @@ export interface ClusterFacts {
   /** By name. */
   readonly members: readonly SeenMember[]
   readonly candidates: readonly Candidate[]
+  readonly standbysOf: Insight['standbysOf']
   /** What the PostgreSQL of the lock's owner says, where its agent says nothing; `null`: it was not asked. */
   readonly silentOwner: ServerRole | null
   readonly strayPrimaries?: readonly StrayPrimary[]

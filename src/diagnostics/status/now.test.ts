@@ -4,6 +4,7 @@ import type { Json, JsonObject } from '../../cluster/json.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
+import { findingsOf } from '../doctor/findings.ts'
 import { clusterActions, memberActions } from './actions.ts'
 import type { ClusterFacts, SeenMember } from './facts.ts'
 import { readState } from './read-state.ts'
@@ -86,6 +87,7 @@ function factsOf({ members, keys = {}, config = {}, facts = {}, fit = ['n2', 'n3
     storeHeardMsAgo: 400,
     members: seen,
     candidates: fit.map((member) => ({ member, verdict: 'fit' })),
+    standbysOf: (...gone) => Object.keys(answers).filter((name) => !gone.includes(name)),
     silentOwner: null,
     ...facts,
   }
@@ -759,10 +761,35 @@ describe('the built-in Raft', () => {
     const rules = ['n1', 'n2', 'n3'].map((host) => `hostssl replication replicator ${host}/32 scram-sha-256`)
     const keys = { config: { postgresql: { pg_hba: rules } } }
     const dead = withGroup({ members: { n3: null }, keys }, { n1: true, n2: true, n3: false })
-    assert.match(dead.problems[0]?.todo ?? '', /gone for good, run matriarchctl member remove n3\.$/)
+    assert.match(
+      dead.problems[0]?.todo ?? '',
+      /gone for good, run matriarchctl member replace n3 .* member remove n3\.$/,
+    )
     const voters = { n1: true, n2: true, n3: true, witness: false }
     assert.match(withGroup({ keys }, voters).problems[0]?.todo ?? '', /matriarchctl member remove\.$/)
     assert.match(withGroup({}, voters).problems[0]?.todo ?? '', /matriarchctl raft remove\.$/)
+  })
+
+  test('two voters are a warning and leave no successor, but a switchover is still offered', () => {
+    const state = withGroup({}, { n1: true, n2: true })
+    assert.deepEqual(
+      state.problems.map(({ severity, text }) => `${severity}: ${text}`),
+      ['warning: the loss of one host can stop all writes: without n1 or n2, the Raft group would lose its quorum'],
+    )
+    const n2 = readState(JSON.parse(JSON.stringify(state)))?.members[1]
+    assert.ok(n2)
+    assert.equal(takeoverCell(n2), 'no: the Raft group would lose its quorum')
+    assert.equal(memberActions(state, n2)[0]?.name, 'switchover')
+    const findings = findingsOf({ state, checkups: new Map(), expected: [], memberSlots: [] })
+    assert.equal(findings.at(-1)?.code, 'no_redundancy')
+    assert.deepEqual(withGroup({}, { n1: true, n2: true, witness: true }).problems, [])
+  })
+
+  test('without a spare voter, the loss of a leader that does not publish its Raft address is unknown', () => {
+    const members = ['n1:2380', 'n2:2380'].map((address) => ({ address, isVoter: true, isConnected: true }))
+    const state = stateOf(factsOf({ facts: { raftGroup: { self: 'n2:2380', members } } }))
+    assert.match(state.ifLeaderIsLost ?? '', /now: unknown, because the Raft group has no spare voter/)
+    assert.equal(state.members[1]?.takeover?.can, true)
   })
 
   test('an absent voter that is no member is named', () => {
@@ -773,4 +800,23 @@ describe('the built-in Raft', () => {
     )
     assert.match(ifLeaderIsLost ?? '', /takes over/)
   })
+})
+
+test('strict mode promises no failover to a successor that would have no standby', () => {
+  const n1 = leader({ replication: [{ application_name: 'n2', sync_state: 'sync' }] })
+  const withServers = (count: number, strict: boolean) => {
+    const config = { synchronous_mode: true, synchronous_mode_strict: strict }
+    const facts = factsOf({ members: { n1 }, config, fit: ['n2'] })
+    return stateOf({ ...facts, members: facts.members.slice(0, count) })
+  }
+  const { problems, ifLeaderIsLost, members } = withServers(2, true)
+  assert.match(ifLeaderIsLost ?? '', /n2 would lead but take no writes/)
+  assert.match(problems[0]?.text ?? '', /without n1 or n2, no standby would be left/)
+  assert.equal(members[1]?.takeover?.can, false)
+  assert.deepEqual([withServers(3, true).problems, withServers(2, false).problems], [[], []])
+})
+
+test('a leader that waits for its standbys is listed with the remedy', () => {
+  const n1 = leader({ problems: [{ code: 'clients_not_admitted', text: 'It waits for n2' }] })
+  assert.match(stateOf(factsOf({ members: { n1 } })).problems[0]?.todo ?? '', /set synchronous_mode_strict to false/)
 })

@@ -1,11 +1,11 @@
-import { isDefect, unfitness } from '../../cluster/fitness.ts'
-import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
-import { syncMode } from '../../cluster/settings.ts'
+import { isDefect } from '../../cluster/fitness.ts'
+import { bytesText, spanText } from '../../cluster/quantities.ts'
 import { quoteLiteral } from '../../cluster/sql.ts'
-import { failoverPriority, isNofailover } from '../../cluster/tags.ts'
+import { isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
+import { remedyText } from '../remedy.ts'
 import { commandLine } from './command-line.ts'
-import { localCommitText, synchronousLossText } from './commit-safety.ts'
+import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import {
@@ -15,17 +15,18 @@ import {
   hearsStore,
   leaderOf,
   type SeenMember,
-  slotWords,
   successors,
 } from './facts.ts'
-import { failoverDelayText, fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
+import { fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
+import { singlePointsOfFailure } from './forecast.ts'
+import { layoutOf } from './leader-loss.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
-import { commonProblems, foreignDataText, listedCommonProblems, mayRealDataBeOutside } from './outsiders.ts'
-import { absentVoters, isNeededForMajority, lostMajority, removalCommand } from './raft-group.ts'
+import { commonProblems, foreignDataText, listedCommonProblems } from './outsiders.ts'
+import { absentVoters, lostMajority, removalAdvice } from './raft-group.ts'
 import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { type Topic, withoutSymptoms } from './symptoms.ts'
-import { isAsIntended, type Verdict } from './verdict.ts'
+import { isAsIntended, type Verdict, verdictOf } from './verdict.ts'
 import { notWarmed } from './warmth.ts'
 
 /** `note`: nothing is wrong now, and somebody should know it. */
@@ -58,7 +59,23 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
     return (found.length > 0 ? found : notReady(member)).map((one) => problem(member.name, one))
   })
   const order: readonly Severity[] = ['error', 'warning', 'note']
-  return [...ofCluster, ...ofMembers].sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity))
+  const all = [...ofCluster, ...ofMembers, ...missingRedundancy(facts, ofMembers)]
+  return all.sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity))
+}
+
+/** Left out where its cause is listed: a broken replica, an absent voter, or the lack of a successor. */
+function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Problem[] {
+  const layout = layoutOf(facts)
+  if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
+  const isBroken = ({ name, report }: SeenMember): boolean =>
+    name !== layout.leader &&
+    !report?.isStreaming &&
+    ofMembers.some(({ member, severity }) => member === name && severity !== 'note')
+  const hasReplicas = facts.members.length > 1
+  if (facts.members.some(isBroken) || absentVoters(facts) || (hasReplicas && layout.successors.length === 0)) return []
+  // A single host promises no failover.
+  if (!hasReplicas && (layout.voters?.total ?? 1) === 1) return []
+  return singlePointsOfFailure(layout).map((found) => problem(null, { severity: 'warning', ...found }))
 }
 
 /** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
@@ -105,7 +122,7 @@ function problem(member: string | null, { severity, text, todo, command }: Found
 
 function silent(facts: ClusterFacts, member: SeenMember): Found {
   const { silentForMs, silentBecause: because, maySilenceBeLonger } = member
-  const removal = removalCommand(facts, member)
+  const removal = removalAdvice(facts, member)
   const forGood = removal === null ? '' : ` If it is gone for good, run ${removal}.`
   const since =
     silentForMs === null || facts.at === 0
@@ -177,7 +194,7 @@ function reportedProblems({ report }: HeardMember, facts: ClusterFacts): readonl
       topic: code,
       severity: ['slot_unmanaged', 'wal_retained', 'wraparound_near'].includes(code) ? 'warning' : 'error',
       text,
-      todo: '',
+      todo: code === 'clients_not_admitted' ? remedyText(code) : '',
       ...(isDefect({ code }) ? { command: commandLine`matriarchctl doctor ${facts.scope}` } : {}),
     }))
 }
@@ -326,30 +343,4 @@ function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Foun
     text: `slot ${name} is inactive and holds ${bytesText(heldBytes ?? 0)} of WAL`,
     todo: 'Start its consumer, or drop it before the disk is full.',
   }
-}
-
-/** Who takes over if the leader is lost now, how soon, and what would be missing. `null`: nobody leads, or nobody could. */
-export function ifLeaderIsLost(facts: ClusterFacts): string | null {
-  const leader = leaderOf(facts)
-  const [next] = successors(facts)
-  if (leader === null || next === undefined || mayRealDataBeOutside(facts)) return null
-  const { settings, members } = facts
-  if (settings.paused) return `If ${leader.name} were lost now: no automatic failover, because the cluster is paused.`
-  if (!hearsStore(facts, next))
-    return `If ${leader.name} were lost now: ${next} could not take over until it reaches the DCS again.`
-  if (isNeededForMajority(facts, leader))
-    return `If ${leader.name} were lost now: no failover, because the Raft group would lose its quorum.`
-  const theirs = members.find(({ name }) => name === next)?.report?.lsn ?? null
-  const rank = (name: string): string =>
-    `${members.find((one) => one.name === name)?.report?.lsn} ${failoverPriority(memberNamed(facts.view, name)?.data.tags ?? {})} ${unfitness(facts.view, name).length} ${slotWords(facts, name) === null}`
-  // Among equals the faster one wins.
-  const equals = successors(facts).filter((name) => rank(name) === rank(next))
-  const loss = syncMode(settings) === 'off' ? lossText(leader, theirs) : synchronousLossText(facts, leader, equals)
-  return `If ${leader.name} were lost now: ${namesText(equals, 'or')} takes over, ${failoverDelayText(facts)}; ${loss}.`
-}
-
-function lossText({ report }: HeardMember, theirs: number | null): string {
-  const behind = theirs === null || report.lsn === null ? null : Math.max(0, report.lsn - theirs)
-  if (behind === null) return 'commits of the last moments may be lost'
-  return behind === 0 ? 'it has all that is written now' : `up to ${bytesText(behind)} of commits are lost`
 }

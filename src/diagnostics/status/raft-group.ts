@@ -2,6 +2,7 @@ import { splitHostPort } from '../../cluster/host-port.ts'
 import { hostsIn, rulesIn } from '../../cluster/listed-hosts.ts'
 import { namesText } from '../../cluster/quantities.ts'
 import { memberNamed } from '../../cluster/view.ts'
+import { majority } from '../../raft/core/membership.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, hearsStore, type SeenMember } from './facts.ts'
 import type { Found } from './problems.ts'
@@ -13,7 +14,7 @@ interface Votes {
 }
 
 /** A connection to a host that lost power stays open for a while, so a member that gives no sign at all counts as absent too. */
-function votesOf(facts: ClusterFacts): Votes | null {
+export function votesOf(facts: ClusterFacts): Votes | null {
   const voters = facts.raftGroup?.members.filter(({ isVoter }) => isVoter) ?? []
   if (voters.length === 0) return null
   const gone = facts.members
@@ -21,7 +22,7 @@ function votesOf(facts: ClusterFacts): Votes | null {
     .map(({ raftAddress }) => raftAddress)
   const addresses = (isPresent: boolean): readonly string[] =>
     voters.filter((one) => (one.isConnected && !gone.includes(one.address)) === isPresent).map(({ address }) => address)
-  return { present: addresses(true), absent: addresses(false), needed: Math.floor(voters.length / 2) + 1 }
+  return { present: addresses(true), absent: addresses(false), needed: majority(voters.length) }
 }
 
 /** Why the built-in DCS does not answer; `null`: the DCS is another one, or the number of voters is not the reason. */
@@ -50,21 +51,15 @@ export function absentVoters(facts: ClusterFacts): Found | null {
 }
 
 /** How to take a silent member out of the group; `null`: it is in none, may still be running, or no change is possible now. */
-export function removalCommand(facts: ClusterFacts, { name, raftAddress }: SeenMember): string | null {
+export function removalAdvice(facts: ClusterFacts, { name, raftAddress }: SeenMember): string | null {
   const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
   if (raftAddress === undefined || !isInGroup || !hearsStore(facts) || memberNamed(facts.view, name)) return null
-  return listsHosts(facts)
-    ? commandLine`matriarchctl member remove ${splitHostPort(raftAddress, null).host}`
-    : commandLine`matriarchctl raft remove ${raftAddress}`
+  if (!listsHosts(facts)) return commandLine`matriarchctl raft remove ${raftAddress}`
+  const { host } = splitHostPort(raftAddress, null)
+  return commandLine`matriarchctl member replace ${host} NAME=ADDRESS --ca DIRECTORY or, without a new host, matriarchctl member remove ${host}`
 }
 
 /** Then `member remove` works, which also takes the host out of `pg_hba`. */
 function listsHosts({ view, raftGroup }: ClusterFacts): boolean {
   return !!raftGroup && hostsIn(rulesIn(view.config?.document ?? {})).includes(splitHostPort(raftGroup.self, null).host)
-}
-
-/** Without the host of this member, too few voters would be left for any failover. */
-export function isNeededForMajority(facts: ClusterFacts, { raftAddress }: SeenMember): boolean {
-  const votes = votesOf(facts)
-  return votes !== null && votes.present.includes(raftAddress ?? '') && votes.present.length === votes.needed
 }

@@ -73,6 +73,7 @@ export function readMember(fields: Fields): MemberState | null {
   if (name === null) return null
   const takeover = fields.in('takeover')
   const words = takeover.text('words')
+  const planned = takeover.flag('onlyBySwitchover') ? { onlyBySwitchover: true as const } : {}
   return {
     name,
     apiUrl: fields.text('apiUrl'),
@@ -94,7 +95,7 @@ export function readMember(fields: Fields): MemberState | null {
     stalls: fields.texts('stalls'),
     work: fields.list('work', readWork),
     leaseLeftMs: fields.number('leaseLeftMs'),
-    takeover: words === null ? null : { can: takeover.flag('can'), words },
+    takeover: words === null ? null : { can: takeover.flag('can'), words, ...planned },
     warmRatio: fields.number('warmRatio'),
     slots: fields.list('slots', (slot) => {
       const slotName = slot.text('name')

@@ -6,6 +6,7 @@ import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { RunningWork } from '../../cluster/work-progress.ts'
 import {
+  type Candidate,
   type ClusterFacts,
   candidateWords,
   type HeardMember,
@@ -14,7 +15,8 @@ import {
   type SeenMember,
   successors,
 } from './facts.ts'
-import { ifLeaderIsLost, type Problem, problemsOf, withVerdict } from './problems.ts'
+import { ifLeaderIsLost, takeoverObstacle } from './leader-loss.ts'
+import { type Problem, problemsOf, withVerdict } from './problems.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { stallWords } from './stalls.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
@@ -48,8 +50,8 @@ export interface MemberState {
   readonly stalls: readonly string[]
   readonly work: readonly RunningWork[]
   readonly leaseLeftMs: number | null
-  /** `null`: it leads. */
-  readonly takeover: { readonly can: boolean; readonly words: string } | null
+  /** `null`: it leads. `onlyBySwitchover`: it could lead, but only while the present leader's host stays up. */
+  readonly takeover: { readonly can: boolean; readonly words: string; readonly onlyBySwitchover?: true } | null
   /** The share of the primary's hot blocks that it has read; `null`: it is not warmed, or that is unknown. */
   readonly warmRatio: number | null
   readonly slots: readonly SlotReport[]
@@ -148,19 +150,22 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     stalls: report?.progress.stalls.filter(({ cause }) => cause !== 'probe_unavailable').map(stallWords) ?? [],
     work: report?.work ?? [],
     leaseLeftMs: report?.leaseLeftMs ?? null,
-    takeover:
-      isLeader || !candidate
-        ? null
-        : {
-            can: successors(facts).includes(name) && unfitness(facts.view, name).length === 0,
-            words: candidateWords(facts, candidate),
-          },
+    takeover: isLeader || !candidate ? null : takeoverOf(facts, candidate),
     warmRatio: report?.warmth?.ratio ?? null,
     slots: report?.slots ?? [],
     disks: report?.disks ?? [],
     pendingRestart: report?.pendingRestart ?? [],
     scheduledRestart: report?.scheduledRestart ?? null,
   }
+}
+
+function takeoverOf(facts: ClusterFacts, candidate: Candidate): MemberState['takeover'] {
+  const { member } = candidate
+  const can = successors(facts).includes(member) && unfitness(facts.view, member).length === 0
+  const obstacle = can ? takeoverObstacle(facts, member) : null
+  return obstacle === null
+    ? { can, words: candidateWords(facts, candidate) }
+    : { can: false, words: obstacle, onlyBySwitchover: true }
 }
 
 /** Its own word counts more than what the store showed last. */

@@ -1,7 +1,10 @@
 import { mayBePromoted } from '../../cluster/member.ts'
 import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
+import { isNostream, isNosync, replicatefrom } from '../../cluster/tags.ts'
+import { memberNamed } from '../../cluster/view.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
+import { isSiteExcluded } from '../sync/by-site.ts'
 import type { ClusterFacts } from './facts.ts'
 import { dataObjection, inability, type MemberObjection, positionOf } from './member-rules.ts'
 import type { Considered } from './rule.ts'
@@ -36,6 +39,16 @@ export function previewSuccession(
       if (!objection && lacksVotes && !isSyncLeader(sync, name)) return { member: name, verdict: 'too-few-votes' }
       return consideredAs(peer, objection ?? (leader === null ? newerTimeline(cluster, peer, heard) : null))
     })
+}
+
+/** The members that would stream directly from `primary`, and may be its synchronous standbys, once the key of `lost` has expired. */
+export function previewStandbys({ view, settings }: ClusterFacts, primary: string, lost: string): readonly string[] {
+  const policy = { mode: settings.synchronousCrossSite, primarySite: memberNamed(view, primary)?.data.site ?? null }
+  const replicas = view.members.filter(({ name }) => name !== primary && name !== lost)
+  return replicas
+    .filter(({ data: { tags, site } }) => !isNosync(tags) && !isNostream(tags) && !isSiteExcluded(policy, site))
+    .filter((member) => !replicas.some((other) => other !== member && other.name === replicatefrom(member.data.tags)))
+    .map(({ name }) => name)
 }
 
 /** A member stands back for a rival on a newer timeline, however much WAL it has itself. */

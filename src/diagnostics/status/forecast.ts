@@ -1,0 +1,74 @@
+/**
+ * What if this host were lost now? Writes go on only if three things hold without it: the Raft group has a majority, a member
+ * leads, and in strict mode that member has a standby. Who may be elected and who may be a standby is decided by the HA cycle's
+ * rules, in ha/leadership/preview.ts.
+ */
+import { namesText } from '../../cluster/quantities.ts'
+import { type ClusterSettings, minimumSync, syncMode } from '../../cluster/settings.ts'
+import { majority } from '../../raft/core/membership.ts'
+
+/** A running cluster, or a planned one. A witness is a voter that is no server. */
+export interface Layout {
+  readonly settings: ClusterSettings
+  readonly leader: string
+  /** The members that are up, with the leader. */
+  readonly servers: readonly string[]
+  /** `null`: the DCS runs on other hosts. */
+  readonly voters: { readonly present: readonly string[]; readonly total: number } | null
+  /** Those that the election would accept. */
+  readonly successors: readonly string[]
+  /** Those that could confirm the commits of `primary` without `lost`. */
+  standbysOf(primary: string, lost: string): readonly string[]
+}
+
+export const OBSTACLES = {
+  'no quorum': 'the Raft group would lose its quorum',
+  'no successor': 'no member could take over',
+  'no standby': 'no standby would be left for synchronous_mode_strict',
+} as const
+export type Obstacle = keyof typeof OBSTACLES
+
+export interface Forecast {
+  /** One of these has the lock afterwards. */
+  readonly leaders: readonly string[]
+  /** Those of them that would take writes. */
+  readonly writers: readonly string[]
+  /** `null`: writes go on under each of the leaders. */
+  readonly obstacle: Obstacle | null
+}
+
+/** A pause is left out: it is reported by itself, and the forecast tells what holds after it. */
+export function forecast(layout: Layout, lost: string): Forecast {
+  const { settings, leader, servers, voters } = layout
+  const hasQuorum = !voters || voters.present.filter((one) => one !== lost).length >= majority(voters.total)
+  // In failsafe mode the primary outlasts the DCS while every member answers it.
+  if (!hasQuorum && (servers.includes(lost) || !settings.failsafeMode))
+    return { leaders: [], writers: [], obstacle: 'no quorum' }
+  const leaders = lost === leader ? layout.successors : [leader]
+  if (leaders.length === 0) return { leaders, writers: [], obstacle: 'no successor' }
+  const needed = syncMode(settings) === 'off' ? 0 : minimumSync(settings)
+  const writers = leaders.filter((one) => needed === 0 || layout.standbysOf(one, lost).length >= needed)
+  return { leaders, writers, obstacle: writers.length < leaders.length ? 'no standby' : null }
+}
+
+export const SINGLE_LOSS = 'the loss of one host'
+
+const REMEDIES: Readonly<Record<Obstacle, string>> = {
+  'no quorum': 'Add a server or a witness, so that at least three voters run.',
+  'no successor': 'Add a server.',
+  'no standby':
+    'Add or start a server that can be a synchronous standby, or accept commits with one copy: matriarchctl edit-config --set synchronous_mode_strict=false',
+}
+
+/** The hosts that writes depend on, once for each reason. */
+export function singlePointsOfFailure(layout: Layout): readonly { readonly text: string; readonly todo: string }[] {
+  const hosts = new Map<Obstacle, readonly string[]>()
+  for (const host of new Set([...layout.servers, ...(layout.voters?.present ?? [])])) {
+    const { obstacle } = forecast(layout, host)
+    if (obstacle !== null) hosts.set(obstacle, [...(hosts.get(obstacle) ?? []), host])
+  }
+  return [...hosts].map(([obstacle, names]) => ({
+    text: `${SINGLE_LOSS} can stop all writes: without ${namesText(names, 'or')}, ${OBSTACLES[obstacle]}`,
+    todo: REMEDIES[obstacle],
+  }))
+}
