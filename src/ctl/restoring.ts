@@ -42,6 +42,8 @@ export interface Given {
   readonly stanza: string | null
   /** Starts pgBackRest for a repository that the dynamic configuration does not lead to on this host. */
   readonly command?: readonly string[] | null
+  /** Appended to the error where pgBackRest finds no backup at all. */
+  readonly repositoryHint?: string
   readonly binDir: string | null
 }
 
@@ -81,7 +83,8 @@ export async function findOrigin(
     given.stanza ?? plan?.stanza ?? cluster,
   )
   const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
-  if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}`)
+  const hint = given.repositoryHint && name === 'pgbackrest' ? `\n${given.repositoryHint}` : ''
+  if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}${hint}`)
   const { repository } = read
   const [own, found] = [group?.view.initialize, repository.database?.systemIdentifier]
   const isForeign = Boolean(own && found && own !== found)
@@ -90,7 +93,7 @@ export async function findOrigin(
       `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${own}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
     )
   const anyBackup = backupFor(repository, atMs, tool.stanza)
-  if (typeof anyBackup === 'string') throw new CtlError(anyBackup)
+  if (typeof anyBackup === 'string') throw new CtlError(repository.backups.length === 0 ? anyBackup + hint : anyBackup)
   const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)
   const unarchived = group && (await archiveNow(session, group))
   const isOwn = group !== null && !isForeign && tool.stanza === (plan?.stanza ?? cluster)

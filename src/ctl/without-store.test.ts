@@ -116,3 +116,16 @@ test('list and status repeat why the local member takes no part in a Raft group'
   assert.match((await world.run('list')).err, /10\.0\.0\.1:2380 says: raft: this member stays out/)
   assert.match((await world.run('status')).out, /10\.0\.0\.1:2380 says: raft: this member stays out/)
 })
+
+test('status says that an agent runs while it waits for a majority, and names the absent voters', async () => {
+  const world = lonely()
+  const { raft } = world
+  const voter = { isVoter: true, isLeader: false, isThere: false, match: null }
+  const members = [1, 2, 3].map((n) => ({ ...voter, address: `10.0.0.${n}:2380` }))
+  world.raft = { ...raft, status: async (budget) => ({ ...(await raft.status(budget)), members, waiting: 'waiting' }) }
+  world.answer = () => ({ kind: 'not sent', reason: 'connect ECONNREFUSED' })
+  const { code, out } = await world.run('status')
+  assert.match(out, /^.* The agent at 10.0.0.1:2380 runs.*\n.*\n.* voters at 10.0.0.2:2380, 10.0.0.3:2380\./)
+  assert.doesNotMatch(out, /may run without its agent/)
+  assert.equal(code, 3)
+})

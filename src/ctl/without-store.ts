@@ -48,9 +48,9 @@ export async function askWithoutStore(
   if (session.config.scope !== cluster) return error
   const [members, voters] = await Promise.all([
     loneMembers(session, cluster, ownAgents(session, cluster, group)),
-    votersText(session),
+    raftTrouble(session),
   ])
-  return new StoreAway(error.message, members, voters)
+  return new StoreAway(error.message, members, voters?.text ?? null)
 }
 
 async function loneMembers(
@@ -127,20 +127,31 @@ export function wordsOf({ status }: LoneMember): string {
 const NO_GROUP_YET =
   'The Raft group does not exist yet: it is founded when more than half of the members in raft.partner_addrs run. Start their agents.'
 
+export interface RaftTrouble {
+  readonly text: string
+  /** The Raft address of the agent that answered, if it takes no part in a group. */
+  readonly waitingAgent?: string
+}
+
 /** The embedded Raft is away when too few of its members run; `null`: the store is another one, or nobody can say. */
-export async function votersText({ raft, clock, signal }: Session): Promise<string | null> {
+export async function raftTrouble({ raft, clock, signal }: Session): Promise<RaftTrouble | null> {
   const deadline = later(clock.now(), LIMIT_MS)
   const time = clock.deadline(deadline, signal)
   try {
     const { self, members, waiting } = await raft.status({ deadline, signal: time.signal })
-    if (waiting) return `${self} says: ${waiting}`
     const voters = members.filter(({ isVoter }) => isVoter)
+    if (waiting) {
+      const absent = voters.filter((one) => !one.isThere && one.address !== self).map(({ address }) => address)
+      const unreached = absent.length === 0 ? '' : `\nIt has no connection to the voters at ${absent.join(', ')}.`
+      return { text: `${self} says: ${waiting}${unreached}`, waitingAgent: self }
+    }
     const there = voters.filter(({ isThere }) => isThere).length
-    if (voters.length === 0) return NO_GROUP_YET
+    if (voters.length === 0) return { text: NO_GROUP_YET }
     const needed = Math.floor(voters.length / 2) + 1
-    return there >= needed
-      ? null
-      : `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, run matriarchctl recover on a host that is left.`
+    if (there >= needed) return null
+    return {
+      text: `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, run matriarchctl recover on a host that is left.`,
+    }
   } catch {
     return null
   } finally {

@@ -14,7 +14,7 @@ import { statusScreen } from '../status/screen.ts'
 import { workerProblems } from '../status/workers.ts'
 import { WATCH_OPTIONS, watched } from '../watch.ts'
 import { readJournals } from '../why/journals.ts'
-import { votersText } from '../without-store.ts'
+import { type RaftTrouble, raftTrouble } from '../without-store.ts'
 
 /** As checks of monitoring systems give them: well, warning, critical, unknown. */
 const EXIT = { well: 0, problems: 1, notWritable: 2, unknown: 3 } as const
@@ -44,8 +44,7 @@ export default defineCommand({
       if (told === null) {
         session.exitWith(EXIT.unknown)
         // An agent serves no REST API while it waits for its Raft group.
-        const raft = await votersText(session)
-        return unknownText(name, raft === null ? failed : [...failed, raft], options.json)
+        return unknownText(name, failed, await raftTrouble(session), options.json)
       }
       // Read again when something has changed, not every two seconds.
       const of = `${told.verdict.code} ${told.lockOwner} ${told.problems.length}`
@@ -70,8 +69,15 @@ function exitCode(state: ClusterState): number {
   return state.problems.some(({ severity }) => severity !== 'note') ? EXIT.problems : EXIT.well
 }
 
-function unknownText(scope: string, failed: readonly string[], asJson: boolean): string {
+function unknownText(scope: string, unasked: readonly string[], raft: RaftTrouble | null, asJson: boolean): string {
+  const failed = raft ? [...unasked, raft.text] : unasked
   if (asJson) return `${JSON.stringify({ scope, verdict: { code: 'not-known' }, failed }, null, 2)}\n`
+  // Not NO PRIMARY: the voters that it cannot reach may have one.
+  if (raft?.waitingAgent)
+    return `${scope}: NOT KNOWN. The agent at ${raft.waitingAgent} runs, and waits for its Raft group.
+${raft.text}
+An agent opens its REST port only after it has joined the group. These requests failed:
+${unasked.map((one) => `  ${one}\n`).join('')}`
   const lines = [`${scope}: NOT KNOWN. No agent of this cluster could be asked:`, ...failed.map((one) => `  ${one}`)]
   return `${lines.join('\n')}
 PostgreSQL may run without its agent. On the host of a member: systemctl status matriarch

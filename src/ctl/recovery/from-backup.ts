@@ -15,6 +15,7 @@ import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { sessionOptions } from '../../cluster/session-settings.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
 import { version } from '../../cluster/stored.ts'
+import { printUtcSeconds } from '../../cluster/timestamp.ts'
 import { type ClusterView, EMPTY_VIEW, isLocked } from '../../cluster/view.ts'
 import { loadCache, saveCache } from '../../config/cache.ts'
 import { hostTls } from '../../config/certificate-change.ts'
@@ -52,6 +53,9 @@ interface Request {
   readonly origin: Omit<Given, 'binDir'>
 }
 
+const NO_SETTINGS =
+  'This host has no repository settings from matriarchctl backups --setup, so pgBackRest used its own configuration or its default path. If the backups are elsewhere, pass --repository DIRECTORY or --repository s3://BUCKET/PATH'
+
 /** Until the last rename the data directory stays empty, so a run that is killed starts over. */
 export async function recoverFromBackup(
   session: Session,
@@ -63,6 +67,7 @@ export async function recoverFromBackup(
   const view = await deadCluster(session, cluster)
   const origin = await findOrigin(session, cluster, groupOf(null, withSomeConfig(session, view)), {
     ...given,
+    ...(storage === null ? { repositoryHint: NO_SETTINGS } : {}),
     binDir: null,
   })
   const copyDir = recoveredBeside(member.dataDir)
@@ -194,7 +199,8 @@ function restore(
       makeCopy({ ...origin, place, member, beforeStart, onProgress: display.report }, clock, signal),
     )
     if (made.kind === 'failed') throw new CtlError(`Nothing was changed: ${made.reason}`)
-    terminal.write(`The last transaction in it: ${made.lastCommit ?? 'that of the end of the backup'}\n`)
+    const lastCommit = made.lastCommit ?? `before the end of the backup, ${printUtcSeconds(backup.stopMs)}`
+    terminal.write(`The last transaction in it: ${lastCommit}\n`)
     const systemIdentifier = await setPasswords(session, member, place).catch(async (error: unknown) => {
       await removeUnfinished(place)
       throw error

@@ -228,3 +228,12 @@ test('on another DCS recover changes nothing and says what helps', async () => {
   assert.match(err, /Nothing was changed: .*lost its quorum.*failover --candidate db3.*--from-backup/s)
   assert.deepEqual([code, world.written], [1, []])
 })
+
+test('recover --from-backup names --repository where a host without repository settings finds no backup', async () => {
+  const backup = { full: 'sunday 02:00', command: "sh -c 'echo []'" }
+  const world = testWorld({ orders: { config: { backup } } })
+  world.files['/db3.yml'] = 'scope: orders\nname: db3\npostgresql: {data_dir: /nowhere}\n'
+  const { code, err } = await world.run('-c', '/db3.yml', 'recover', '--from-backup', '--force')
+  assert.match(err, /the repository has no .*\nThis host has no repository settings.* pass --repository/)
+  assert.deepEqual([code, world.written], [1, []])
+})

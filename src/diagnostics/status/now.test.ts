@@ -689,6 +689,24 @@ describe('one fault is listed once', () => {
   ]
   for (const [n3, said] of cases) test(said, () => assert.deepEqual(told({ members: { n3 } }), [said]))
 
+  test('a broken archive that has filled several disks is one first item, and other faults stay apart', () => {
+    const full = { disks: [retaining('the archiver', 0)] }
+    const members = {
+      n1: leader(reports('archive_fails', 'wal_not_archived', 'disk_full', 'wal_retained'), full),
+      n2: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'disk_full', 'wal_retained') }, full),
+      n3: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'wal_not_archived') }),
+    }
+    assert.deepEqual(told({ members, fit: [] }), [
+      'error -: a broken WAL archive fills the disks. n1 reports: archive_fails',
+      'error -: no member could take over now',
+      'error n3: cannot_start',
+    ])
+    assert.match(
+      stateOf(factsOf({ members })).problems[0]?.todo ?? '',
+      /On n1 and n3: the archive may lack .* On n1 and n2: .* the archiver retains 500 MB .* On n2: cannot_start/,
+    )
+  })
+
   test('a member that cannot write its Raft log does not blame the DCS when it is the one that is asked', () => {
     const members = { n2: replica(reports('raft_storage'), withoutRaftLog) }
     assert.deepEqual(told({ members, facts: { storeHeardMsAgo: 55_000 } }), ['error n2: raft_storage'])

@@ -4,6 +4,7 @@ import { quoteLiteral } from '../../cluster/sql.ts'
 import { isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { remedyText } from '../remedy.ts'
+import { archiveFirst } from './broken-archive.ts'
 import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
@@ -45,26 +46,29 @@ export interface Problem {
 }
 
 export type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: string; readonly topic?: Topic }
+export type Listed = Found & Pick<Problem, 'member'>
 
 /** What is wrong, worst first. */
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {
-  const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => problem(null, found))
-  const ofMembers = facts.members.flatMap((member) => {
+  const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => ({ ...found, member: null }))
+  const ofMembers = facts.members.flatMap((member): readonly Listed[] => {
     const foreign = foreignDataText(facts, member)
-    if (foreign !== null) return [problem(member.name, { severity: 'error', text: foreign, todo: '' })]
+    if (foreign !== null) return [{ member: member.name, severity: 'error', text: foreign, todo: '' }]
     const found =
       member.report === null
         ? [silent(facts, member)]
         : withoutSymptoms(MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? []))
-    return (found.length > 0 ? found : notReady(member)).map((one) => problem(member.name, one))
+    return (found.length > 0 ? found : notReady(member)).map((one) => ({ ...one, member: member.name }))
   })
   const order: readonly Severity[] = ['error', 'warning', 'note']
   const all = [...ofCluster, ...ofMembers, ...missingRedundancy(facts, ofMembers)]
-  return all.sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity))
+  return archiveFirst(facts, all)
+    .map((one) => problem(one.member, one))
+    .sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity))
 }
 
 /** Left out where its cause is listed: a broken replica, an absent voter, or the lack of a successor. */
-function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Problem[] {
+function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Listed[]): readonly Listed[] {
   const layout = layoutOf(facts)
   if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
@@ -75,7 +79,7 @@ function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): 
   if (facts.members.some(isBroken) || absentVoters(facts) || (hasReplicas && layout.successors.length === 0)) return []
   // A single host promises no failover.
   if (!hasReplicas && (layout.voters?.total ?? 1) === 1) return []
-  return singlePointsOfFailure(layout).map((found) => problem(null, { severity: 'warning', ...found }))
+  return singlePointsOfFailure(layout).map((found) => ({ ...found, member: null, severity: 'warning' }))
 }
 
 /** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
