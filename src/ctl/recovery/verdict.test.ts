@@ -230,7 +230,9 @@ test('on another DCS recover changes nothing and says what helps', async () => {
 })
 
 test('recover --from-backup names --repository where a host without repository settings finds no backup', async () => {
-  const backup = { full: 'sunday 02:00', command: "sh -c 'echo []'" }
+  // Stands for a pgBackRest whose repository is empty.
+  const info = JSON.stringify([{ name: 'orders', status: { code: 1 }, backup: [], db: [], archive: [] }])
+  const backup = { full: 'sunday 02:00', command: `awk BEGIN{print${JSON.stringify(info)}}` }
   const world = testWorld({ orders: { config: { backup } } })
   world.files['/db3.yml'] = 'scope: orders\nname: db3\npostgresql: {data_dir: /nowhere}\n'
   const { code, err } = await world.run('-c', '/db3.yml', 'recover', '--from-backup', '--force')
