@@ -76,6 +76,17 @@ test('a primary that crashed before its first checkpoint opens for reads only af
   assert.equal(await delayed.ask('SELECT count(*)::int FROM public.ballast'), 50_000)
 })
 
+test('a crashed primary with a logical slot replays its own WAL too', async () => {
+  const member = await herd.primary('node-1', { ...SETTINGS, parameters: { ...PARAMETERS, wal_level: 'logical' } })
+  await member.ask('CREATE TABLE public.orders ()')
+  await member.ask(`SELECT pg_create_logical_replication_slot('consumer', 'pgoutput')::text`)
+  await restartAsStandby(member)
+  await crashAfterPromotion(member, () => deleteOrders(member))
+  assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
+  assert.equal(await member.ask('SELECT count(*)::int FROM public.ballast'), 50_000)
+  assert.equal(await member.ask('SELECT slot_name::text FROM pg_replication_slots'), 'consumer')
+})
+
 test('nor does it follow a timeline from the archive that lacks what its pages hold: it is rewound', async () => {
   let old = await primaryWithOrders()
   const current = await herd.replicaOf(old, 'node-2', SETTINGS)

@@ -9,6 +9,9 @@
  * PostgreSQL writes the right point when it replays only `pg_wal` and shuts down. That server admits no client, writes no WAL,
  * and ends by itself, also if the agent has died.
  */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { printLsn } from '../../cluster/lsn.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Context } from '../context.ts'
@@ -38,7 +41,6 @@ const ONLY_OWN_WAL = [
   'restore_command=',
   'recovery_target_timeline=current',
   'recovery_min_apply_delay=0',
-  'hot_standby=off',
   'archive_command=',
   'archive_cleanup_command=',
   // A retry would look like progress.
@@ -66,7 +68,26 @@ export async function replayOwnWal(parts: ReplayParts, launch: PlannedLaunch, si
   for (let runs = 0; (await point()) < (last?.end ?? 1); runs++) {
     if (runs === 2) throw new Error('the replay of its own WAL has not moved the minimum recovery point to the end')
     log.info('The crashed primary opens for reads when it has replayed its own WAL, in a separate start')
-    await run(parts, launch, [...ONLY_OWN_WAL, ...stop], signal)
+    await runWithoutClients(parts, launch, [...ONLY_OWN_WAL, ...stop], signal)
+  }
+}
+
+/** Newer versions refuse `hot_standby=off` on a standby with a logical slot. That one listens only in a private directory. */
+async function runWithoutClients(
+  parts: ReplayParts,
+  launch: PlannedLaunch,
+  settings: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await run(parts, launch, [...settings, 'hot_standby=off'], signal)
+  } catch (error) {
+    if (!(error instanceof ReplayFailure && error.message.includes('hot_standby'))) throw error
+    const folder = await mkdtemp(join(tmpdir(), 'matriarch-replay-'))
+    const hidden = ['hot_standby=on', 'listen_addresses=', `unix_socket_directories=${folder}`]
+    await run(parts, launch, [...settings, ...hidden], signal).finally(() =>
+      rm(folder, { recursive: true, force: true }),
+    )
   }
 }
 
