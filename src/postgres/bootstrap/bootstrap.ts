@@ -64,7 +64,7 @@ export class ClusterBootstrap implements Bootstrap {
     this.#isCustom = method !== null
     const make = (): Promise<boolean> =>
       method ? this.#makeByScript(method, config, signal) : this.#makeByInitdb(config, signal)
-    if (!(await this.#noted(make, signal))) return false
+    if (!(await this.#noted(make))) return false
     await files.appendBootstrapHba(config.bootstrap?.pgHba ?? [])
     await files.backupConfiguration()
     if (method) files.custom = customBootstrapOf(method)
@@ -100,12 +100,12 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   /** A data directory that was never finished is of no use to the next agent, if we are killed meanwhile. */
-  async #noted(make: () => Promise<boolean>, signal: AbortSignal): Promise<boolean> {
+  async #noted(make: () => Promise<boolean>): Promise<boolean> {
     const { log, note } = this.#parts
     try {
       await note().write({ kind: 'copy' })
       if (!(await make())) return false
-      await syncData(this.#parts, signal)
+      await syncData(this.#parts)
       await note().remove()
       return true
     } catch (error) {

@@ -168,7 +168,7 @@ export class ReplicaCopies implements Copies {
     if (done) {
       await files.adoptCopy(signal)
       if (request.doubt) await writeDoubtNote(dataDir, request.doubt)
-      await syncData(this.#parts, signal)
+      await syncData(this.#parts)
     }
     // A method with `keep_data` that fails leaves its files.
     if (done || (await dataDirectory.look()).kind === 'empty') await note().remove()

@@ -6,13 +6,12 @@ import { complaintOf } from '../tool-complaint.ts'
 import { directoriesOf } from './move-aside.ts'
 
 /** Syncs a data directory with its WAL and tablespaces, whatever program has written them. @throws where that fails */
-export async function syncData(
-  { commands, config }: Pick<Context, 'commands' | 'config'>,
-  signal: AbortSignal,
-): Promise<void> {
+export async function syncData({ commands, config }: Pick<Context, 'commands' | 'config'>): Promise<void> {
   const { dataDir, parameters } = config().postgresql
   // Such a server does not survive a power loss anyway.
   if (parseBool(parameters['fsync']) === false) return
+  // Not cancelled: an agent that is stopped now would have to give up finished data.
+  const { signal } = new AbortController()
   const result = await commands.tool('initdb', ['--sync-only', dataDir], { signal })
   // A host that only ever holds replicas may have no initdb.
   const { code, failure, stderr } = result.failure === 'not-started' ? await commands.run(['sync'], { signal }) : result

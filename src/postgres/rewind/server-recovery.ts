@@ -232,7 +232,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       // pg_rewind has deleted the note inside. A sync is never repeated, because Linux drops the pages that it could not write.
       // Cancelling it would therefore cost a new copy.
       await note.write(BEYOND_REPAIR)
-      await syncData(this.#parts, new AbortController().signal)
+      await syncData(this.#parts)
       await note.remove()
       await this.writeOn(upstream, signal)
       return { kind: 'done' }
