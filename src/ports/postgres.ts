@@ -116,8 +116,6 @@ export interface FollowRequest {
   readonly timeoutMs: number | null
   /** Only rewrite the configuration and reload the running server. */
   readonly reload: boolean
-  /** Without an upstream it is promoted as soon as it is up. */
-  readonly holdsLock?: boolean
 }
 
 export type StopMode = 'smart' | 'fast' | 'immediate'

@@ -44,5 +44,5 @@ export async function startReadOnlyIfAhead(
   if (signal.aborted) return 'failed'
   ha.log.warning(`PostgreSQL starts read-only: ${because}`)
   await ha.fence.disable()
-  return ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false, holdsLock: true }, signal)
+  return ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false }, signal)
 }

@@ -167,7 +167,7 @@ async function startAsStandby(
   return beginOrBusy(c, longAction('start-replica'), start.begun, async (signal) => {
     const { upstream, role } = start
     await checkWalBeforeStart(c, 'standby', signal)
-    const request = { upstream, role, timeoutMs: timeoutMs || null, reload: false, holdsLock: holdsLock(c) }
+    const request = { upstream, role, timeoutMs: timeoutMs || null, reload: false }
     const outcome = await c.lifecycle.follow(request, signal)
     noteStandbyStart(memory, outcome === 'failed', later(c.clock.now(), memory.settings.loopWaitMs))
     return outcome !== 'failed'
