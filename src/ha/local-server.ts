@@ -102,19 +102,9 @@ export function streamedTimeline({ walReceiver }: Observation): Timeline | null 
 }
 
 /**
- * The timeline of this standby: free where WAL streams in, else its server is asked. What is remembered comes last: it may be
- * of before a promotion that came to nothing. @param seen `null`: the server does not show itself
+ * The timeline of this standby: free where WAL streams in, else its server is asked. The remembered one comes last, because it may
+ * predate a failed promotion. The result is remembered, unless the next commit may be on another timeline.
  */
-export async function standbyTimeline(
-  { memory, sql }: Pick<Ha, 'memory' | 'sql'>,
-  seen: Observation | null,
-  signal: AbortSignal,
-): Promise<Timeline | null> {
-  const streamed = seen && streamedTimeline(seen)
-  return streamed ?? (await sql.identifyTimeline(signal)) ?? memory.position.timeline
-}
-
-/** As `standbyTimeline`, and remembers it, unless the next commit may be on another one. */
 export async function learnTimeline(
   c: Pick<Ha, 'memory' | 'sql' | 'postgres'>,
   seen: Observation,

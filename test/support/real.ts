@@ -59,4 +59,3 @@ export class LogBook implements Log {
     return this.lines.some((line) => line.includes(part))
   }
 }
-export { query } from '../harness/sql.ts'
