@@ -244,7 +244,9 @@ export class Configuration implements ServerConfiguration {
   async #writeAndReload(signal: AbortSignal): Promise<void> {
     if (this.#parts.server.state !== 'running') return
     await this.#files.writeServerConfiguration(signal)
-    this.#reload()
+    // The first callback of a new cluster is on_start.
+    if (this.#parts.callbacks.attempted) this.#reload()
+    else this.#parts.server.reload()
   }
 
   async #writeWhileNotRunning(signal: AbortSignal): Promise<void> {
