@@ -85,9 +85,11 @@ async function runWithoutClients(
     if (!(error instanceof ReplayFailure && error.message.includes('hot_standby'))) throw error
     const folder = await mkdtemp(join(tmpdir(), 'matriarch-replay-'))
     const hidden = ['hot_standby=on', 'listen_addresses=', `unix_socket_directories=${folder}`]
-    await run(parts, launch, [...settings, ...hidden], signal).finally(() =>
-      rm(folder, { recursive: true, force: true }),
-    )
+    try {
+      await run(parts, launch, [...settings, ...hidden], signal)
+    } finally {
+      await rm(folder, { recursive: true, force: true })
+    }
   }
 }
 
