@@ -12,3 +12,8 @@ export function later(from: Instant, byMs: number): Instant {
 export function elapsedMs(from: Instant, to: Instant): number {
   return to - from
 }
+
+/** Exponential backoff: the pause doubles with each failure in a row, from `firstMs` up to `maxMs`. */
+export function backoff(firstMs: number, maxMs: number, earlierFailures: number): number {
+  return Math.min(firstMs * 2 ** earlierFailures, maxMs)
+}

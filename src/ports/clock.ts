@@ -59,3 +59,33 @@ export function aborted(signal: AbortSignal): Promise<null> {
     else signal.addEventListener('abort', () => resolve(null), { once: true })
   })
 }
+
+export interface Polling {
+  readonly everyMs: number
+  /** Without it, polling goes on until the signal aborts. */
+  readonly limitMs?: number
+  readonly signal: AbortSignal
+}
+
+type NotYet = null | undefined | false
+
+/**
+ * Calls `probe` at once and then after each pause, until it returns a result. An exception of the probe ends the polling.
+ * The limit shortens the last pause but interrupts no probe.
+ * @returns `null` if the limit has passed or the signal has aborted
+ */
+export async function pollUntil<T>(
+  clock: Pick<Clock, 'now' | 'sleep'>,
+  { everyMs, limitMs = Number.POSITIVE_INFINITY, signal }: Polling,
+  probe: () => T | NotYet | Promise<T | NotYet>,
+): Promise<T | null> {
+  const deadline = later(clock.now(), limitMs)
+  do {
+    const result = await probe()
+    if (result !== null && result !== undefined && result !== false) return result
+    const leftMs = deadline - clock.now()
+    if (leftMs <= 0) break
+    await clock.sleep(Math.min(everyMs, Math.ceil(leftMs)), signal)
+  } while (!signal.aborted)
+  return null
+}

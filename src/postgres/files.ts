@@ -1,11 +1,13 @@
 import { lstat, mkdir, open, readdir, readFile, realpath, stat } from 'node:fs/promises'
 import { dirname, join, relative, sep } from 'node:path'
+import { errorText } from '../cluster/error-text.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
 import type { DataDirectoryContent } from '../ports/postgres-data.ts'
 
 export { syncDirectory } from '../files/sync.ts'
+export { errorText }
 
 /** Permissions for what the agent creates; they follow the mode of the data directory (spec postgres.md 2.1). */
 export interface FileModes {
@@ -111,10 +113,6 @@ export async function makeDirectory(path: string, mode: number): Promise<void> {
 
 export function errorCode(error: unknown): string {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : ''
-}
-
-export function errorText(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }
 
 /**
