@@ -43,9 +43,14 @@ story(
     assert.match((await standby.rest('GET', '/metrics'))?.text ?? '', /^matriarch_warm_ratio\{.*\} 1$/m)
     assert.doesNotMatch((await primary.rest('GET', '/metrics'))?.text ?? '', /matriarch_warm_ratio/)
 
-    // The list outlasts the database.
+    // Whether the list outlasts a dropped database depends on the next scan. An unlogged table is in every list.
     await primary.sql('DROP DATABASE shop')
-    await until('the standby skips it', LIMIT_MS, async () => /"ratio": 1, .*are dropped/.test(await topUp()))
+    await until('the standby has dropped it', LIMIT_MS, async () => {
+      return (await standby.sql("SELECT FROM pg_database WHERE datname = 'shop'")).length === 0
+    })
+    await until('the standby skips the database', LIMIT_MS, async () => /"ratio": 1, /.test(await topUp()))
+    await primary.sql('CREATE UNLOGGED TABLE scratch AS SELECT generate_series(1, 200000)')
+    await until('the standby skips the table', LIMIT_MS, async () => /"ratio": 1, .*are dropped/.test(await topUp()))
     await statusMatches(cluster, /not fully warmed: \S+ MB of hot blocks belong to tables that are dropped/)
 
     const logged = primary.logSize()
