@@ -34,7 +34,7 @@ function journal(): { journal: CycleJournal; kept: CycleRecord[]; pass: (ms: num
   const made = new CycleJournal({
     max: 10,
     wallMs: () => now,
-    keeper: { keep: (record) => void kept.push(record), keepRecording: () => {} },
+    keeper: { keep: (record) => void kept.push(record) },
   })
   return { journal: made, kept, pass: (ms) => void (now += ms) }
 }

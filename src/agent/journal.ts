@@ -8,7 +8,6 @@ const REWRITE_MS = 60_000
 /** Where records go to outlive the agent. Neither waits nor fails. */
 export interface JournalKeeper {
   keep(record: CycleRecord): void
-  keepRecording(number: number, recording: CycleRecording): void
 }
 
 export interface JournalOptions {
@@ -30,7 +29,6 @@ export class CycleJournal implements Journal {
   #next: number
   /** Of the first record of this run: one of an earlier run does not go on. */
   readonly #first: number
-  readonly keepsRecordings: boolean
   /** Since the agent began. */
   readonly totals = { cycles: 0, tookMs: 0 }
   /** The last record as the keeper has it. */
@@ -38,7 +36,6 @@ export class CycleJournal implements Journal {
 
   constructor(options: JournalOptions) {
     this.#options = options
-    this.keepsRecordings = options.keeper !== undefined
     this.#records = (options.earlier ?? []).slice(-options.max)
     this.#next = (this.#records.at(-1)?.number ?? 0) + 1
     this.#first = this.#next
@@ -49,7 +46,7 @@ export class CycleJournal implements Journal {
   }
 
   endCycle(result: Parameters<Journal['endCycle']>[0]): void {
-    const { wallMs, max, keeper } = this.#options
+    const { wallMs, max } = this.#options
     this.totals.cycles += 1
     this.totals.tookMs += result.endedAt - result.startedAt
     const entries = this.#steps.list
@@ -71,7 +68,6 @@ export class CycleJournal implements Journal {
     this.#records.push(record)
     if (this.#records.length > max) this.#records.shift()
     this.#keep(record)
-    if (result.recording && keeper) keeper.keepRecording(record.number, result.recording())
   }
 
   /** @param sinceMs milliseconds since 1970: records that ended before are left out */

@@ -20,7 +20,6 @@ import { learnWalOnDisk, settleWalOnDisk } from './recovery/start.ts'
 import { stillStarting, verifyStart } from './recovery/starting.ts'
 import { endWaitToFollow } from './recovery/starting-standby.ts'
 import { settleDoubt } from './recovery/wal-doubt.ts'
-import { CycleRecorder } from './replay/recorder.ts'
 import { scheduledRestart } from './scheduled-restart.ts'
 import { syncSlotsAndFirstCallback } from './slots.ts'
 import { storeOutage } from './store-outage.ts'
@@ -32,21 +31,15 @@ import { type Cycle, type Ha, holdsLock, inStore } from './world.ts'
 /** One cycle: reads the cluster, decides, acts (spec ha.md 3). Runs under the mutex; never throws. */
 export function runCycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   return ha.mutex.run(async () => {
-    const { journal } = ha
-    const recorder = journal.keepsRecordings ? new CycleRecorder(ha) : null
-    const recorded = recorder?.ha ?? ha
-    const { clock } = recorded
+    const { journal, clock } = ha
     const startedAt = clock.now()
-    const outcome = await guarded(recorded, () => cycle(recorded, signal))
+    const outcome = await guarded(ha, () => cycle(ha, signal))
     const text = ha.memory.settings.paused ? `PAUSE: ${outcome.text}` : outcome.text
-    const result = { rule: outcome.rule, text }
-    const recording = recorder && { recording: () => recorder.recording(result) }
     try {
-      journal.endCycle({ ...result, startedAt, endedAt: clock.now(), ...recording })
+      journal.endCycle({ rule: outcome.rule, text, startedAt, endedAt: clock.now() })
     } catch (error) {
       ha.log.error('The cycle could not be written into the journal', error)
     }
-    recorder?.end()
     return { ...outcome, text }
   })
 }

@@ -38,13 +38,8 @@ export interface CycleRecord {
   readonly entries: readonly TimedEntry[]
 }
 
-/** Everything that one cycle was told by the world, enough to run its decision again (ha/replay). */
-export type CycleRecording = JsonObject
-
 /** Explains afterwards what the agent did and why. Never fails and never waits. */
 export interface Journal {
-  /** Everything that the world answers in a cycle is asked for at its end. */
-  readonly keepsRecordings?: boolean
   record(event: JournalEvent): void
   /** Ends a cycle: its result and how long it took. */
   endCycle(result: {
@@ -52,7 +47,5 @@ export interface Journal {
     readonly text: string
     readonly startedAt: Instant
     readonly endedAt: Instant
-    /** Asked for only where the record is worth keeping. */
-    readonly recording?: () => CycleRecording
   }): void
 }

@@ -27,20 +27,6 @@ export interface PostgresPorts {
   readonly configuration: ServerConfiguration
 }
 
-export const POSTGRES_PORTS = [
-  'postgres',
-  'lifecycle',
-  'sql',
-  'probes',
-  'callbacks',
-  'dataDirectory',
-  'bootstrap',
-  'copies',
-  'recovery',
-  'slots',
-  'configuration',
-] as const satisfies readonly (keyof PostgresPorts)[]
-
 /** Whether the server of this member lives, and what it is to the cluster. */
 export interface LocalServer {
   readonly role: Role

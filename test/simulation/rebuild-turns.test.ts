@@ -31,7 +31,6 @@ class Replica {
       return { kind: 'done', value: undefined }
     }
     Object.assign(ha.dcs, { touchMember })
-    Object.assign(ha.journal, { keepsRecordings: false })
   }
 
   get isRebuilding(): boolean {

@@ -12,8 +12,7 @@ const UNINVOLVED: FastFailoverHooks = {
   gateRenewal: (_, renew) => renew(true),
 }
 
-// A scene replays the recording of each cycle, and fails if that decides otherwise.
-test('the gate of fast failover decides a renewal, in a replay too', async () => {
+test('the gate of fast failover decides a renewal', async () => {
   const open = new Scene().primary()
   Object.assign(open.ha, { fastFailover: UNINVOLVED })
   assert.equal((await open.cycle()).rule, 'leader-with-lock')

@@ -29,7 +29,6 @@ import { runCycle } from '../cycle.ts'
 import type { Memory } from '../memory.ts'
 import type { CycleResult } from '../messages.ts'
 import { noteCheckpoint } from '../recovery/divergence.ts'
-import { replayCycle } from '../replay/replay.ts'
 import type { Ha } from '../world.ts'
 
 export const SYSTEM_ID = '7000000000000000001'
@@ -161,8 +160,6 @@ export class Scene {
     announcePrimary: (): void => {},
   }
   readonly ha: Ha
-  /** Of the last cycle. */
-  recording: CycleRecording | null = null
 
   constructor() {
     this.keys.set('initialize', SYSTEM_ID)
@@ -194,13 +191,7 @@ export class Scene {
           error: (text, cause) => this.log.push(`ERROR ${text}${cause instanceof Error ? `: ${cause.stack}` : ''}`),
           critical: (text) => this.log.push(`CRITICAL ${text}`),
         },
-        journal: {
-          keepsRecordings: true,
-          record: () => {},
-          endCycle: ({ recording }) => {
-            this.recording = recording?.() ?? null
-          },
-        },
+        journal: { record: () => {}, endCycle: () => {} },
         problems: this.problems,
         identity: () => ({
           connUrl: 'postgres://a:5432/postgres',
@@ -295,7 +286,6 @@ export class Scene {
   async cycle(): Promise<CycleResult> {
     const result = await runCycle(this.ha, new AbortController().signal)
     for (let i = 0; i < 50; i++) await Promise.resolve()
-    if (this.recording !== null) await assertReplays(this.recording)
     return result
   }
 
@@ -637,12 +627,4 @@ export class Scene {
       },
     }
   }
-}
-
-/** Whatever a scene shows, its recording shows again, written down as text and read back. */
-async function assertReplays(recording: CycleRecording): Promise<void> {
-  const replay = await replayCycle(JSON.parse(JSON.stringify(recording)) as CycleRecording)
-  if (replay.same) return
-  const unanswered = replay.unanswered.join(', ')
-  throw new Error(`${JSON.stringify(recording['result'])} became "${replay.result.text}"; not answered: ${unanswered}`)
 }
