@@ -20,6 +20,7 @@ import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
 import type { Ha, Identity } from '../ha/world.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
+import type { AgentHooks } from '../postgres/context.ts'
 import { lockDataDirectory } from '../postgres/data-lock.ts'
 import type { WalLook } from '../postgres/wal-space/keeper.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
@@ -99,7 +100,6 @@ export class Agent {
     const isLedByAnother = (): boolean =>
       !isLeader(this.#ha) && (this.#ha.memory.store.owner ?? config.name) !== config.name
     this.#routing = new Routing({ clock, random, ...server.ports, facts, isLedByAnother, virtualAddress })
-    server.ports.postgres.onChange = this.#routing.noticeServer
     server.ports.postgres.onEnded(this.#routing.noticeServer)
     this.#disks = new Disks(() => settings.config, problems)
     this.#formation = formationOf({
@@ -170,10 +170,16 @@ export class Agent {
       log: log.log('upgrade'),
       onChange: this.#routing.noticeCluster,
     })
-    server.ports.lifecycle.promotionCheck = {
+    server.ports.lifecycle.promotionCheck = this.serverHooks.promotionCheck
+  }
+
+  readonly serverHooks: AgentHooks = {
+    serverChanged: () => this.#routing.noticeServer(),
+    promotionCheck: {
       applies: () => this.#upgrade.hasOtherSide,
       passes: (signal) => this.#upgrade.allowsPromotion(signal),
-    }
+    },
+    prepareReplicaMethods: async () => this.#backups.storage?.look(),
   }
 
   /** SIGHUP, POST /reload. */

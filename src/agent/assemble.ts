@@ -82,8 +82,14 @@ export async function assemble(
   if (passwords !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', passwords)] }
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
   const service = serviceState(process.env, clock, log.log('agent'))
-  const server = createPostgres({ config: () => settings.config, clock, log: log.log('postgresql'), problems })
   let agent: Agent | null = null
+  const server = createPostgres({
+    config: () => settings.config,
+    clock,
+    log: log.log('postgresql'),
+    problems,
+    agent: () => agent?.serverHooks,
+  })
   const watchdog = watchdogFor(() => settings.config, log.log('watchdog'))
   if (config.watchdog.mode === 'required' && !watchdog.isSupported)
     return { kind: 'problems', problems: [problem('watchdog.mode', WATCHDOG_UNSUPPORTED)] }

@@ -41,8 +41,10 @@ test('a server that nobody here started or ended has the state of its postmaster
 test('only a change is told, and counts as the beginning of the state', () => {
   let now = 0
   let told = 0
-  const one = new Server(() => now as Instant)
-  one.onChange = () => told++
+  const one = new Server(
+    () => now as Instant,
+    () => told++,
+  )
   now = 5
   one.enters('running')
   one.becomes('replica')

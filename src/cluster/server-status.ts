@@ -22,10 +22,11 @@ export abstract class ServerStatus {
   #role: Role = 'uninitialized'
   #state: InstanceState = 'stopped'
   #stateSince: Instant
-  /** Called after each change of role or state. */
-  onChange: () => void = () => {}
+  readonly #onChange: (() => void) | undefined
 
-  constructor(now: () => Instant) {
+  /** @param onChange called after each change of role or state */
+  constructor(now: () => Instant, onChange?: () => void) {
+    this.#onChange = onChange
     this.#now = now
     this.#stateSince = now()
   }
@@ -47,7 +48,7 @@ export abstract class ServerStatus {
   becomes(role: Role): void {
     if (role === this.#role) return
     this.#role = role
-    this.onChange()
+    this.#onChange?.()
   }
 
   /** Something begins with the server, or has come to its end. */
@@ -55,7 +56,7 @@ export abstract class ServerStatus {
     if (state === this.#state || ONLY_AFTER[state]?.includes(this.#state) === false) return
     this.#state = state
     this.#stateSince = this.#now()
-    this.onChange()
+    this.#onChange?.()
   }
 
   /** Takes the state from whether the server lives: nobody here has started or ended it. */

@@ -14,8 +14,18 @@ import type { SqlConnector } from './sql.ts'
 import { WorkNote } from './unfinished-work.ts'
 import { dataDirectoryVersion } from './version.ts'
 
+/** What the adapter calls in the agent. `Agent.serverHooks` implements it. */
+export interface AgentHooks {
+  /** The role or the state of the server has changed. */
+  serverChanged(): void
+  /** Runs before `pre_promote`. During a major upgrade, only one of the two clusters may take writes. */
+  readonly promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> }
+  /** Installs the files that a replica method other than `basebackup` may need. */
+  prepareReplicaMethods(): Promise<void>
+}
+
 /** What the parts of the adapter are made with. Nothing here knows the server; each part names what it needs of it. */
-export interface Context {
+export interface Context extends Pick<Surroundings, 'agent'> {
   /** The configuration in force now; a reload replaces it. */
   readonly config: () => Config
   /** The same with the overlay for a role. */
@@ -43,10 +53,13 @@ export interface Surroundings {
   readonly log: Log
   readonly problems?: MemberProblems
   readonly notify?: (state: string) => void
+  /** A function, because the agent is constructed after its server. Tools have no agent. */
+  readonly agent?: (() => AgentHooks | undefined) | undefined
 }
 
-export function createContext({ config, clock, log, problems, notify }: Surroundings): Context {
+export function createContext({ config, clock, log, problems, notify, agent }: Surroundings): Context {
   return {
+    agent,
     config,
     configFor: rolewise(config, log),
     settings: () => clusterSettings(config().dynamic, config().timing),

@@ -71,8 +71,11 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   /** Called once for each postmaster that was seen alive and is not any more, whoever ended it. */
   onGone: () => void = () => {}
 
-  constructor(context: Pick<Context, 'config' | 'commands' | 'clock' | 'log' | 'problems'>) {
-    super(() => context.clock.now())
+  constructor(context: Pick<Context, 'config' | 'commands' | 'clock' | 'log' | 'problems' | 'agent'>) {
+    super(
+      () => context.clock.now(),
+      () => context.agent?.()?.serverChanged(),
+    )
     this.#context = context
     this.killed = new KilledProcesses(context)
   }
