@@ -1,7 +1,7 @@
 import { mkdir, rename, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openOwn, readOwn } from '../files/own-file.ts'
-import type { CycleRecord, CycleRecording } from '../ports/journal.ts'
+import type { CycleRecord } from '../ports/journal.ts'
 import { parseRecords } from '../ports/journal-records.ts'
 import type { Log } from '../ports/log.ts'
 import type { JournalKeeper } from './journal.ts'

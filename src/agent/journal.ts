@@ -1,5 +1,5 @@
 import type { JournalEvent } from '../cluster/journal-event.ts'
-import type { CycleRecord, CycleRecording, Journal, JournalEntry } from '../ports/journal.ts'
+import type { CycleRecord, Journal, JournalEntry } from '../ports/journal.ts'
 import { CycleSteps } from './cycle-steps.ts'
 
 /** Cycles in a row that are alike are one record; it is written down again so often, in case nobody ends it in order. */

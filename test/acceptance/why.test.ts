@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { after, before } from 'node:test'
-import type { CycleRecording } from '../../src/ports/journal.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
 import { until } from '../harness/wait.ts'
