@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import type { Timeline } from '../cluster/timeline.ts'
 import { withSocketFolder } from '../pg-tools/copy.ts'
 import { runTool } from '../pg-tools/tool.ts'
+import { parseEndOfWal, parseWalRecord, transactionEndMs } from '../pg-tools/wal-record.ts'
 import type { Repository } from './core/repository.ts'
 import type { Histories } from './core/timelines.ts'
 import { ArchiveListing, segmentBytesOf, type WalArchive } from './core/wal-archive.ts'
@@ -19,7 +20,6 @@ export interface ReadingHost {
 /** The last segment before a gap is the likeliest to be truncated. More failures are the repository's. */
 const FAILED_FETCHES_MAX = 2
 const REMEMBERED_MAX = 1000
-const TRANSACTION_END = /desc: (?:COMMIT|ABORT)(?:_PREPARED \d+:)? (\S+) ([\d:]{8}\.\d{3})/
 
 /** Gathers the evidence for the recovery window. It remembers what it has read of files, which do not change. */
 export class ArchiveReader {
@@ -81,17 +81,16 @@ export class ArchiveReader {
 
 /** @returns `null`: it has none; `undefined`: it cannot be read */
 async function lastCommitIn(path: string, binDir: string, signal: AbortSignal): Promise<number | null | undefined> {
-  let newest = ''
+  let newestMs = 0
   const onOutputLine = (line: string): boolean => {
-    const found = TRANSACTION_END.exec(line)
-    const at = found ? `${found[1]}T${found[2]}Z` : ''
-    if (at > newest) newest = at
+    const record = parseWalRecord(line)
+    newestMs = Math.max(newestMs, (record && transactionEndMs(record)) ?? 0)
     return true
   }
   const options = { limitMs: QUESTION_LIMIT_MS, signal, env: { TZ: 'UTC' }, inBackground: true, onOutputLine }
   const outcome = await runTool([join(binDir, 'pg_waldump'), '--rmgr=Transaction', path], options)
   if (signal.aborted) return undefined
   // It fails at the end of a segment that was switched early.
-  if (newest !== '') return Date.parse(newest)
-  return outcome.kind === 'done' || /WAL record|valid record/.test(outcome.reason) ? null : undefined
+  if (newestMs > 0) return newestMs
+  return outcome.kind === 'done' || parseEndOfWal(outcome.reason) ? null : undefined
 }

@@ -74,7 +74,8 @@ export async function runProcess(argv: readonly string[], options: RunOptions, b
   if ('error' in end) return notStarted(end.error)
   const drained = new AbortController()
   // A reader that counts lines needs the last ones too, however busy the host is.
-  if (onOutputLine) await Promise.race([stdout.done, by.clock.sleep(TERMINATION_GRACE_MS, signal)])
+  if (onOutputLine)
+    await Promise.race([stdout.done, by.clock.sleep(TERMINATION_GRACE_MS, AbortSignal.any([signal, drained.signal]))])
   await Promise.race([Promise.all([stdout.done, stderr.done]), by.clock.sleep(OUTPUT_GRACE_MS, drained.signal)])
   drained.abort()
   child.stdout?.destroy()

@@ -2,6 +2,7 @@ import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, parseLsn } from '../cluster/lsn.ts'
 import { parseTimeline } from '../cluster/timeline.ts'
+import type { WalSizes } from '../pg-tools/wal-record.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
 import type { Commands } from './command-runner.ts'
 
@@ -88,5 +89,13 @@ async function peekControlFile(dataDir: string): Promise<Uint32Array<ArrayBuffer
     }
   } catch {
     return null
+  }
+}
+
+/** PostgreSQL's defaults stand in for what the control file does not say. */
+export function walSizes(control: ControlData | null): WalSizes {
+  return {
+    pageBytes: Number(control?.items['WAL block size']) || 8192,
+    segmentBytes: Number(control?.items['Bytes per WAL segment']) || 16 * 2 ** 20,
   }
 }

@@ -1,30 +1,18 @@
-import { type Lsn, lsn, maxLsn, parseLsn, printLsn } from '../cluster/lsn.ts'
+import { type Lsn, maxLsn, printLsn } from '../cluster/lsn.ts'
 import { walEnd } from '../cluster/wal-end.ts'
+import { parseEndOfWal, recordEnd, type WalRecord } from '../pg-tools/wal-record.ts'
 import type { LastChange, MeasuredWal } from '../ports/postgres-recovery.ts'
-import type { Commands } from './command-runner.ts'
-import { C_LOCALE } from './control-data.ts'
+import type { Commands, RunResult } from './command-runner.ts'
 import type { LocalDataDirectory } from './data-directory.ts'
 import { endOfWrittenPages, type LocalWal, readLocalWal, runsFrom, type SegmentRun } from './diverged/local-wal.ts'
-
-const DEFAULT_PAGE_BYTES = 8192
-const PAGE_HEADER_BYTES = 24
-const SEGMENT_HEADER_BYTES = 40
-const ALIGNMENT_BYTES = 8
+import { readWal, readWalRecord, type WalQuery } from './waldump.ts'
 
 interface WalParts {
   readonly commands: Commands
   readonly dataDirectory: LocalDataDirectory
 }
 
-/** The records to print. pg_waldump 12 has no `--quiet`. It verifies every record, whichever it prints. */
-interface Interest {
-  readonly resourceManager: string
-  readonly onRecord: (line: string) => void
-}
-
-/** pg_waldump names the last valid record when the next one is invalid. */
-const STOPPED_AFTER = /error in WAL record at ([0-9A-F]+\/[0-9A-F]+)/
-const FOUND_NONE = /could not find a valid record after/
+type RecordFilter = Pick<WalQuery, 'resourceManager' | 'onRecord'>
 
 /**
  * Reads `pg_wal` as recovery would, without changing it.
@@ -41,12 +29,12 @@ export async function measureWal(
 ): Promise<MeasuredWal | null> {
   // Whether a snapshot of the running transactions was complete; `null`: none was read.
   let hasCompleteSnapshot: boolean | null = null
-  const onRecord = (line: string): void => {
-    if (line.includes('RUNNING_XACTS')) hasCompleteSnapshot ||= !/subxid ov/.test(line)
+  const onRecord = ({ description }: WalRecord): void => {
+    if (description.includes('RUNNING_XACTS')) hasCompleteSnapshot ||= !/subxid ov/.test(description)
   }
   const read = await readToEnd(parts, replayed, { resourceManager: 'Standby', onRecord }, signal)
   if (!read) return null
-  const { wal, end, beyond, pageBytes } = read
+  const { wal, end, beyond } = read
   const damage =
     beyond === null ? null : `pg_wal cannot be read after ${printLsn(end)}, but goes on at ${printLsn(beyond)}`
   return {
@@ -54,7 +42,7 @@ export async function measureWal(
     timeline: wal.timeline,
     damage,
     // Damage is no torn record, and gigabytes of pages may follow it.
-    pagesEnd: damage === null ? await endOfWrittenPages(wal, end, pageBytes) : end,
+    pagesEnd: damage === null ? await endOfWrittenPages(wal, end) : end,
     opensAsStandby: hasCompleteSnapshot ?? true,
   }
 }
@@ -62,8 +50,8 @@ export async function measureWal(
 /** The OID counter where the recovery of a crashed primary will end. @returns `null`: the WAL is unreadable or damaged */
 export async function nextOidInWal(parts: WalParts, atCheckpoint: number, signal: AbortSignal): Promise<number | null> {
   let nextOid = atCheckpoint
-  const onRecord = (line: string): void => {
-    const found = /desc: (?:NEXTOID|CHECKPOINT_SHUTDOWN .*; oid) (\d+)/.exec(line)
+  const onRecord = ({ description }: WalRecord): void => {
+    const found = /^(?:NEXTOID|CHECKPOINT_SHUTDOWN .*; oid) (\d+)/.exec(description)
     if (found) nextOid = Number(found[1])
   }
   const read = await readToEnd(parts, null, { resourceManager: 'XLOG', onRecord }, signal)
@@ -80,7 +68,6 @@ export async function lastWalRecord(parts: WalParts, signal: AbortSignal): Promi
 interface ReadWal {
   readonly wal: LocalWal
   readonly reader: WalReader
-  readonly pageBytes: number
   readonly runs: readonly SegmentRun[]
   readonly end: Lsn
   /** Where a valid record begins after the end. */
@@ -90,62 +77,52 @@ interface ReadWal {
 async function readToEnd(
   { commands, dataDirectory }: WalParts,
   replayed: Lsn | null,
-  interest: Interest,
+  filter: RecordFilter,
   signal: AbortSignal,
 ): Promise<ReadWal | null> {
   const control = await dataDirectory.controlData(signal)
   if (!control?.redoLsn || (await dataDirectory.hasBackupLabel())) return null
   const wal = await readLocalWal(dataDirectory, control).catch(() => null)
   if (!wal) return null
-  const pageBytes = Number(control.items['WAL block size']) || DEFAULT_PAGE_BYTES
-  const reader = new WalReader(commands, wal, pageBytes, signal)
+  const reader = new WalReader(commands, wal, signal)
   const isStandby = control.clusterState.endsWith('in recovery') || control.clusterState === 'in archive recovery'
   const from = replayed ?? maxLsn(control.redoLsn, isStandby ? control.minRecoveryLsn : null)
   // With encrypted WAL, or a pg_waldump of another version, finding no record proves nothing.
   const [atCheckpoint] = runsFrom(wal, control.checkpointLsn ?? from)
   if (!atCheckpoint || !(await reader.firstRecord(atCheckpoint, atCheckpoint.from))) return null
   const runs = runsFrom(wal, from)
-  const end = await reader.endOf(runs, from, interest)
+  const end = await reader.endOf(runs, from, filter)
   if (end === null) return null
   const beyond = await reader.recordBeyond(runs, end)
-  return signal.aborted ? null : { wal, reader, pageBytes, runs, end, beyond }
-}
-
-interface WalRecordSize {
-  readonly begin: Lsn
-  readonly bytes: number
-  /** A segment switch, which takes up the rest of its segment. */
-  readonly isSwitch?: boolean
+  return signal.aborted ? null : { wal, reader, runs, end, beyond }
 }
 
 class WalReader {
   readonly #commands: Commands
   readonly #wal: LocalWal
-  readonly #pageBytes: number
   readonly #signal: AbortSignal
 
-  constructor(commands: Commands, wal: LocalWal, pageBytes: number, signal: AbortSignal) {
+  constructor(commands: Commands, wal: LocalWal, signal: AbortSignal) {
     this.#commands = commands
     this.#wal = wal
-    this.#pageBytes = pageBytes
     this.#signal = signal
   }
 
   /** @returns `null`: pg_waldump failed for another reason than the WAL */
-  async endOf(runs: readonly SegmentRun[], from: Lsn, { resourceManager, onRecord }: Interest): Promise<Lsn | null> {
+  async endOf(runs: readonly SegmentRun[], from: Lsn, filter: RecordFilter): Promise<Lsn | null> {
     let end = from
     for (const [i, run] of runs.entries()) {
       if (run.from > end) break
-      const { code, stderr } = await this.#dump(run, run.from, ['-r', resourceManager], onRecord)
+      const { code, stderr } = await this.#read(run, { from: run.from, ...filter })
+      const stop = parseEndOfWal(stderr)
       // The rest of a timeline may hold only the tail of a record.
-      if (code === 0 || (FOUND_NONE.test(stderr) && runs[i + 1]?.from === run.to)) {
+      if (code === 0 || (stop?.lastValid === null && runs[i + 1]?.from === run.to)) {
         end = run.to
         continue
       }
-      if (FOUND_NONE.test(stderr)) break
-      const last = parseLsn(STOPPED_AFTER.exec(stderr)?.[1])
-      const record = last === null ? null : await this.firstRecord(run, last)
-      return record && maxLsn(end, recordEnd(record, this.#pageBytes, this.#wal.segmentBytes))
+      if (stop?.lastValid === null) break
+      const record = stop && (await this.firstRecord(run, stop.lastValid))
+      return record && maxLsn(end, recordEnd(record, this.#wal))
     }
     return end
   }
@@ -154,13 +131,13 @@ class WalReader {
   async lastRecord(runs: readonly SegmentRun[]): Promise<LastChange | null> {
     for (const run of runs.toReversed())
       for (const { begin } of run.segments.toReversed()) {
-        let last = ''
-        const { code, stderr } = await this.#dump(run, maxLsn(begin, run.from), [], (line) => {
-          if (line.startsWith('rmgr: ')) last = line
-        })
-        if (code !== 0 && !STOPPED_AFTER.test(stderr) && !FOUND_NONE.test(stderr)) return null
-        const record = parseRecordSize(last)
-        if (record) return { begin: record.begin, end: recordEnd(record, this.#pageBytes, this.#wal.segmentBytes) }
+        let last = null as WalRecord | null
+        const onRecord = (record: WalRecord): void => {
+          last = record
+        }
+        const { code, stderr } = await this.#read(run, { from: maxLsn(begin, run.from), onRecord })
+        if (code !== 0 && !parseEndOfWal(stderr)) return null
+        if (last) return { begin: last.lsn, end: recordEnd(last, this.#wal) }
       }
     return null
   }
@@ -170,47 +147,16 @@ class WalReader {
     for (const run of runs)
       for (const { begin } of run.segments.filter((segment) => segment.begin >= end)) {
         const record = await this.firstRecord(run, maxLsn(begin, run.from))
-        if (record) return record.begin
+        if (record) return record.lsn
       }
     return null
   }
 
-  async firstRecord(run: SegmentRun, from: Lsn): Promise<WalRecordSize | null> {
-    return parseRecordSize((await this.#dump(run, from, ['-n', '1'])).stdout)
+  firstRecord(run: SegmentRun, from: Lsn): Promise<WalRecord | null> {
+    return readWalRecord(this.#commands, { path: this.#wal.path, run }, from, this.#signal)
   }
 
-  #dump(
-    { segments, to }: SegmentRun,
-    from: Lsn,
-    options: readonly string[],
-    onOutputLine?: (line: string) => void,
-  ): ReturnType<Commands['tool']> {
-    const names = [segments.findLast(({ begin }) => begin <= from)?.name ?? '', segments.at(-1)?.name ?? '']
-    const args = ['-p', this.#wal.path, '-s', printLsn(from), '-e', printLsn(to), ...options, ...names]
-    return this.#commands.tool('pg_waldump', args, {
-      env: C_LOCALE,
-      signal: this.#signal,
-      ...(onOutputLine && { onOutputLine }),
-    })
+  #read(run: SegmentRun, query: WalQuery): Promise<RunResult> {
+    return readWal(this.#commands, { path: this.#wal.path, run }, query, this.#signal)
   }
-}
-
-function parseRecordSize(printed: string): WalRecordSize | null {
-  const match = /len \(rec\/tot\):\s*\d+\/\s*(\d+),.*?\blsn: ([0-9A-F/]+),/.exec(printed)
-  const begin = parseLsn(match?.[2])
-  const isSwitch = /^rmgr: XLOG .*desc: SWITCH/.test(printed)
-  return match && begin !== null ? { begin, bytes: Number(match[1]), isSwitch } : null
-}
-
-/** Where a record ends, as PostgreSQL reports positions: after the page headers within it, and aligned. */
-export function recordEnd({ begin, bytes, isSwitch }: WalRecordSize, pageBytes: number, segmentBytes: number): Lsn {
-  let at: number = begin
-  let left = bytes
-  for (let room = pageBytes - (at % pageBytes); left > room; room = pageBytes - (at % pageBytes)) {
-    left -= room
-    at += room
-    at += at % segmentBytes === 0 ? SEGMENT_HEADER_BYTES : PAGE_HEADER_BYTES
-  }
-  const unit = isSwitch ? segmentBytes : ALIGNMENT_BYTES
-  return lsn(Math.ceil((at + left) / unit) * unit)
 }

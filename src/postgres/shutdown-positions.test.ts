@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Lsn } from '../cluster/lsn.ts'
 import { timeline } from '../cluster/timeline.ts'
+import { parseWalRecord } from '../pg-tools/wal-record.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
-import type { Commands } from './command-runner.ts'
-import { parseWalRecord, shutdownPositions } from './shutdown-positions.ts'
+import type { Commands, RunOptions } from './command-runner.ts'
+import { shutdownPositions } from './shutdown-positions.ts'
 
 const CHECKPOINT =
   'rmgr: XLOG        len (rec/tot):    114/   114, tx:          0, lsn: 0/03000028, prev 0/020001A8, desc: CHECKPOINT_SHUTDOWN redo 0/3000028; tli 1; prev tli 1; fpw true; oldest running xid 0; shutdown'
@@ -20,9 +21,9 @@ const CONTROL = {
 } as ControlData
 
 function waldump(records: Readonly<Record<string, string>>): Commands {
-  const tool = async (_name: string, args: readonly string[]) => {
-    const stdout = records[args[args.indexOf('-s') + 1] as string] ?? ''
-    return { code: 0, stdout: `${stdout}\n`, stderr: '', failure: null }
+  const tool = async (_name: string, args: readonly string[], { onOutputLine }: RunOptions) => {
+    onOutputLine?.(records[args[args.indexOf('-s') + 1] as string] ?? '')
+    return { code: 0, stdout: '', stderr: '', failure: null }
   }
   return { tool } as unknown as Commands
 }
@@ -58,6 +59,8 @@ test('a record of pg_waldump is read, anything else is none', () => {
     resourceManager: 'XLOG',
     lsn: 0x20001a8,
     previous: 0x2000170,
+    bytes: 24,
+    xid: 0,
     description: 'SWITCH',
   })
   assert.equal(parseWalRecord('pg_waldump: error: could not find a valid record'), null)

@@ -3,7 +3,9 @@ import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn } from '../../cluster/lsn.ts'
 import { type Timeline, timeline, timelineHex } from '../../cluster/timeline.ts'
 import { segmentStart } from '../../cluster/wal-segment.ts'
+import type { WalSizes } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
+import { walSizes } from '../control-data.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import { type Ancestry, spansFrom } from './fork.ts'
 
@@ -14,9 +16,8 @@ export interface Segment {
 }
 
 /** The WAL directory of a stopped server. */
-export interface LocalWal extends Ancestry {
+export interface LocalWal extends Ancestry, WalSizes {
   readonly path: string
-  readonly segmentBytes: number
   /** Without those that PostgreSQL has only set up for later use. */
   readonly segments: readonly Segment[]
   readonly historyFiles: readonly string[]
@@ -41,6 +42,7 @@ export async function readLocalWal(
   const files = names.filter((name) => /^[0-9A-F]{8}000[0-9A-F]{5}00000[0-9A-F]{3}$/.test(name))
   if (!control && files.length === 0) return null
   const segmentBytes = Number(control?.items['Bytes per WAL segment']) || (await stat(join(path, files[0] ?? ''))).size
+  const { pageBytes } = walSizes(control)
   const knownEnd = maxLsn(control?.checkpointLsn, control?.minRecoveryLsn)
   const segments: Segment[] = []
   for (const name of files) {
@@ -60,11 +62,12 @@ export async function readLocalWal(
   const historyFiles = [...own.history, own]
     .map((line) => `${timelineHex(line.timeline)}.history`)
     .filter((name) => names.includes(name))
-  return { ...own, path, segmentBytes, segments, historyFiles, knownEnd }
+  return { ...own, path, pageBytes, segmentBytes, segments, historyFiles, knownEnd }
 }
 
 /** Where the pages end that were written without a gap from `from` on. */
-export async function endOfWrittenPages(wal: LocalWal, from: Lsn, pageBytes: number): Promise<Lsn> {
+export async function endOfWrittenPages(wal: LocalWal, from: Lsn): Promise<Lsn> {
+  const { pageBytes } = wal
   const segments = runsFrom(wal, from).flatMap((run) => run.segments)
   for (let page = lsn(Math.ceil(from / pageBytes) * pageBytes); ; page = lsn(page + pageBytes)) {
     const offset = page % wal.segmentBytes

@@ -1,4 +1,5 @@
-import { type Lsn, parseLsn } from '../../cluster/lsn.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
+import { SEGMENT_HEADER_BYTES, transactionEndMs, type WalRecord } from '../../pg-tools/wal-record.ts'
 
 /** A relation as WAL names it: `tablespace/database/filenode`. */
 export type RelationFile = string
@@ -7,12 +8,9 @@ export type RelationFile = string
 const OPEN_CHANGES_MAX = 100_000
 const RELATIONS_MAX = 10_000
 
-const RECORD = /^rmgr: (\S+) +len \(rec\/tot\): +\d+\/ *(\d+), tx: +(\d+), lsn: (\S+), prev (\S+), desc: (\w*)/
 const ROW_CHANGES = new Set(['INSERT', 'MULTI_INSERT', 'UPDATE', 'HOT_UPDATE', 'DELETE'])
-/** The header of a segment's first page, which the first record follows. */
-const PAGE_HEADER_MAX = 40
 
-/** Counts the commits after a fork point in the output of pg_waldump (with `TZ=UTC`), line by line and in bounded memory. */
+/** Counts the commits after a fork point, record by record and in bounded memory. */
 export class CommitTally {
   commits = 0
   firstCommitAt: number | null = null
@@ -23,7 +21,7 @@ export class CommitTally {
   readonly created = new Set<RelationFile>()
   readonly prepared = new Set<number>()
   /** The last record that was read after the fork point. */
-  last: { readonly lsn: Lsn; readonly bytes: number } | null = null
+  last: WalRecord | null = null
   /** The first stretch whose records were not in the output. */
   gap: { readonly from: Lsn; readonly to: Lsn } | null = null
   readonly #fork: Lsn
@@ -36,21 +34,19 @@ export class CommitTally {
   }
 
   /** Records before the fork point only tell the tables of transactions that commit after it. */
-  read(line: string): void {
-    const [head, manager, bytes, xid, position, previous, kind = ''] = RECORD.exec(line) ?? []
-    const lsn = parseLsn(position)
-    if (head === undefined || lsn === null) return
+  read(record: WalRecord): void {
+    const { resourceManager: manager, lsn, previous, xid, description } = record
     const isDiverged = lsn >= this.#fork
     if (isDiverged) {
-      const follows = this.last ? parseLsn(previous) === this.last.lsn : lsn <= this.#fork + PAGE_HEADER_MAX
+      const follows = this.last ? previous === this.last.lsn : lsn <= this.#fork + SEGMENT_HEADER_BYTES
       if (!follows) this.gap ??= { from: this.last?.lsn ?? this.#fork, to: lsn }
-      this.last = { lsn, bytes: Number(bytes) }
+      this.last = record
     }
-    const rest = line.slice(head.length)
-    if (manager === 'Transaction') this.#transaction(kind, Number(xid), rest, isDiverged)
-    else if ((manager === 'Heap' || manager === 'Heap2') && ROW_CHANGES.has(kind)) this.#change(Number(xid), rest)
+    const kind = /^\w*/.exec(description)?.[0] ?? ''
+    if (manager === 'Transaction') this.#transaction(kind, record, isDiverged)
+    else if ((manager === 'Heap' || manager === 'Heap2') && ROW_CHANGES.has(kind)) this.#change(xid, description)
     else if (manager === 'Storage' && kind === 'CREATE' && isDiverged && this.created.size < OPEN_CHANGES_MAX)
-      for (const file of filesIn(rest)) this.created.add(file)
+      for (const file of filesIn(description)) this.created.add(file)
   }
 
   #change(xid: number, description: string): void {
@@ -62,10 +58,11 @@ export class CommitTally {
     this.#openChanges += files.size - before
   }
 
-  #transaction(kind: string, ownXid: number, description: string, isDiverged: boolean): void {
+  #transaction(kind: string, record: WalRecord, isDiverged: boolean): void {
+    const { xid: ownXid, description } = record
     if (kind === 'PREPARE' && isDiverged) this.prepared.add(ownXid)
     if (!/^(?:COMMIT|ABORT)(?:_PREPARED)?$/.test(kind)) return
-    const xid = kind.endsWith('_PREPARED') ? Number.parseInt(description, 10) : ownXid
+    const xid = kind.endsWith('_PREPARED') ? Number.parseInt(description.slice(kind.length), 10) : ownXid
     this.prepared.delete(xid)
     const subtransactions = /; subxacts: ([\d ]+)/.exec(description)?.[1]?.split(' ').map(Number) ?? []
     const changed = [xid, ...subtransactions].flatMap((one) => this.#close(one))
@@ -77,9 +74,8 @@ export class CommitTally {
       const commits = this.relations.get(file) ?? 0
       if (commits > 0 || this.relations.size < RELATIONS_MAX) this.relations.set(file, commits + 1)
     }
-    const [, day, time] = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d\.\d{3})/.exec(description) ?? []
-    const at = Date.parse(`${day}T${time}Z`)
-    if (Number.isNaN(at)) return
+    const at = transactionEndMs(record)
+    if (at === null) return
     this.firstCommitAt = Math.min(at, this.firstCommitAt ?? at)
     this.lastCommitAt = Math.max(at, this.lastCommitAt ?? at)
   }

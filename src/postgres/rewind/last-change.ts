@@ -1,6 +1,7 @@
+import type { WalRecord } from '../../pg-tools/wal-record.ts'
 import type { LastChange, LocalPosition } from '../../ports/postgres-recovery.ts'
 import type { Commands } from '../command-runner.ts'
-import { readWalRecord, type WalRecord } from '../shutdown-positions.ts'
+import { readWalRecord } from '../waldump.ts'
 
 /**
  * What a server writes by itself when it ends and when it recovers from a crash. With archiving it ends the segment as well, so that up
@@ -24,7 +25,7 @@ export async function findLastChange(
   let at = lsn
   let end = lsn
   for (let i = 0; i < RECORDS_MAX; i += 1) {
-    const record = await readWalRecord(commands, dataDir, { timeline, lsn: at }, signal)
+    const record = await readWalRecord(commands, { dataDir, timeline }, at, signal)
     if (!record) return null
     if (!isBookkeeping(record)) return { begin: record.lsn, end }
     end = record.lsn

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Lsn, parseLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { timeline } from '../../cluster/timeline.ts'
+import type { RunOptions } from '../command-runner.ts'
+import type { Context } from '../context.ts'
 import { parseControlData } from '../control-data.ts'
 import { substituted } from './archive.ts'
 import { missingSegment } from './pg-rewind.ts'
-import { paddedLsn, recordEnd, stoppedPosition } from './position.ts'
+import { shutdownCheckpointEnd, stoppedPosition } from './position.ts'
 
 const at = (text: string): Lsn => parseLsn(text) as Lsn
 
@@ -35,11 +38,6 @@ test('6.3 a stopped server stands where its control file says', () => {
   for (const state of ['in production', 'shutting down', 'in crash recovery', 'starting up'])
     assert.equal(stoppedPosition(control(state, '0/6000000', '2')), null, state)
   assert.equal(stoppedPosition(null), null)
-})
-
-test('positions for tools have a padded right half', () => {
-  assert.equal(paddedLsn(at('16/B374D848')), '16/B374D848')
-  assert.equal(paddedLsn(at('0/28')), '0/00000028')
 })
 
 const RECORD =
@@ -77,8 +75,16 @@ const ENDS: readonly (readonly [string, string, string, string])[] = [
 ]
 
 for (const [name, stdout, stderr, expected] of ENDS)
-  test(`6.3 the end of the shutdown checkpoint, as printed: ${name}`, () => {
-    assert.equal(recordEnd(at('0/5000028'), stdout, stderr), expected === '0/0' ? ZERO_LSN : at(expected))
+  test(`6.3 the end of the shutdown checkpoint, as printed: ${name}`, async () => {
+    const tool = async (_name: string, _args: readonly string[], { onOutputLine }: RunOptions) => {
+      for (const line of stdout.split('\n')) onOutputLine?.(line)
+      return { stderr }
+    }
+    const parts = { commands: { tool }, log: { error: () => {} } } as unknown as Context
+    const dataDirectory = { path: '/d', controlData: async () => control('shut down') }
+    const position = { timeline: timeline(3), lsn: at('0/5000028') }
+    const end = await shutdownCheckpointEnd(parts, dataDirectory, position, new AbortController().signal)
+    assert.equal(end, expected === '0/0' ? ZERO_LSN : at(expected))
   })
 
 test('6.5 the segment that pg_rewind misses is read from its complaint', () => {

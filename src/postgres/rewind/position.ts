@@ -1,6 +1,11 @@
-import { type Lsn, parseLsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { parseEndOfWal, recordEnd, type WalRecord } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { LocalPosition } from '../../ports/postgres-recovery.ts'
+import type { Context } from '../context.ts'
+import { walSizes } from '../control-data.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
+import { readWal } from '../waldump.ts'
 
 /** Where a stopped server stands, by its control file (spec postgres.md 6.3 step 1); `null`: that cannot be told. */
 export function stoppedPosition(control: ControlData | null): LocalPosition | null {
@@ -16,24 +21,22 @@ export function stoppedPosition(control: ControlData | null): LocalPosition | nu
     : null
 }
 
-/** An LSN as tools print it in file positions: the right half padded. */
-export function paddedLsn(lsn: Lsn): string {
-  const [high = '', low = ''] = printLsn(lsn).split('/')
-  return `${high}/${low.padStart(8, '0')}`
-}
-
-/**
- * Where the record at `lsn` ends, from what `pg_waldump -n 2` printed: the record itself, and the complaint about what
- * should come after it (spec postgres.md 6.3). Versions differ in wording and padding. 0: that is not what was printed.
- */
-export function recordEnd(lsn: Lsn, stdout: string, stderr: string): Lsn {
-  const records = stdout.split('\n').filter((line) => line.trim() !== '')
-  const complaints = stderr.split('\n').filter((line) => line.includes('error in WAL record at'))
-  const [record] = records
-  const at = /, lsn: ([0-9A-F/]+), prev /.exec(record ?? '')?.[1]
-  const complaint = /error in WAL record at ([0-9A-F/]+): invalid record length at ([0-9A-F/]+)/.exec(
-    complaints[0] ?? '',
+/** Where the shutdown checkpoint ends (spec postgres.md 6.3); 0: it is unreadable, or something was written after it. */
+export async function shutdownCheckpointEnd(
+  { commands, log }: Pick<Context, 'commands' | 'log'>,
+  dataDirectory: Pick<LocalDataDirectory, 'path' | 'controlData'>,
+  { timeline, lsn }: Pick<LocalPosition, 'timeline' | 'lsn'>,
+  signal: AbortSignal,
+): Promise<Lsn> {
+  const records: WalRecord[] = []
+  const query = { from: lsn, limit: 2, onRecord: (record: WalRecord) => records.push(record) }
+  const { stderr } = await readWal(commands, { dataDir: dataDirectory.path, timeline }, query, signal)
+  const control = await dataDirectory.controlData(signal)
+  const [record, next] = records
+  const isLast = !next && parseEndOfWal(stderr)?.lastValid === lsn && stderr.includes('invalid record length')
+  if (control && record?.lsn === lsn && isLast) return recordEnd(record, walSizes(control))
+  log.error(
+    `Failed to find the end of the shutdown checkpoint: ${[...records.map((one) => one.description), stderr].join('\n')}`,
   )
-  if (records.length !== 1 || parseLsn(at) !== lsn || parseLsn(complaint?.[1]) !== lsn) return ZERO_LSN
-  return parseLsn(complaint?.[2]) ?? ZERO_LSN
+  return ZERO_LSN
 }

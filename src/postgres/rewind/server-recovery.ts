@@ -2,7 +2,7 @@ import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DivergedWal } from '../../cluster/diverged-wal.ts'
 import { isStarting } from '../../cluster/instance.ts'
-import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
 import type { WalDoubt } from '../../cluster/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type {
@@ -36,7 +36,7 @@ import { archiveCommand, archiveSegment } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
 import { findLastChange } from './last-change.ts'
 import { hasBegunToWrite, lastLine, runPgRewind } from './pg-rewind.ts'
-import { paddedLsn, recordEnd, stoppedPosition } from './position.ts'
+import { shutdownCheckpointEnd, stoppedPosition } from './position.ts'
 import { keepingRedoWal } from './redo-wal.ts'
 import { singleUserRecovery } from './single-user.ts'
 import { UpstreamQuestions } from './source.ts'
@@ -129,14 +129,8 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     return (await examineFormerPrimary(this.#parts, signal)).suspects[0] ?? null
   }
 
-  async shutdownCheckpointEnd({ timeline, lsn }: LocalPosition, signal: AbortSignal): Promise<Lsn> {
-    const { commands, dataDirectory, log } = this.#parts
-    const args = ['-t', String(timeline), '-s', paddedLsn(lsn), '-n', '2']
-    const env = { ...C_LOCALE, PGDATA: dataDirectory.path }
-    const { stdout, stderr } = await commands.tool('pg_waldump', args, { env, signal })
-    const end = recordEnd(lsn, stdout, stderr)
-    if (end === ZERO_LSN) log.error(`Failed to find the end of the shutdown checkpoint: ${stdout}${stderr}`)
-    return end
+  shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn> {
+    return shutdownCheckpointEnd(this.#parts, this.#parts.dataDirectory, position, signal)
   }
 
   lastChange(position: LocalPosition, signal: AbortSignal): Promise<LastChange | null> {
