@@ -32,6 +32,9 @@ const PLAIN_PATH = /^\/[\w./+@=-]{0,500}$/
 const ONE_LINE = /^(?! )[^\p{Cc}]{1,1000}(?<! )$/u
 const HEADER =
   '# Written by Matriarch, which undoes changes. Use matriarchctl backups --setup. The next line has the secrets too.\n# '
+/** pgBackRest refuses a file with a line of 64 KiB, even a comment. A CA bundle can be longer. */
+const LINE_BYTES_MAX = 65_500
+const CONTINUATION = '\n#+ '
 
 export function isPlainPath(path: string): boolean {
   return PLAIN_PATH.test(path) && !/\/\/|\/\.\.?(?:\/|$)|.\/$/.test(path)
@@ -120,7 +123,13 @@ export function configText(storage: Storage, host: HostSettings): string {
     ...(host.lockDir !== null && { 'lock-path': host.lockDir }),
   }
   const lines = Object.entries(options).map(([name, value]) => `${name}=${value}\n`)
-  return `${HEADER}${JSON.stringify(storage)}\n[global]\n${lines.join('')}\n[${host.stanza}]\npg1-path=${host.dataDir}\n`
+  return `${HEADER}${wrapped(JSON.stringify(storage))}\n[global]\n${lines.join('')}\n[${host.stanza}]\npg1-path=${host.dataDir}\n`
+}
+
+function wrapped(line: string): string {
+  if (new TextEncoder().encode(line).length <= LINE_BYTES_MAX) return line
+  // A character takes at most four bytes.
+  return (line.match(/.{1,16000}/gsu) ?? []).join(CONTINUATION)
 }
 
 function s3Options({ bucket, region, endpoint, authorities, key, secret }: S3Access, caFile: string): JsonObject {
@@ -150,6 +159,7 @@ function retentionOptions(retention: Retention | null): JsonObject {
 /** @returns `null`: Matriarch has not written this file */
 export function readConfigText(text: string): { readonly storage: Storage; readonly dataDir: string } | null {
   if (!text.startsWith(HEADER)) return null
-  const storage = parseStorage(parseJson(text.slice(HEADER.length).split('\n', 1)[0] ?? ''))
+  const [line = ''] = text.slice(HEADER.length).replaceAll(CONTINUATION, '').split('\n', 1)
+  const storage = parseStorage(parseJson(line))
   return typeof storage === 'string' ? null : { storage, dataDir: /^pg1-path=(.*)$/m.exec(text)?.[1] ?? '' }
 }
