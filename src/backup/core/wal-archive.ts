@@ -27,8 +27,9 @@ export interface WalArchive {
   readonly histories: Histories
 }
 
-const SEGMENT_FILE = /^[0-9A-F]{24}(?:-[0-9a-f]{40})?(\.(?!partial$)[a-z0-9]{2,4})?$/
-const HISTORY_FILE = /^[0-9A-F]{8}\.history(?:\.[a-z0-9]{2,4})?$/
+/** Without compression, WAL-G before 3.0.9 ends its names in a dot. */
+const SEGMENT_FILE = /^[0-9A-F]{24}(?:-[0-9a-f]{40})?(?:\.([a-z0-9]{2,4})?)?$/
+const HISTORY_FILE = /^[0-9A-F]{8}\.history(?:\.(?:[a-z0-9]{2,4})?)?$/
 const SEGMENT_SIZES = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024].map((megabytes) => megabytes * 2 ** 20)
 
 /** Takes a listing file by file and keeps only runs, so that a large archive costs neither memory nor one long pause. */

@@ -184,3 +184,13 @@ test('a listing counts whole segments only, in any order and of any size', () =>
     listing.add({ name: name(1, number, bytes) + ending, bytes: size, archivedMs: number })
   assert.deepEqual([...listing.runs], [[1, [{ first: 62, last: 64, archivedMs: 64 }]]])
 })
+
+test('WAL-G 3.0.8 ends the names of uncompressed files in a dot', () => {
+  const listing = new ArchiveListing(MB16)
+  listing.add({ name: `${name(1, 7)}.`, bytes: MB16, archivedMs: 7 })
+  listing.add({ name: `${name(1, 8)}.`, bytes: MB16 - 1, archivedMs: 8 })
+  listing.add({ name: `${name(1, 8)}.partial.`, bytes: MB16, archivedMs: 8 })
+  listing.add({ name: '00000002.history.', bytes: 41, archivedMs: 9 })
+  assert.deepEqual([...listing.runs], [[1, [{ first: 7, last: 7, archivedMs: 7 }]]])
+  assert.deepEqual(listing.historyFiles, ['00000002.history. 9'])
+})
