@@ -1,8 +1,9 @@
 import { isObject, type Json, type JsonObject } from './json.ts'
+import type { Problem } from './problem.ts'
 import { inOneLine } from './values.ts'
 
 /** A row of docs/problems.md (`npm run generate`), in Markdown. */
-interface ProblemEntry {
+interface ManualRow {
   readonly meaning: string
   /** Advises nothing destructive without saying what proves it safe. */
   readonly remedy: string
@@ -308,18 +309,15 @@ export const PROBLEMS = {
     meaning: 'A member with a newer Matriarch reports a code that this version does not know.',
     remedy: 'Read the text, and look the code up in the manual of that version.',
   },
-} satisfies Readonly<Record<string, ProblemEntry>>
+} satisfies Readonly<Record<string, ManualRow>>
 export type ProblemCode = keyof typeof PROBLEMS
 export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
 
 /** In the text of `disk_full`, where PostgreSQL cannot create a file although bytes are free. */
 export const NO_INODES = 'has no free inodes'
 
-export interface MemberProblem {
-  readonly code: ProblemCode
-  /** One line that says what is wrong, and what to do. Never a secret. */
-  readonly text: string
-}
+/** The part that an agent publishes. */
+export type MemberProblem = Pick<Problem<ProblemCode>, 'code' | 'text'>
 
 /** All members read each key in every cycle: it stays small. */
 const TEXT_MAX = 300

@@ -48,7 +48,7 @@ async function doctorWith(
     return url.includes('10.20.0.12') ? ofDb2 : checkup()
   }
   const { code, out } = await world.run('doctor', 'orders', '--json', ...flags)
-  const { findings } = JSON.parse(out) as { findings: Finding[] }
+  const { findings } = JSON.parse(out) as { findings: (Finding & { remedy: string })[] }
   assert.ok(world.sent.every(({ method }) => method === 'GET') && world.written.length === 0)
   for (const { remedy } of findings) assert.match(remedy, /^[^`[]{10,}$/)
   return [code, ...findings.map((one) => `${one.severity} ${one.code}`)]

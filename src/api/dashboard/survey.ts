@@ -110,6 +110,7 @@ export class Dashboard {
       at: call.clock.wallMs(),
       teller,
       scope: status.scope,
+      isOnKubernetes: 'KUBERNETES_SERVICE_HOST' in process.env,
       view: control.insight.view() ?? view,
       settings: status.settings,
       storeHeardMsAgo: control.insight.storeHeardMsAgo(),

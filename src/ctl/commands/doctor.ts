@@ -1,4 +1,4 @@
-import { parseJson } from '../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import { raftAddressOf } from '../../cluster/member.ts'
 import { inOneLine } from '../../cluster/values.ts'
 import { type Finding, findingsOf } from '../../diagnostics/doctor/findings.ts'
@@ -37,11 +37,15 @@ export default defineCommand({
     session.exitWith(EXIT[findings[0]?.severity ?? 'note'])
     session.terminal.write(
       options.json
-        ? `${JSON.stringify({ scope, members, findings }, null, 2)}\n`
+        ? `${JSON.stringify({ scope, members, findings: findings.map(findingDocument) }, null, 2)}\n`
         : screen(scope, members, findings, session.terminal.width),
     )
   },
 })
+
+function findingDocument({ code, severity, member, text, todo }: Finding): JsonObject {
+  return { code, severity, member, text, remedy: todo }
+}
 
 async function examine(
   session: Session,
@@ -62,8 +66,8 @@ async function examine(
     }
   }
   const why = `no agent of this cluster could be asked: ${failed.join('; ')}`
-  const remedy = 'See matriarchctl status.'
-  return { members: [], all: [{ code: 'not_checked', severity: 'unknown', member: null, text: why, remedy }] }
+  const todo = 'See matriarchctl status.'
+  return { members: [], all: [{ code: 'not_checked', severity: 'unknown', member: null, text: why, todo }] }
 }
 
 async function slotsOfMembers(session: Session, place: Place): Promise<readonly string[]> {
@@ -97,7 +101,7 @@ function screen(scope: string, members: readonly string[], findings: readonly Fi
       '',
       `${one.severity.toUpperCase()} ${one.code}${one.member === null ? '' : ` on ${one.member}`}`,
       ...wrapped(one.text, '  '),
-      ...wrapped(`Remedy: ${one.remedy}`, '  '),
+      ...wrapped(`Remedy: ${one.todo}`, '  '),
     ]),
   ].join('\n')}\n`
 }

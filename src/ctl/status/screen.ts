@@ -1,3 +1,4 @@
+import type { Problem } from '../../cluster/problem.ts'
 import { bytesText, spanText } from '../../cluster/quantities.ts'
 import { progressText } from '../../cluster/work-progress.ts'
 import { storyTitle } from '../../diagnostics/incidents/print.ts'
@@ -22,13 +23,7 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
   return `${[
     ...wrap(`${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}`, Math.max(40, width), ''),
     ...(problems.length === 0 ? ['Nothing to do.'] : ['', 'TO DO']),
-    ...problems.flatMap(({ severity, member, text, todo, command }) => [
-      ...wrapped(`${member === null ? '' : `${member}: `}${text}`, '   ').map((line, i) =>
-        i === 0 ? ` ${SIGNS[severity]} ${line.slice(3)}` : line,
-      ),
-      ...(todo === '' ? [] : wrapped(todo, '     ')),
-      ...(command === null ? [] : [`     $ ${command}`]),
-    ]),
+    ...problems.flatMap((one) => problemLines(one, Math.max(40, width))),
     '',
     ...memberLines(members),
     ...members.flatMap(({ name, work }) =>
@@ -56,6 +51,25 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
       : []),
     `Seen by ${state.teller}; last DCS contact ${spanText(state.storeHeardMsAgo)} ago.`,
   ].join('\n')}\n`
+}
+
+function problemLines(problem: Problem, width: number): readonly string[] {
+  const { severity, consequences = [] } = problem
+  const item = (sign: string, { member, text, todo, command }: Problem): readonly string[] => {
+    const [indent, deeper] = [' '.repeat(sign.length), ' '.repeat(sign.length + 2)]
+    const [first = '', ...rest] = wrap(member === null ? text : `${member}: ${text}`, width - indent.length, indent)
+    return [
+      sign + first.slice(sign.length),
+      ...rest,
+      ...(todo === '' ? [] : wrap(todo, width - deeper.length, deeper)),
+      ...(command === null ? [] : [`${deeper}$ ${command}`]),
+    ]
+  }
+  return [
+    ...item(` ${SIGNS[severity]} `, problem),
+    ...(consequences.length === 0 ? [] : ['     Consequences:']),
+    ...consequences.flatMap((one) => item('     > ', one)),
+  ]
 }
 
 const HEAD = ['Member', 'Role', 'State', 'TL', 'Received', 'Replayed', 'Could take over']

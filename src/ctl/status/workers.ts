@@ -1,7 +1,7 @@
 import { agentKind } from '../../cluster/agent-kind.ts'
+import type { Problem } from '../../cluster/problem.ts'
 import { type ClusterView, leaderMember } from '../../cluster/view.ts'
 import { commandLine } from '../../diagnostics/status/command-line.ts'
-import type { Problem } from '../../diagnostics/status/problems.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict.ts'
 import { tryStore } from '../reading.ts'
 import type { Session } from '../session.ts'
@@ -13,14 +13,25 @@ export async function workerProblems(session: Session, cluster: string): Promise
   const read = await tryStore(session, place, (store, budget) => store.loadGroups(budget), STORE_MS).catch(() => null)
   if (read?.kind !== 'done') {
     const text = 'the worker groups are unknown, because the DCS does not answer'
-    return [{ severity: 'warning', member: null, text, todo: 'Run this on a host of each group.', command: null }]
+    return [
+      {
+        code: 'status',
+        severity: 'warning',
+        member: null,
+        text,
+        todo: 'Run this on a host of each group.',
+        command: null,
+      },
+    ]
   }
   const workers = [...read.value].filter(([group]) => group !== 0).sort(([a], [b]) => a - b)
   const found = workers.map(async ([group, view]): Promise<readonly Problem[]> => {
     const trouble = await troubleOf(session, cluster, group, view)
     if (trouble === null) return []
     const command = commandLine`matriarchctl status ${cluster} --group ${String(group)}`
-    return [{ severity: 'error', member: null, text: `worker group ${group}: ${trouble}`, todo: '', command }]
+    return [
+      { code: 'status', severity: 'error', member: null, text: `worker group ${group}: ${trouble}`, todo: '', command },
+    ]
   })
   return (await Promise.all(found)).flat()
 }

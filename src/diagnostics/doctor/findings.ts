@@ -1,24 +1,17 @@
 import { PROBLEM_CODES } from '../../cluster/member-problem.ts'
+import type { Problem } from '../../cluster/problem.ts'
 import { bytesText } from '../../cluster/quantities.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
 import { remedyText } from '../remedy.ts'
 import { SINGLE_LOSS } from '../status/forecast.ts'
-import type { Problem } from '../status/problems.ts'
 import type { ClusterState, MemberState } from '../status/state.ts'
 
 /** Worst first. `unknown`: something could not be checked. */
 const SEVERITIES = ['error', 'unknown', 'warning', 'note'] as const
 
-export interface Finding {
-  /** Stable, for scripts: a problem code, one of docs/doctor.md, or `status`. */
-  readonly code: string
-  readonly severity: (typeof SEVERITIES)[number]
-  /** `null`: it concerns the cluster. */
-  readonly member: string | null
-  readonly text: string
-  readonly remedy: string
-}
+/** Its code is stable, for scripts: a problem code, one of docs/doctor.md, or `status`. Its `todo` includes the command. */
+export type Finding = Omit<Problem<string, (typeof SEVERITIES)[number]>, 'command' | 'consequences'>
 
 export interface DoctorFacts {
   readonly state: Pick<ClusterState, 'problems' | 'settings'> & {
@@ -70,7 +63,9 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   }
   const isTold = ({ member, text }: Problem): boolean =>
     state.members.some(({ name, answers }) => name === member && !answers) || found.some((one) => one.text === text)
-  return [...found, ...state.problems.filter((one) => !isTold(one)).map(fromStatus)].sort(
+  // A member's consequences say nothing new here. Those for the cluster, such as the lack of a successor, do.
+  const listed = state.problems.flatMap((one) => [one, ...(one.consequences ?? []).filter(({ member }) => !member)])
+  return [...found, ...listed.filter((one) => !isTold(one)).map(fromStatus)].sort(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
   )
 }
@@ -83,7 +78,7 @@ function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[]
     severity: 'warning',
     member,
     text: `it is not in the DCS, so it cannot take over and was not checked; ${evidence}`,
-    remedy: `Start its agent. If it was removed on purpose, ${otherwise}.`,
+    todo: `Start its agent. If it was removed on purpose, ${otherwise}.`,
   })
   return [
     ...expected
@@ -97,19 +92,19 @@ function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[]
 
 function reported(member: string, { code: told, text }: Checkup['problems'][number]): Finding {
   const code = PROBLEM_CODES.find((known) => known === told) ?? 'other'
-  const remedy = remedyText(code)
+  const todo = remedyText(code)
   const isMild = ['slot_unmanaged', 'certificate_expires', 'wraparound_near'].includes(code)
-  return { code, severity: isMild ? 'warning' : 'error', member, text, remedy }
+  return { code, severity: isMild ? 'warning' : 'error', member, text, todo }
 }
 
 function fromStatus({ severity, member, text, todo, command }: Problem): Finding {
   const remedy = `${todo || 'See matriarchctl status.'}${command === null ? '' : ` Run: ${command}`}`
-  return { code: text.startsWith(SINGLE_LOSS) ? 'no_redundancy' : 'status', severity, member, text, remedy }
+  return { code: text.startsWith(SINGLE_LOSS) ? 'no_redundancy' : 'status', severity, member, text, todo: remedy }
 }
 
 function notChecked(text: string): Found {
-  const remedy = 'Remove the cause and run doctor again, or compare this host with the others by hand.'
-  return { code: 'not_checked', severity: 'unknown', text, remedy }
+  const todo = 'Remove the cause and run doctor again, or compare this host with the others by hand.'
+  return { code: 'not_checked', severity: 'unknown', text, todo }
 }
 
 function some(names: readonly string[]): string {
@@ -125,21 +120,20 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
           code: 'no_backup',
           severity: 'error',
           text: 'the repository has no backup',
-          remedy: 'Run matriarchctl backups: it shows whether the first one is under way, or why it fails.',
+          todo: 'Run matriarchctl backups: it shows whether the first one is under way, or why it fails.',
         }
       : {
           code: 'no_backup',
           severity: model.server.archives_wal ? 'unknown' : 'error',
           text: `no backups are scheduled${model.server.archives_wal ? ', and whether another tool takes any is unknown' : ', and WAL is not archived'}`,
-          remedy:
-            'Replicas are not backups. Run matriarchctl backups --setup with a shared directory or s3://BUCKET/PATH (docs/backups.md).',
+          todo: 'Replicas are not backups. Run matriarchctl backups --setup with a shared directory or s3://BUCKET/PATH (docs/backups.md).',
         }),
   ({ model: { server } }) =>
     server.unlogged_tables.length > 0 && {
       code: 'unlogged_tables',
       severity: 'warning',
       text: `unlogged tables are empty after a failover or a restore: ${some(server.unlogged_tables)}`,
-      remedy: 'Run ALTER TABLE ... SET LOGGED on those whose rows you need.',
+      todo: 'Run ALTER TABLE ... SET LOGGED on those whose rows you need.',
     },
   ({ state, members, model }) => {
     const replicas = members.filter((one) => one !== model)
@@ -154,7 +148,7 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
         code: 'slot_unmanaged',
         severity: 'warning',
         text: `physical slots exist only on ${model.name}, and do not survive a failover: ${some(lonely)}`,
-        remedy: 'Add them to slots with matriarchctl edit-config, or drop those that are not needed.',
+        todo: 'Add them to slots with matriarchctl edit-config, or drop those that are not needed.',
       }
     )
   },
@@ -164,7 +158,7 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
       code: 'unsafe_setting',
       severity: 'warning',
       text: `synchronous_commit is off or local by ${model.local_commit_sources.join(', ')}`,
-      remedy: 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.',
+      todo: 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.',
     },
   ({ state: { settings }, model }) =>
     !model.is_standby_cluster &&
@@ -175,15 +169,14 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => Found | false)[] = [
         settings.sync === 'off'
           ? 'replication is asynchronous, so a failover can lose the last commits'
           : 'without synchronous_mode_strict, commits have one copy while no standby is available',
-      remedy:
-        'If that is not acceptable, set synchronous_mode and synchronous_mode_strict (docs/replication-modes.md).',
+      todo: 'If that is not acceptable, set synchronous_mode and synchronous_mode_strict (docs/replication-modes.md).',
     },
   ({ state }) =>
     state.members.length === 1 && {
       code: 'no_replica',
       severity: 'error',
       text: 'the cluster has one member, so there is no failover',
-      remedy: 'Start the other members, or add a host (docs/hosts.md).',
+      todo: 'Start the other members, or add a host (docs/hosts.md).',
     },
 ]
 
@@ -197,7 +190,7 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       code: 'minor_version',
       severity: 'warning',
       text: `it runs PostgreSQL ${server.version}, and ${model.name} runs ${model.server.version}`,
-      remedy: 'Install the same release on all hosts, and run matriarchctl restart --rolling.',
+      todo: 'Install the same release on all hosts, and run matriarchctl restart --rolling.',
     },
   (member, { model }) =>
     (['memory', 'data', 'wal'] as const).flatMap((what): readonly Found[] => {
@@ -206,15 +199,15 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       if (own === null || wanted === null || own >= wanted * ENOUGH || !isOwnDisk) return []
       const words = { memory: 'memory', data: 'disk for its data', wal: 'disk for its WAL' }[what]
       const text = `it has ${bytesText(own)} of ${words}, and ${model.name} has ${bytesText(wanted)}`
-      const remedy = 'Enlarge it, or make sure that it can carry the load of the primary.'
-      return [{ code: what === 'memory' ? 'less_memory' : 'less_disk', severity: 'warning', text, remedy }]
+      const todo = 'Enlarge it, or make sure that it can carry the load of the primary.'
+      return [{ code: what === 'memory' ? 'less_memory' : 'less_disk', severity: 'warning', text, todo }]
     }),
   ({ server }) =>
     DURABILITY.filter((name) => server.settings[name] === 'off').map((name) => ({
       code: 'unsafe_setting',
       severity: 'error',
       text: `${name} is off, so a power failure can corrupt its data`,
-      remedy: `Set ${name} to on in the dynamic configuration, the member's file or postgresql.auto.conf.`,
+      todo: `Set ${name} to on in the dynamic configuration, the member's file or postgresql.auto.conf.`,
     })),
   ({ server }, { model }) =>
     Object.entries(model.server.settings)
@@ -223,15 +216,14 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
         code: 'setting_differs',
         severity: 'warning',
         text: `${name} is '${server.settings[name]}', and '${value}' on ${model.name}`,
-        remedy:
-          "Set it only with matriarchctl edit-config, not in a member's file or by ALTER SYSTEM. Restart where that is pending.",
+        todo: "Set it only with matriarchctl edit-config, not in a member's file or by ALTER SYSTEM. Restart where that is pending.",
       })),
   ({ is_fenced }) =>
     !is_fenced && {
       code: 'not_fenced',
       severity: 'warning',
       text: 'it has no lease guard and requires no watchdog, so a hung agent can cause split-brain',
-      remedy: 'Set fence.mode to on, or watchdog.mode to required (docs/failover-timing.md).',
+      todo: 'Set fence.mode to on, or watchdog.mode to required (docs/failover-timing.md).',
     },
   ({ server, repository, is_standby_cluster }, { model }) =>
     !server.archives_wal &&
@@ -239,7 +231,7 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       code: 'archive_access',
       severity: 'error',
       text: 'as the primary it archives no WAL',
-      remedy: 'Set archive_mode and archive_command with matriarchctl edit-config, and restart it.',
+      todo: 'Set archive_mode and archive_command with matriarchctl edit-config, and restart it.',
     },
   ({ repository }, { members }) => {
     const luckier = members.find((one) => (one.repository?.backups ?? 0) > 0)
@@ -250,7 +242,7 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
         code: 'archive_access',
         severity: 'error',
         text: `it cannot use the backup repository: ${problem}`,
-        remedy: "Give this host the backup tool, its configuration and its credentials, readable by the agent's user.",
+        todo: "Give this host the backup tool, its configuration and its credentials, readable by the agent's user.",
       }
     )
   },

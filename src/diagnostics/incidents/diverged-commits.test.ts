@@ -82,7 +82,7 @@ test('commits are called unacknowledged only where the settings at the time and 
       { at: 3 * HOUR },
     )
     const [problem] = withUnacknowledged(
-      found.map((one) => ({ ...one, member: 'n1', command: null })),
+      found.map((one) => ({ ...one, member: 'n1', code: 'status', command: null })),
       stories,
     )
     return `${stories.flatMap(lostCommitLines).join().split(':')[0]?.trim()}, ${problem?.severity}, repeat: ${problem?.todo.includes('repeat')}`

@@ -1,5 +1,6 @@
 import type { ProblemCode } from '../../cluster/member-problem.ts'
 import { bytesText, spanText } from '../../cluster/quantities.ts'
+import type { StatusCode } from './causes.ts'
 import type { Found } from './problems.ts'
 import type { DiskReport, MemberReport } from './report.ts'
 
@@ -8,6 +9,10 @@ const SOON_MS = 24 * 3_600_000
 /** A file system refuses writes a little before its last block. */
 const EXHAUSTED_BYTES = 2 ** 20
 const NAMES: Readonly<Record<string, string>> = { wal: 'its WAL', raft: 'its Raft log' }
+const RETAINED_BY: Readonly<Record<string, StatusCode>> = {
+  'the archiver': 'unarchived_wal',
+  'the last checkpoint': 'checkpoint_wal',
+}
 
 /** Tables cannot grow. */
 export function isDataDiskFull({ disks }: MemberReport): boolean {
@@ -20,13 +25,12 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
     const { of, freeBytes, totalBytes, fullInMs, retained } = disk
     const text = spaceText(disk)
     if (retained) {
-      const failure = retained.by === 'the archiver' ? told('archive_fails') : undefined
       // Its first sentence names the holder again.
-      const advice = failure ?? told('wal_retained')?.replace(/^.*?\. /, '') ?? 'Never delete files in pg_wal'
+      const advice = told('wal_retained')?.replace(/^.*?\. /, '') ?? 'Never delete files in pg_wal'
       return [
         {
-          topic: failure ? 'unarchived WAL' : 'retained WAL',
-          severity: failure || told('disk_full') ? 'error' : 'warning',
+          code: RETAINED_BY[retained.by] ?? 'retained_wal',
+          severity: told('disk_full') ? 'error' : 'warning',
           text: `${text}: ${retained.by} retains ${bytesText(retained.bytes)} of WAL`,
           todo: `${advice}.`,
         },
@@ -37,8 +41,8 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
       of === 'raft'
         ? 'Free up space, or this member loses the DCS when it is full.'
         : 'Free up space, or PostgreSQL stops when it is full. Never delete files in pg_wal.'
-    const topic = of === 'raft' ? 'Raft disk space' : 'disk space'
-    return [{ topic, severity: freeBytes < totalBytes * 0.01 ? 'error' : 'warning', text, todo }]
+    const code = of === 'raft' ? 'raft_disk_space' : 'disk_space'
+    return [{ code, severity: freeBytes < totalBytes * 0.01 ? 'error' : 'warning', text, todo }]
   })
 }
 

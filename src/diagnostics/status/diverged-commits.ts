@@ -1,8 +1,8 @@
 import { divergedCommitsText, savedWalText } from '../../cluster/diverged-wal.ts'
+import type { Problem } from '../../cluster/problem.ts'
 import { divergedWalIn, UNACKNOWLEDGED } from '../incidents/diverged-commits.ts'
 import type { Story } from '../incidents/story.ts'
 import type { ClusterFacts, HeardMember } from './facts.ts'
-import type { Problem } from './problems.ts'
 
 /** After a day it is a note, so that a check of the exit code of `status` does not stay red for the whole retention. */
 const WARNING_MS = 24 * 3_600_000

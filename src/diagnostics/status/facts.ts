@@ -54,6 +54,8 @@ export interface ClusterFacts {
   readonly silentOwner: ServerRole | null
   readonly strayPrimaries?: readonly StrayPrimary[]
   readonly raftGroup?: RaftGroup | null
+  /** The teller runs in a pod, so advice names kubectl and not systemd. */
+  readonly isOnKubernetes?: boolean
 }
 
 export type HeardMember = SeenMember & { readonly report: MemberReport }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Json, JsonObject } from '../../cluster/json.ts'
+import type { Problem } from '../../cluster/problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
@@ -658,6 +659,8 @@ describe('one fault is listed once', () => {
     retained_by: by,
     retained_bytes: 5e8,
   })
+  const outline = (cause?: Problem): readonly string[] =>
+    [cause, ...(cause?.consequences ?? [])].map((one) => `${one?.member ?? '-'} ${one?.code}`)
   const withoutRaftLog = { store_heard_ms_ago: 55_000, disks: [{ of: 'raft', free_bytes: 0, total_bytes: 1e9 }] }
   const behind = { replication_state: '', xlog: { received_location: 5, replayed_location: 5 } }
   const cases: readonly (readonly [JsonObject, string])[] = [
@@ -684,7 +687,7 @@ describe('one fault is listed once', () => {
     ],
     [
       replica(reports('archive_fails', 'disk_full', 'wal_retained'), { disks: [retaining('the archiver', 3e7)] }),
-      'error n3: the disk of its data has 30 MB free of 1.0 GB, and is full in 10 min if it goes on like this: the archiver retains 500 MB of WAL',
+      'error n3: archive_fails',
     ],
   ]
   for (const [n3, said] of cases) test(said, () => assert.deepEqual(told({ members: { n3 } }), [said]))
@@ -696,15 +699,50 @@ describe('one fault is listed once', () => {
       n2: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'disk_full', 'wal_retained') }, full),
       n3: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'wal_not_archived') }),
     }
-    assert.deepEqual(told({ members, fit: [] }), [
-      'error -: a broken WAL archive fills the disks. n1 reports: archive_fails',
-      'error -: no member could take over now',
-      'error n3: cannot_start',
+    const [first, ...others] = stateOf(factsOf({ members })).problems
+    assert.deepEqual(outline(first), [
+      'n1 archive_fails',
+      'n1 wal_not_archived',
+      'n1 unarchived_wal',
+      'n1 disk_full',
+      'n2 unarchived_wal',
+      'n2 disk_full',
+      'n2 cannot_start',
+      'n2 not_running',
+      'n3 wal_not_archived',
     ])
-    assert.match(
-      stateOf(factsOf({ members })).problems[0]?.todo ?? '',
-      /On n1 and n3: the archive may lack .* On n1 and n2: .* the archiver retains 500 MB .* On n2: cannot_start/,
-    )
+    assert.match(first?.todo ?? '', /^Repair the archive/)
+    assert.deepEqual(new Set(first?.consequences?.map(({ todo }) => todo)), new Set(['']))
+    assert.deepEqual(others.map(outline), [['n3 cannot_start', 'n3 not_running']])
+  })
+
+  test('a cause is as severe as its worst consequence, and both reach a client', () => {
+    const state = stateOf(factsOf({ members: { n2: replica(behind), n3: replica(behind) }, fit: [] }))
+    assert.deepEqual(outline(state.problems[0]), ['n2 no_stream', '- no_successor', 'n2 lagging'])
+    assert.equal(state.problems[0]?.severity, 'error')
+    assert.deepEqual(readState(JSON.parse(JSON.stringify(state)))?.problems, state.problems)
+  })
+
+  test('commits that wait for a lost standby keep their way out, which fits the platform', () => {
+    const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
+    const config = { synchronous_mode: true, synchronous_mode_strict: true }
+    const commands = (isOnKubernetes: boolean): unknown => {
+      const [first] = stateOf(factsOf({ members: { n1, n2: null }, config, facts: { isOnKubernetes } })).problems
+      assert.deepEqual(outline(first), ['n2 member_silent', 'n1 no_standby'])
+      return [first?.command, first?.consequences?.[0]?.command]
+    }
+    assert.deepEqual(commands(false), [
+      'systemctl status matriarch',
+      'matriarchctl edit-config orders --set synchronous_mode_strict=false',
+    ])
+    assert.deepEqual(commands(true), ['kubectl describe pod n2', null])
+  })
+
+  test('half-rewound data that cannot be moved have their command, also where a long path cuts the text', () => {
+    const text = `PostgreSQL cannot be started: /data is half rewound, and cannot be moved aside: EBUSY ${'/x'.repeat(200)}`
+    const n3 = replica({ state: 'stopped', xlog: null, problems: [{ code: 'cannot_start', text }] })
+    const [first, ...others] = stateOf(factsOf({ members: { n3 } })).problems
+    assert.deepEqual([first?.command, others], ['matriarchctl reinit orders n3', []])
   })
 
   test('a member that cannot write its Raft log does not blame the DCS when it is the one that is asked', () => {
@@ -736,12 +774,8 @@ test('a replica that its agent is starting, or that waits for its first copy, is
 
 test('no start is promised in a pause, and no reason is an empty sentence', () => {
   const scene = { members: { n3: replica({ state: 'stopped', xlog: null }) }, config: { pause: true }, fit: [] }
-  assert.deepEqual(
-    stateOf(factsOf(scene))
-      .problems.slice(0, 2)
-      .map(({ todo }) => todo),
-    ['If the leader is lost, there is no primary.', 'The agent does not start it while the cluster is paused.'],
-  )
+  assert.equal(stateOf(factsOf(scene)).problems[0]?.todo, 'The agent does not start it while the cluster is paused.')
+  assert.equal(stateOf(factsOf({ fit: [] })).problems[0]?.todo, 'If the leader is lost, there is no primary.')
 })
 
 describe('the built-in Raft', () => {

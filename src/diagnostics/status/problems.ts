@@ -1,10 +1,11 @@
 import { isDefect } from '../../cluster/fitness.ts'
+import type { Problem } from '../../cluster/problem.ts'
 import { bytesText, spanText } from '../../cluster/quantities.ts'
 import { quoteLiteral } from '../../cluster/sql.ts'
 import { isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
-import { remedyText } from '../remedy.ts'
-import { archiveFirst } from './broken-archive.ts'
+import { adviceOn, agentAdvice, logCommand, strictModeAdvice } from './advice.ts'
+import { byCause, type StatusCode } from './causes.ts'
 import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
@@ -26,49 +27,30 @@ import { commonProblems, foreignDataText, listedCommonProblems } from './outside
 import { absentVoters, lostMajority, removalAdvice } from './raft-group.ts'
 import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
-import { type Topic, withoutSymptoms } from './symptoms.ts'
 import { isAsIntended, type Verdict, verdictOf } from './verdict.ts'
 import { notWarmed } from './warmth.ts'
 
-/** `note`: nothing is wrong now, and somebody should know it. */
-export type Severity = 'error' | 'warning' | 'note'
+/** A problem as a check returns it: the caller knows the member. */
+export type Found = Pick<Problem, 'severity' | 'text' | 'todo'> & Partial<Pick<Problem<StatusCode>, 'code' | 'command'>>
 
-/** Something that a person has to mend, or to know. */
-export interface Problem {
-  readonly severity: Severity
-  /** `null`: it concerns the cluster. */
-  readonly member: string | null
-  readonly text: string
-  /** What to do about it. */
-  readonly todo: string
-  /** A command that does it; `null`: there is none, or the text says it. */
-  readonly command: string | null
+/** What is wrong, worst first, each cause with its consequences. */
+export function problemsOf(facts: ClusterFacts): readonly Problem[] {
+  const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => problem(null, found))
+  const ofMembers = facts.members.flatMap((member) => foundAt(member, facts).map((one) => problem(member.name, one)))
+  const redundancy = missingRedundancy(facts, ofMembers).map((found) => problem(null, found))
+  return byCause([...ofCluster, ...ofMembers, ...redundancy], leaderOf(facts)?.name ?? lockOwner(facts.view))
 }
 
-export type Found = Omit<Problem, 'member' | 'command'> & { readonly command?: string; readonly topic?: Topic }
-export type Listed = Found & Pick<Problem, 'member'>
-
-/** What is wrong, worst first. */
-export function problemsOf(facts: ClusterFacts): readonly Problem[] {
-  const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => ({ ...found, member: null }))
-  const ofMembers = facts.members.flatMap((member): readonly Listed[] => {
-    const foreign = foreignDataText(facts, member)
-    if (foreign !== null) return [{ member: member.name, severity: 'error', text: foreign, todo: '' }]
-    const found =
-      member.report === null
-        ? [silent(facts, member)]
-        : withoutSymptoms(MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? []))
-    return (found.length > 0 ? found : notReady(member)).map((one) => ({ ...one, member: member.name }))
-  })
-  const order: readonly Severity[] = ['error', 'warning', 'note']
-  const all = [...ofCluster, ...ofMembers, ...missingRedundancy(facts, ofMembers)]
-  return archiveFirst(facts, all)
-    .map((one) => problem(one.member, one))
-    .sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity))
+function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
+  const foreign = foreignDataText(facts, member)
+  if (foreign !== null) return [{ code: 'foreign_data', severity: 'error', text: foreign, todo: '' }]
+  if (member.report === null) return [silent(facts, member)]
+  const found = MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
+  return found.length > 0 ? found : notReady(member)
 }
 
 /** Left out where its cause is listed: a broken replica, an absent voter, or the lack of a successor. */
-function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Listed[]): readonly Listed[] {
+function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
   const layout = layoutOf(facts)
   if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
@@ -79,7 +61,7 @@ function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Listed[]): r
   if (facts.members.some(isBroken) || absentVoters(facts) || (hasReplicas && layout.successors.length === 0)) return []
   // A single host promises no failover.
   if (!hasReplicas && (layout.voters?.total ?? 1) === 1) return []
-  return singlePointsOfFailure(layout).map((found) => ({ ...found, member: null, severity: 'warning' }))
+  return singlePointsOfFailure(layout).map((found) => ({ ...found, severity: 'warning' }))
 }
 
 /** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
@@ -105,23 +87,27 @@ function notReady({ report }: SeenMember): readonly Found[] {
 const FAILED_STATES = ['start failed', 'restart failed', 'stop failed', 'initdb failed']
 
 /** A server that its agent is starting, rewinding or copying is only not ready. */
-function notRunning({ report }: HeardMember, facts: ClusterFacts): Found | null {
+function notRunning({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const { state, action, role, problems } = report
   const isIdle = action === null && (role !== 'uninitialized' || facts.settings.paused)
   const isDown = FAILED_STATES.includes(state) || (['stopped', 'crashed'].includes(state) && isIdle)
   if (!isDown || problems.some(({ code }) => code === 'bootstrap_waits')) return null
   return {
-    topic: 'not running',
+    code: 'not_running',
     severity: 'error',
     text: `PostgreSQL is not running: ${state}`,
     todo: facts.settings.paused
       ? 'The agent does not start it while the cluster is paused.'
       : 'The agent starts it again by itself. If that goes on, the log of PostgreSQL says why it ends.',
+    command: facts.settings.paused ? null : logCommand(facts, name),
   }
 }
 
-function problem(member: string | null, { severity, text, todo, command }: Found): Problem {
-  return { severity, member, text, todo, command: command ?? null }
+function problem(
+  member: string | null,
+  { code = 'status', severity, text, todo, command }: Found,
+): Problem<StatusCode> {
+  return { code, severity, member, text, todo, command: command ?? null }
 }
 
 function silent(facts: ClusterFacts, member: SeenMember): Found {
@@ -132,39 +118,50 @@ function silent(facts: ClusterFacts, member: SeenMember): Found {
     silentForMs === null || facts.at === 0
       ? ''
       : ` for ${maySilenceBeLonger ? 'at least ' : ''}${spanText(silentForMs)}`
+  const { todo, command } = agentAdvice(facts, member.name)
   return {
+    code: 'member_silent',
     severity: 'error',
     text: `has not answered${since}${because === null ? '' : ` (${because})`}`,
-    todo: `Check its host and its agent. It rejoins automatically when they are back.${forGood}`,
-    command: 'systemctl status matriarch',
+    todo: todo + forGood,
+    command,
   }
+}
+
+function coded(code: StatusCode, found: Found | null): Found | null {
+  return found && { ...found, code }
 }
 
 type ClusterCheck = (facts: ClusterFacts) => Found | readonly Found[] | null
 type MemberCheck = (member: HeardMember, facts: ClusterFacts) => Found | readonly Found[] | null
 
 const CLUSTER_CHECKS: readonly ClusterCheck[] = [
-  (facts) => listedCommonProblems(facts).map(({ text }): Found => ({ severity: 'error', text, todo: '' })),
+  (facts) =>
+    listedCommonProblems(facts).map((one): Found => ({ ...one, severity: 'error', ...adviceOn(one, facts, null) })),
   fastFailoverNotArmed,
   (facts) =>
     hearsStore(facts) || hasTellerDiskFault(facts)
       ? null
-      : (lostMajority(facts) ?? {
-          severity: 'error',
-          text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
-          todo: `${facts.raftGroup ? 'See matriarchctl raft status' : 'Restore access to the DCS'}. ${
-            facts.settings.failsafeMode
-              ? 'Without the DCS the primary works only while all members agree.'
-              : 'Without the DCS no primary may work for longer than its lease.'
-          }`,
-        }),
-  absentVoters,
+      : coded(
+          'dcs_silent',
+          lostMajority(facts) ?? {
+            severity: 'error',
+            text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
+            todo: `${facts.raftGroup ? 'See matriarchctl raft status' : 'Restore access to the DCS'}. ${
+              facts.settings.failsafeMode
+                ? 'Without the DCS the primary works only while all members agree.'
+                : 'Without the DCS no primary may work for longer than its lease.'
+            }`,
+          },
+        ),
+  (facts) => coded('voter_absent', absentVoters(facts)),
   (facts) => {
     const others = facts.members.length - 1
     if (others === 0 || leaderOf(facts) === null || facts.settings.standbyCluster || successors(facts).length > 0)
       return null
     const why = facts.candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
     return {
+      code: 'no_successor',
       severity: 'error',
       text: 'no member could take over now',
       todo: `If the leader is lost, there is no primary.${why.length === 0 ? '' : ` ${why.join('; ')}.`}`,
@@ -189,16 +186,18 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
 
 const SLOT_HELD_MOST = 10 ** 10
 
-function reportedProblems({ report }: HeardMember, facts: ClusterFacts): readonly Found[] {
+function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
   const common = new Set(commonProblems(facts).map(({ code }) => code))
+  const isToldWithFigures = report.disks.some(({ retained }) => retained)
   return report.problems
     .filter(({ code }) => !common.has(code))
+    .filter(({ code }) => code !== 'wal_retained' || !isToldWithFigures)
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map(({ code, text }) => ({
-      topic: code,
+      code,
       severity: ['slot_unmanaged', 'wal_retained', 'wraparound_near'].includes(code) ? 'warning' : 'error',
       text,
-      todo: code === 'clients_not_admitted' ? remedyText(code) : '',
+      ...adviceOn({ code, text }, facts, name),
       ...(isDefect({ code }) ? { command: commandLine`matriarchctl doctor ${facts.scope}` } : {}),
     }))
 }
@@ -207,10 +206,11 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   stallProblems,
   reportedProblems,
   notRunning,
+  withoutStandby,
   ({ report }) =>
     report.state === 'unknown'
       ? {
-          topic: 'no answer',
+          code: 'no_answer',
           severity: 'error',
           text: 'its PostgreSQL does not answer its agent',
           todo: 'Check the processes, the disks and the PostgreSQL log on its host.',
@@ -219,7 +219,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   ({ report }, facts) =>
     report.isSuspended
       ? {
-          topic: 'suspended',
+          code: 'suspended',
           severity: 'error',
           text: 'its PostgreSQL takes no new connections: the postmaster is suspended',
           todo: suspensionAdvice(facts) ?? 'Send SIGCONT to the process in the first line of postmaster.pid.',
@@ -269,6 +269,13 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
   },
 ]
 
+function withoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+  if (leaderOf(facts)?.name !== name || report.hasSyncStandby || !facts.settings.synchronousModeStrict) return null
+  if (verdictOf(facts).code !== 'commits-wait') return null
+  const text = 'commits wait, because no synchronous standby is connected and synchronous_mode_strict is on'
+  return { code: 'no_standby', severity: 'error', text, ...strictModeAdvice(facts) }
+}
+
 /** An answer may have been on its way for up to two seconds. */
 const CLOCKS_APART_MS = 4_000
 
@@ -285,7 +292,7 @@ function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found
   if (storeHeardMsAgo === null || !(hearsStore(facts) || hasTellerDiskFault(facts)) || hearsStore(facts, name))
     return null
   return {
-    topic: 'no DCS',
+    code: 'no_dcs',
     severity: 'error',
     text: `it has heard nothing from the DCS for ${spanText(storeHeardMsAgo)}`,
     todo: `${hasStall(report, 'disk_stalled') ? 'Repair its disk first: the embedded Raft cannot work without it' : 'Check the network between its host and the DCS'}. Until then it can neither renew the lock nor take it.`,
@@ -312,7 +319,7 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
   // Then the fault is the leader's, and is named there.
   if (leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
   return {
-    topic: 'no stream',
+    code: 'no_stream',
     severity: 'warning',
     text: 'it gets no WAL from its leader as a stream',
     todo: 'If it stays so for more than a minute, its log of PostgreSQL says why.',
@@ -326,7 +333,7 @@ function tooFarBehind({ name, report }: HeardMember, facts: ClusterFacts): Found
   if (leader === null || leader.name === name || behind <= settings.maximumLagOnFailover) return null
   if (isNofailover(memberNamed(view, name)?.data.tags ?? {}) || settings.standbyCluster) return null
   return {
-    topic: 'behind',
+    code: 'lagging',
     severity: 'warning',
     text: `it is ${bytesText(behind)} behind: more than maximum_lag_on_failover`,
     todo: 'Until it has caught up it does not take over by itself.',

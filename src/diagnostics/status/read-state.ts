@@ -1,7 +1,7 @@
 import type { Json } from '../../cluster/json.ts'
+import type { Problem, Severity } from '../../cluster/problem.ts'
 import type { RunningWork } from '../../cluster/work-progress.ts'
 import { Fields } from './fields.ts'
-import type { Problem, Severity } from './problems.ts'
 import type { ClusterState, MemberState } from './state.ts'
 import { verdictCode } from './verdict.ts'
 
@@ -20,7 +20,7 @@ export function readState(document: Json | undefined): ClusterState | null {
     teller,
     scope,
     verdict: { code: verdictCode(all.in('verdict').text('code')), sentence },
-    problems: all.list('problems', readProblem),
+    problems: all.list('problems', readCause),
     ifLeaderIsLost: all.text('ifLeaderIsLost'),
     members: all.list('members', readMember),
     lockOwner: all.text('lockOwner'),
@@ -42,11 +42,17 @@ export function readState(document: Json | undefined): ClusterState | null {
   }
 }
 
+function readCause(fields: Fields): Problem | null {
+  const [cause, consequences] = [readProblem(fields), fields.list('consequences', readProblem)]
+  return cause && consequences.length > 0 ? { ...cause, consequences } : cause
+}
+
 function readProblem(fields: Fields): Problem | null {
   const text = fields.text('text')
   if (text === null) return null
   const severity = (['error', 'warning', 'note'] as const).find((one) => one === fields.text('severity'))
   return {
+    code: fields.text('code') ?? 'status',
     severity: severity ?? ('error' satisfies Severity),
     member: fields.text('member'),
     text,

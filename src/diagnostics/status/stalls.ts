@@ -52,7 +52,7 @@ export function stallProblems({ report: { progress } }: HeardMember, facts: Clus
     const { cause, detail } = stall
     const text = detail === '' ? stallWords(stall) : `${stallWords(stall)}: ${detail}`
     const todo = (cause === 'not_responding' ? suspensionAdvice(facts) : null) ?? ADVICE[cause]
-    const found = { topic: cause, severity: cause === 'probe_unavailable' ? 'warning' : 'error', text, todo } as const
+    const found = { code: cause, severity: cause === 'probe_unavailable' ? 'warning' : 'error', text, todo } as const
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
     const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
     return { ...found, todo: `${found.todo} To fail over now:`, command }

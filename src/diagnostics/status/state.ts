@@ -1,6 +1,7 @@
 import { pending } from '../../cluster/failover-request.ts'
 import { unfitness } from '../../cluster/fitness.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
+import type { Problem } from '../../cluster/problem.ts'
 import { windowLines } from '../../cluster/recovery-window.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
@@ -16,7 +17,7 @@ import {
   successors,
 } from './facts.ts'
 import { ifLeaderIsLost, takeoverObstacle } from './leader-loss.ts'
-import { type Problem, problemsOf, withVerdict } from './problems.ts'
+import { problemsOf, withVerdict } from './problems.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { stallWords } from './stalls.ts'
 import { type Verdict, verdictOf } from './verdict.ts'

@@ -1,13 +1,11 @@
 import { existsSync } from 'node:fs'
+import type { Problem } from '../../cluster/problem.ts'
 import type { Target } from '../core/route.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
 import { readIniFiles } from './ini-files.ts'
 import { type PoolerConfig, placesOfWriters, textOf } from './pooler.ts'
 
-export interface CheckFinding {
-  readonly severity: 'error' | 'warning'
-  readonly text: string
-}
+export type CheckFinding = Pick<Problem, 'severity' | 'text'>
 
 interface Rule {
   readonly severity?: CheckFinding['severity']

@@ -1,0 +1,139 @@
+/*
+ * Lists each problem beneath the one that it follows from. Invariant: every problem stays in the list exactly once, and a top-level
+ * item is as severe as its worst consequence, so grouping never changes the exit code of `status`.
+ */
+import type { ProblemCode } from '../../cluster/member-problem.ts'
+import type { Problem, Severity } from '../../cluster/problem.ts'
+import type { StallCause } from '../../cluster/progress.ts'
+import { withoutAdvice } from './advice.ts'
+import { treesOf } from './trees.ts'
+
+/** A problem that a member reports, a stall, or something that `status` concludes. `status`: any other conclusion. */
+export type StatusCode =
+  | ProblemCode
+  | StallCause
+  | 'status'
+  | 'member_silent'
+  | 'not_running'
+  | 'no_answer'
+  | 'suspended'
+  | 'no_dcs'
+  | 'dcs_silent'
+  | 'voter_absent'
+  | 'no_stream'
+  | 'lagging'
+  | 'no_successor'
+  | 'no_standby'
+  | 'disk_space'
+  | 'raft_disk_space'
+  | 'retained_wal'
+  | 'checkpoint_wal'
+  | 'unarchived_wal'
+
+/** What can explain a problem, the likeliest first. */
+interface Causes {
+  /** On the same member. */
+  readonly own?: readonly StatusCode[]
+  /** On a member that does not lead, or of the cluster. */
+  readonly replica?: readonly StatusCode[]
+  /** On any member, or of the cluster. With the problem's own code here, its first report stands for all. */
+  readonly any?: readonly StatusCode[]
+}
+
+const CANNOT_RUN: readonly StatusCode[] = ['disk_full', 'data_unusable', 'cannot_copy', 'cannot_rewind']
+const CANNOT_FOLLOW: readonly StatusCode[] = [
+  'cannot_reach_leader',
+  'cannot_rewind',
+  'disk_full',
+  'disk_stalled',
+  'raft_storage',
+]
+const REPLICA_IS_OUT: readonly StatusCode[] = [
+  'member_silent',
+  'not_running',
+  'cannot_start',
+  'cannot_copy',
+  'cannot_reach_leader',
+  'disk_stalled',
+  'no_stream',
+  'voter_absent',
+]
+
+const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
+  not_running: {
+    own: ['cannot_start', ...CANNOT_RUN, 'crash_loop', 'processes_hang', 'shutdown_waits', 'way_back', 'upgrade_stuck'],
+  },
+  cannot_start: { own: [...CANNOT_RUN, 'disk_stalled', 'processes_hang'] },
+  crash_loop: { own: ['disk_full'] },
+  no_answer: {
+    own: [
+      'connections_full',
+      'not_responding',
+      'disk_stalled',
+      'crash_loop',
+      'cannot_log_in',
+      'cannot_query',
+      'suspended',
+    ],
+  },
+  cannot_log_in: { own: ['login_fails', 'connections_full', 'disk_full'] },
+  probe_unavailable: { own: ['disk_full'] },
+  configuration_differs: { own: ['disk_full'] },
+  suspended: { own: ['not_responding'] },
+  no_stream: { own: [...CANNOT_FOLLOW, 'cannot_start', 'wal_incomplete'] },
+  lagging: { own: [...CANNOT_FOLLOW, 'no_stream'] },
+  disk_space: { own: ['disk_full'] },
+  raft_disk_space: { own: ['disk_full', 'raft_storage'] },
+  disk_full: { own: ['unarchived_wal', 'retained_wal', 'checkpoint_wal'] },
+  checkpoint_wal: { any: ['unarchived_wal'] },
+  unarchived_wal: { any: ['archive_fails'] },
+  archive_fails: { any: ['archive_fails'] },
+  wal_not_archived: { any: ['archive_fails'] },
+  backup_fails: { any: ['archive_fails'] },
+  no_dcs: { own: ['raft_storage'] },
+  dcs_write_fails: { own: ['no_dcs', 'raft_storage'], any: ['dcs_silent'] },
+  no_standby: { own: ['clients_not_admitted'], replica: REPLICA_IS_OUT },
+  clients_not_admitted: { replica: REPLICA_IS_OUT },
+  commits_wait: { own: ['clients_not_admitted', 'no_standby'], replica: REPLICA_IS_OUT },
+  no_successor: {
+    replica: [...REPLICA_IS_OUT, 'no_answer', 'lagging', 'wal_incomplete'],
+    any: ['dcs_write_fails', 'no_standby'],
+  },
+}
+
+/** The remedy of any other consequence cannot work before its cause is gone. These end an outage meanwhile. */
+const WAYS_OUT: readonly StatusCode[] = ['no_standby', 'clients_not_admitted']
+const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note']
+
+type Listed = Problem<StatusCode>
+
+/** @returns the causes, worst first; among equals those first that have consequences */
+export function byCause(all: readonly Listed[], leader: string | null): readonly Problem[] {
+  const trees = treesOf(
+    all,
+    (one) => one,
+    (one) => causeOf(one, all, leader),
+  )
+  const rank = ({ severity, consequences }: Problem): number =>
+    2 * SEVERITIES.indexOf(severity) + (consequences ? 0 : 1)
+  return trees.flatMap((tree) => grouped(tree.map(({ item }) => item))).sort((a, b) => rank(a) - rank(b))
+}
+
+function causeOf({ code, member }: Listed, all: readonly Listed[], leader: string | null): Listed | null {
+  const { own = [], replica = [], any = [] } = CAUSES[code] ?? {}
+  const among = (codes: readonly StatusCode[], counts: (other: Listed) => boolean): Listed | undefined =>
+    codes.flatMap((cause) => all.filter((other) => other.code === cause && counts(other)))[0]
+  return (
+    among(own, (other) => other.member === member) ??
+    among(replica, (other) => other.member !== leader) ??
+    among(any, () => true) ??
+    null
+  )
+}
+
+function grouped([cause, ...rest]: readonly Listed[]): readonly Problem[] {
+  if (!cause || rest.length === 0) return cause ? [cause] : []
+  const severity = SEVERITIES.find((worst) => [cause, ...rest].some((one) => one.severity === worst)) ?? cause.severity
+  const consequences = rest.map((one) => (WAYS_OUT.includes(one.code) ? one : withoutAdvice(one)))
+  return [{ ...cause, severity, consequences }]
+}
