@@ -93,6 +93,15 @@ for (const [index, folders] of [
     )
   })
 
+test('the tests that are cited for the guarantees exist, and say what is quoted', () => {
+  const cited = [...read('docs/development/guarantees.md').matchAll(/^\| `(\S+\.ts)` \| "(.+)" \|$/gm)]
+  assert.ok(cited.length > 15, `only ${cited.length} tests were found`)
+  assert.deepEqual(
+    cited.filter(([, file = '', quote = '']) => !existsSync(file) || !read(file).includes(quote)).map(([row]) => row),
+    [],
+  )
+})
+
 /** Blocks of code between ``` and ```, by what stands behind the first of them. */
 function blocks(file: string, language: string): readonly string[] {
   const all = [...read(file).matchAll(/^( *)```(\w*)\n([^]*?)^ *```$/gm)]

@@ -8,7 +8,7 @@ import type { RaftWorld } from './world.ts'
 const SLOWEST_SYNC_MS = 10_000
 /** For an election among fast disks, with a few split votes. */
 const ELECTION_MS = 10_000
-/** The bound of docs/raft.md: so many of the slowest syncs are added to an election, up to its first commit. */
+/** The bound of docs/development/raft.md: so many of the slowest syncs are added to an election, up to its first commit. */
 const ELECTION_SYNCS = 12
 const STEADY_COMMITS = 3
 
