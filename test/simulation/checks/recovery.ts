@@ -7,8 +7,8 @@
 import { clusterTimeline } from '../../../src/cluster/history.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings.ts'
 import { isSyncLeader, isSyncMember } from '../../../src/cluster/sync-state.ts'
-import { isNofailover, isNosync } from '../../../src/cluster/tags.ts'
-import { failsafeMembers, viewFromKeys } from '../../../src/cluster/view.ts'
+import { isNofailover, isNosync, replicatefrom } from '../../../src/cluster/tags.ts'
+import { failsafeMembers, memberNamed, viewFromKeys } from '../../../src/cluster/view.ts'
 import { commonPoint } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
@@ -51,6 +51,9 @@ function whyNoSafeLeader(world: World, lost: Host | null): string | null {
   const left = [...world.hosts.values()].filter((host) => host !== lost)
   const isStrict = settings.synchronousMode !== 'off' && settings.synchronousModeStrict
   if (isStrict && left.filter(({ tags }) => !isNosync(tags)).length < 2) return 'strict mode has no standby left'
+  // Kubernetes keeps the pod of a lost node until it evicts it, and `replicatefrom` holds while its member exists.
+  if (lost && memberNamed(view, lost.name) && left.some(({ tags }) => replicatefrom(tags) === lost.name))
+    return 'a standby cascades from a lost member that keeps its key'
   if (left.some(({ server }) => server.isWritable)) return null
   const intact = left.filter(isIntact)
   const oldest = settings.checkTimeline ? clusterTimeline(view.history) : 0

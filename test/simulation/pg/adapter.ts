@@ -39,7 +39,7 @@ export function simPostgres(local: Local): SimPostgres {
         const { host: name } = local.server
         const tags = memberNamed(view, name)?.data.tags ?? {}
         const { slots } = wantedSlots({ view, settings, name, tags, role: postgres.role, version: sql.serverVersion })
-        local.server.standbySlots = new Set(slots.keys())
+        local.server.standbySlots = settings.useSlots ? new Set(slots.keys()) : null
         return []
       },
       copyLogical: async () => true,
@@ -65,6 +65,8 @@ export class SimLocalServer extends ServerStatus implements LocalServer {
     const { files, postmaster } = local.server
     const found: Role = files === null ? 'uninitialized' : files.standbySignal ? 'replica' : 'primary'
     this.becomes(postmaster === null && found === 'primary' ? 'demoted' : found)
+    // A real agent finds the note that the one before has left with its request.
+    if (postmaster?.isPromoting) this.becomes('promoted')
     if (postmaster !== null) this.enters('starting')
     let lives = postmaster !== null
     this.#unsubscribe = local.server.onChange(() => {

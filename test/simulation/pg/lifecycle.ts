@@ -115,7 +115,7 @@ export class SimLifecycle implements ServerLifecycle {
       const seen = await this.#sql.observe(signal)
       if (postgres.role !== 'uninitialized' && this.#callbacks.attempted) return
       if (seen.kind === 'observed' && !seen.observation.inRecovery) postgres.becomes('primary')
-      else if (postgres.role !== 'standby_leader') postgres.becomes('replica')
+      else if (postgres.role !== 'standby_leader' && postgres.role !== 'promoted') postgres.becomes('replica')
     } else if (!postgres.isAlive()) postgres.enters('start failed')
   }
 
