@@ -1,5 +1,5 @@
 import { maxLsn } from '../../cluster/lsn.ts'
-import { isSyncLeader } from '../../cluster/sync-state.ts'
+import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import { memberNamed } from '../../cluster/view.ts'
@@ -90,7 +90,7 @@ async function pollStandbys(c: Scope): Promise<CatchUpVerdict> {
   return verdict
 }
 
-function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
+export function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
   return memory.sync.catchUp ?? { since: clock.now(), movedAt: clock.now(), reached: {} }
 }
 
@@ -98,11 +98,12 @@ function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
 function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]): CatchUpVerdict {
   const { name, view, settings } = c
   const rising = reports.toSorted((a, b) => (a.lsn ?? 0) - (b.lsn ?? 0))
-  const standbys = possibleStandbys(c).map((member): Standby => {
-    const unknown = { name: member.name, lsn: null, timeline: null }
-    if (member.data.role === 'uninitialized' || member.data.state === 'creating replica')
-      return { ...unknown, state: 'empty' }
-    return rising.findLast((one) => one.name === member.name) ?? { ...unknown, state: 'silent' }
+  const names = new Set([...possibleStandbys(c), ...reports].map((one) => one.name))
+  const standbys = [...names].map((standby): Standby => {
+    const unknown = { name: standby, lsn: null, timeline: null }
+    const data = memberNamed(view, standby)?.data
+    if (data?.role === 'uninitialized' || data?.state === 'creating replica') return { ...unknown, state: 'empty' }
+    return rising.findLast((one) => one.name === standby) ?? { ...unknown, state: 'silent' }
   })
   const now = c.clock.now()
   const before = waitOf(c)
@@ -114,11 +115,11 @@ function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]):
   return judgeCatchUp({ name, view, settings, end, standbys, ...times })
 }
 
-/** This also shows a new copy and a standby that is still starting, whose agents report no position. */
+/** This also shows a new copy and a starting standby, whose agents report no position, and a voter that has no agent. */
 async function streamingStandbys(c: Scope, timeline: Timeline | null): Promise<readonly Standby[]> {
   const nameOf = memberNames(c)
   const possible = possibleStandbys(c).map(({ name }) => name)
   return ((await observation(c))?.walSenders ?? [])
     .map(({ applicationName, flushLsn }) => ({ name: nameOf(applicationName), lsn: flushLsn, timeline }))
-    .filter(({ name, lsn }) => lsn !== null && possible.includes(name))
+    .filter(({ name, lsn }) => lsn !== null && (possible.includes(name) || isSyncMember(c.view.sync, name)))
 }

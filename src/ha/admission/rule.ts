@@ -6,6 +6,7 @@
  * keep a standby from returning, as one that needs a primary for its rewind.
  */
 import type { Lsn } from '../../cluster/lsn.ts'
+import type { MemberData } from '../../cluster/member.ts'
 import { minimumSync, wantedSync } from '../../cluster/settings.ts'
 import { isSyncLeader, isVoter } from '../../cluster/sync-state.ts'
 import { isNosync } from '../../cluster/tags.ts'
@@ -19,7 +20,7 @@ export interface Leader extends ClusterFacts {
   readonly name: string
 }
 
-/** Another member that has a key in the DCS and could be a synchronous standby. `null`: not known. */
+/** Another member that could be a synchronous standby. `null`: not known. */
 export interface Standby {
   readonly name: string
   readonly lsn: Lsn | null
@@ -104,11 +105,11 @@ export function needsStandbys(leader: Leader): boolean {
 
 /**
  * Whether a new primary keeps the synchronous standbys of before, although none of them is connected yet. A member that still calls
- * itself a running primary is the leader that was lost.
+ * itself a primary is the former leader, which was lost or shut down.
  */
 export function keepsStandbys({ name: self, view, settings }: Leader): boolean {
-  const mayReturn = view.members.some(
-    ({ name, data }) => name !== self && !isNosync(data.tags) && !(data.role === 'primary' && data.state === 'running'),
-  )
+  const isGone = ({ role, state }: MemberData): boolean =>
+    role === 'primary' && (state === 'running' || state === 'stopped')
+  const mayReturn = view.members.some(({ name, data }) => name !== self && !isNosync(data.tags) && !isGone(data))
   return minimumSync(settings) > 0 || (wantedSync(settings) > 0 && mayReturn)
 }

@@ -3,8 +3,10 @@ import type { StartOutcome } from '../../ports/postgres.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { endOfShutdown } from '../handover.ts'
 import { hasCrashed } from '../recovery/recovery-plan.ts'
+import { noteCatchUp } from '../sync/readiness.ts'
 import type { Ha } from '../world.ts'
 import { askStandbys } from './ask-standbys.ts'
+import { waitOf } from './catch-up.ts'
 import { type CatchUpVerdict, GRACE_MS, judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
 
 export type StoppedPrimary = Pick<
@@ -42,7 +44,11 @@ export async function startReadOnlyIfAhead(
   // Without the shutdown checkpoint of a crash recovery, open subtransactions can keep a standby from ever accepting connections.
   if (hasCrashed(control) && (await ha.recovery.recoverAlone(signal)) === 'failed') return null
   if (signal.aborted) return 'failed'
+  if (memory.settings.paused) return null
   ha.log.warning(`PostgreSQL starts read-only: ${because}`)
   await ha.fence.disable()
-  return ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false }, signal)
+  const outcome = await ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false }, signal)
+  // The wait has begun, so that a pause promotes this leader instead of taking its lock away.
+  noteCatchUp(memory, waitOf(ha))
+  return outcome
 }
