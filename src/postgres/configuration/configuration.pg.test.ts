@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { later } from '../../cluster/time.ts'
 
 const never = new AbortController().signal
@@ -257,4 +258,36 @@ test('a primary that reads its settings elsewhere gets synchronous_standby_names
     await next.sql.observe(never)
     assert.equal(next.configuration.syncOverride, null)
   }
+})
+
+test('the placeholder of a standby that reads its settings elsewhere leaves postgresql.auto.conf with synchronous mode', async () => {
+  const first = await herd.primary('node-1')
+  const second = await herd.replicaOf(first, 'node-2')
+  await second.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
+  second.close()
+  const elsewhere = join(second.dataDir, 'elsewhere.conf')
+  await rename(join(second.dataDir, 'postgresql.conf'), elsewhere)
+  const options = ['-D', second.dataDir, '-l', join(second.root, 'log'), '-o', `-c config_file=${elsewhere}`]
+  await promisify(execFile)(join(second.config().postgresql.binDir, 'pg_ctl'), ['-w', ...options, 'start'])
+  // The mode ends while no agent runs.
+  for (const [mode, names] of [
+    [true, STRICT_PLACEHOLDER],
+    [false, ''],
+  ] as const) {
+    const next = await restarted(second, { dynamic: { synchronous_mode: mode } })
+    await next.lifecycle.follow({ upstream: first.upstream, role: 'replica', timeoutMs: null, reload: true }, never)
+    await until(async () => (await next.ask('SHOW synchronous_standby_names')) === names, `the names are '${names}'`)
+    next.close()
+  }
+})
+
+test('in synchronous mode a primary survives the crash of a process although its pg_hba.conf cannot be loaded', async () => {
+  const first = await herd.primary('node-1', { dynamic: { synchronous_mode: true }, postgresql: { pgHba: null } })
+  const started = await first.ask('SELECT pg_postmaster_start_time()::text')
+  const checkpointer = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"
+  const killed = await first.ask(checkpointer)
+  await writeFile(join(first.dataDir, 'pg_hba.conf'), 'local all all typo\n')
+  process.kill(Number(killed), 'SIGKILL')
+  await until(async () => ![killed, null].includes(await first.ask(checkpointer).catch(() => null)), 'it serves again')
+  assert.equal(await first.ask('SELECT pg_postmaster_start_time()::text'), started)
 })

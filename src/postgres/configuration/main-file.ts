@@ -1,5 +1,6 @@
 import { readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
+import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import type { Config } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } from '../files.ts'
@@ -132,7 +133,9 @@ async function replaceInAutoConf(
   const path = autoConfPath(config)
   try {
     const present = await readFile(path, 'utf8')
-    const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsSyncNames && isSyncNames(name))
+    // Only an agent writes the placeholder. Left there after the end of synchronous mode, it would block every commit.
+    const ownsLine = ownsSyncNames || present.includes(STRICT_PLACEHOLDER)
+    const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsLine && isSyncNames(name))
     const text = withRecoverySettings(present, isReadElsewhere ? own : [], isOwned)
     if (text === present) return
     await replaceFile(path, text, await fileModeFor(path, config.postgresql.dataDir, 0o077))
