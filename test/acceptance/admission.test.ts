@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
@@ -21,6 +21,7 @@ let cluster: Cluster
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
 
 const value = async (member: Member, sql: string) => Object.values((await member.sql(sql))[0] ?? {})[0]
+const version = async (member: Member) => Number(await value(member, 'SHOW server_version_num'))
 const code = async (member: Member, path: string) => (await member.rest('GET', path))?.status
 const hba = (member: Member) => readFileSync(join(member.dataDir, 'pg_hba.conf'), 'utf8')
 const asClient = (member: Member) =>
@@ -163,15 +164,17 @@ told(
   async () => {
     const [leader, standby] = await pair()
     const hosts = `host=127.0.0.1,127.0.0.1 port=${leader.server.port},${standby.server.port}`
-    const conninfo = `${hosts} user=app password=${PASSWORD} dbname=postgres target_session_attrs=any`
+    const conninfo = `${hosts} user=app password=${PASSWORD} dbname=postgres`
+    // libpq knows the attributes of readers since 14.
+    const readers = (await version(leader)) >= 140000 ? ['any', 'read-only', 'standby', 'prefer-standby'] : ['any']
     const pooler = await startPgBouncer(leader)
     const thaw = await freeze(standby, 'walreceiver')
     try {
       await crashDuringCommit(leader)
-      assert.equal(
-        String(execFileSync(join(cluster.programs.postgresBin, 'psql'), ['-XAtc', 'SELECT 1', conninfo])),
-        '1\n',
-      )
+      for (const attributes of readers) {
+        const args = ['-XAtc', 'SELECT 1', `${conninfo} target_session_attrs=${attributes}`]
+        assert.equal(String(execFileSync(join(cluster.programs.postgresBin, 'psql'), args)), '1\n')
+      }
       const waiting = await pooler.sql('SELECT pg_backend_pid() WHERE pg_is_in_recovery()')
       thaw()
       await admitted(leader)
@@ -205,15 +208,45 @@ told('commits wait after a promotion although the checkpointer handles no reload
   await leader.start()
 })
 
-told('without strict mode a leader is promoted after a bounded wait; its own pg_hba.conf is kept', async () => {
+told(
+  "the user's pg_hba.conf is never written, may include files, and may be rewritten while a leader waits",
+  async () => {
+    const [leader, standby] = await pair()
+    for (const member of cluster.members) {
+      const from = member.logSize()
+      delete (member.config['postgresql'] as Record<string, unknown>)['pg_hba']
+      member.writeConfig()
+      await member.rest('POST', '/reload')
+      await until('the reload', LIMIT_MS, () => member.logSince(from).includes('Reloading PostgreSQL configuration'))
+    }
+    const [path, folder] = [join(leader.dataDir, 'pg_hba.conf'), join(cluster.folder, 'rules')]
+    const stamp = () => [statSync(path).ino, statSync(path).ctimeMs]
+    const plain = hba(leader)
+    mkdirSync(folder, { mode: 0o755 })
+    writeFileSync(join(folder, 'people'), 'nobody\n', { mode: 0o644 })
+    writeFileSync(join(folder, 'people.conf'), 'host all @people all reject\n', { mode: 0o644 })
+    const hasIncludes = (await version(leader)) >= 160000
+    writeFileSync(path, `${hasIncludes ? `include_dir ${folder}` : `host all @${folder}/people all reject`}\n${plain}`)
+    let written = stamp()
+    const thaw = await freeze(standby, 'walreceiver')
+    try {
+      await crashDuringCommit(leader)
+      assert.deepEqual(stamp(), written)
+      writeFileSync(path, plain)
+      written = stamp()
+      await leader.sql('SELECT pg_reload_conf()')
+      assert.equal(await asClient(leader), 'read-only')
+    } finally {
+      thaw()
+    }
+    await admitted(leader)
+    assert.deepEqual(stamp(), written)
+  },
+)
+
+told('without strict mode a leader is promoted after a bounded wait', async () => {
   const [leader, standby] = await pair()
-  for (const member of cluster.members) {
-    delete (member.config['postgresql'] as Record<string, unknown>)['pg_hba']
-    member.writeConfig()
-    await member.rest('POST', '/reload')
-  }
   await leader.rest('PATCH', '/config', { synchronous_mode_strict: false })
-  const rules = hba(leader)
   const thaw = await freeze(standby, 'walreceiver')
   try {
     await crashDuringCommit(leader)
@@ -224,7 +257,6 @@ told('without strict mode a leader is promoted after a bounded wait; its own pg_
       LIMIT_MS,
       async () => (await value(leader, 'SHOW synchronous_standby_names')) === '',
     )
-    assert.equal(hba(leader), rules)
   } finally {
     thaw()
   }
