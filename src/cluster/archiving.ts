@@ -29,6 +29,7 @@ export interface Archiving {
   readonly sinceMs: number
   /** The file that is refused. */
   readonly file: string | null
+  /** `null`: nothing was archived since this server became the primary, or its statistics were reset. */
   readonly lastArchivedMs: number | null
   /** Segments that wait; `null`: not known. */
   readonly waitingFiles: number | null
@@ -109,21 +110,35 @@ export function inheritedSegments(
   return { present, missing: first > oldest ? [oldest, lastMissing] : [] }
 }
 
-/** What the server says by itself, without knowing since when. */
-export function archivingOf(facts: ArchiverFacts, position: Lsn): Omit<Archiving, 'state' | 'sinceMs'> {
+/** The statistics of a former primary outlast its time as a standby. A promotion archives the `.partial` file of the timeline before. */
+function isOfEarlierTerm({ file }: ArchiveAttempt, timeline: Timeline | null): boolean {
+  return timeline !== null && file < timelineHex(timeline) && !file.endsWith('.partial')
+}
+
+/** What the server says by itself, without knowing since when. @param timeline of a primary */
+export function archivingOf(
+  facts: ArchiverFacts,
+  position: Lsn,
+  timeline: Timeline | null,
+): Omit<Archiving, 'state' | 'sinceMs'> {
+  const { lastArchived } = facts
   const waitingFiles = waitingSegments(facts, position)
   return {
     file: isArchiverFailing(facts) ? (facts.lastFailed?.file ?? null) : null,
-    lastArchivedMs: facts.lastArchived?.atMs ?? null,
+    lastArchivedMs: lastArchived && !isOfEarlierTerm(lastArchived, timeline) ? lastArchived.atMs : null,
     waitingFiles,
     waitingBytes: waitingFiles === null ? null : waitingFiles * facts.segmentBytes,
   }
 }
 
-/** For a person; `null`: all is well. The same text as long as the same thing is wrong. */
-export function archivingProblem(archiving: Archiving | null): string | null {
+/**
+ * For a person; `null`: all is well. The same text as long as the same thing is wrong.
+ * @param error what `archive_command` has printed
+ */
+export function archivingProblem(archiving: Archiving | null, error: string | null): string | null {
   if (!archiving || archiving.state === 'working') return null
   const { file, lastArchivedMs, sinceMs } = archiving
+  if (error !== null) return `WAL is not archived: archive_command fails for ${file}: ${error}`
   const last = lastArchivedMs === null ? '' : `; the last file was archived at ${printUtcSeconds(lastArchivedMs)}`
   const what =
     archiving.state === 'failing'

@@ -109,7 +109,8 @@ export const PROBLEMS = {
   },
   archive_fails: {
     meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
-    remedy: 'The PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
+    remedy:
+      'The text or the PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
   },
   wal_not_archived: {
     meaning:

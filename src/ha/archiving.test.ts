@@ -65,3 +65,9 @@ test('a server that does not archive has nothing to tell, whatever its statistic
   await s.cycle()
   assert.deepEqual(s.problems.list, [])
 })
+
+test('a file of an earlier timeline does not show that this primary archives', async () => {
+  const s = primary({ ...WELL, lastArchived: { file: '000000000000000000000005', atMs: 1 } }, 6)
+  await s.cycle()
+  assert.equal(s.ha.memory.report.archive?.now.lastArchivedMs, null)
+})

@@ -18,12 +18,13 @@ function patienceMs({ segmentBytes }: ArchiverFacts): number {
 
 /** Tells of a server whose WAL does not reach the archive: nobody notices otherwise until the disk is full, or a restore is needed. */
 export function reportArchiving(
-  ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'problems'>,
+  ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'problems' | 'probes'>,
   seen: Observation,
 ): ArchiveMemory | null {
   const { log, problems } = ha
   const archive = seen.archiver?.isOn ? archiveMemory(ha, seen, seen.archiver) : null
-  const text = archivingProblem(archive?.now ?? null)
+  const refused = archive?.now.file
+  const text = archivingProblem(archive?.now ?? null, (refused && ha.probes.archiveError?.(refused)) || null)
   if (problems.report('archive_fails', text)) log.error(String(text))
   return archive
 }
@@ -43,6 +44,6 @@ function archiveMemory(
   const state = isArchiverFailing(facts) ? 'failing' : stillMs >= patienceMs(facts) ? 'standing still' : 'working'
   const beganMs = state === 'failing' ? (facts.lastFailed?.atMs ?? 0) : clock.wallMs() - stillMs
   const sinceMs = before?.now.state === state ? before.now.sinceMs : beganMs
-  const now: Archiving = { ...archivingOf(facts, position), state, sinceMs }
+  const now: Archiving = { ...archivingOf(facts, position, seen.inRecovery ? null : seen.timeline), state, sinceMs }
   return { count: facts.archivedCount, waitsSince, position: goesOn ? position : before.position, now }
 }

@@ -43,7 +43,7 @@ export function usableSlots({ memory, slots }: Pick<Ha, 'memory' | 'slots'>): Sl
 
 /** What a member says about itself is made of this. */
 export type OwnMember = Pick<Ha, 'name' | 'identity' | 'actions' | 'problems' | 'routers' | 'configuration'> &
-  Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal' | 'fastFailover' | 'slots'>
+  Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal' | 'fastFailover' | 'slots' | 'probes'>
 
 /** The member key (spec ha.md 18.2, dcs.md 2.5), with whatever can be known at this moment. */
 export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<JsonObject> {
@@ -107,7 +107,7 @@ const DAMAGED_PAGES =
   'PostgreSQL has read pages with a wrong checksum here, and its log names the files. Another member may have the only intact copy of them: do not reinitialize one from this member'
 
 async function positions(
-  ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'identity' | 'log' | 'postgres' | 'problems' | 'sql'>,
+  ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'identity' | 'log' | 'postgres' | 'problems' | 'sql' | 'probes'>,
   seen: Observation,
   signal: AbortSignal,
 ): Promise<JsonObject> {

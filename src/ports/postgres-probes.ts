@@ -12,6 +12,8 @@ export interface ServerProbes {
   testConnection(): void
   /** Begins a complete login as the agent's superuser, unless one is under way. */
   testLogin(): void
+  /** What `archive_command` printed when it refused `file`; `null`: the server log does not tell, or is not read yet. */
+  archiveError?(file: string): string | null
   /** Whether the PostgreSQL of another member answers a new connection. An error is an answer. `null`: the test cannot run. */
   reaches(connUrl: string, budget: Budget): Promise<boolean | null>
 }
@@ -24,6 +26,15 @@ export interface ProbeReadings {
   readonly connection: ProbeState
   /** Absent: the last login did not fail, or for a reason that other signals show. */
   readonly login?: LoginFailure
+  /** Only while the server starts. */
+  readonly starting?: StartingProcesses
+}
+
+/** Within one start, a postmaster replaces these children only after a crash. `null`: it has no such child now. */
+export interface StartingProcesses {
+  readonly postmaster: number
+  readonly startup: number | null
+  readonly checkpointer: number | null
 }
 
 /** Consecutive logins that have failed by the same fault. */

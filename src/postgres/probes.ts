@@ -1,10 +1,17 @@
 import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { type Budget, withBudget } from '../ports/clock.ts'
-import { Probe, type ProbeOutcome, type ProbeReadings, type ServerProbes } from '../ports/postgres-probes.ts'
+import {
+  Probe,
+  type ProbeOutcome,
+  type ProbeReadings,
+  type ServerProbes,
+  type StartingProcesses,
+} from '../ports/postgres-probes.ts'
+import { ArchiveError } from './archive-error.ts'
 import type { Commands } from './command-runner.ts'
 import type { Context } from './context.ts'
-import { processStat } from './process-table.ts'
+import { childrenOfOne, processStat, titleOf } from './process-table.ts'
 import { askReadiness } from './readiness.ts'
 import type { SqlSessions } from './sql-sessions.ts'
 import type { WatchedServer } from './watched-server.ts'
@@ -27,6 +34,7 @@ export class LocalProbes implements ServerProbes {
   readonly #sql: SqlSessions
   readonly #disk: Probe
   readonly #connection: Probe
+  readonly #archiveError = new ArchiveError()
 
   constructor(context: Pick<Context, 'clock' | 'config' | 'commands'>, server: WatchedServer, sql: SqlSessions) {
     const { clock, config, commands } = context
@@ -62,6 +70,7 @@ export class LocalProbes implements ServerProbes {
       disk: this.#disk.state,
       connection: this.#connection.state,
       ...(login ? { login } : {}),
+      ...(this.#server.state === 'starting' ? { starting: startingProcesses(postmaster.pid) } : {}),
     }
   }
 
@@ -81,6 +90,11 @@ export class LocalProbes implements ServerProbes {
     void this.#sql.testLogin()
   }
 
+  archiveError(file: string): string | null {
+    const { clock, config } = this.#context
+    return this.#archiveError.of(file, config().postgresql.dataDir, clock.now())
+  }
+
   async reaches(connUrl: string, budget: Budget): Promise<boolean | null> {
     const url = URL.canParse(connUrl) ? new URL(connUrl) : null
     if (!url?.hostname) return null
@@ -89,6 +103,12 @@ export class LocalProbes implements ServerProbes {
     const address = { host: url.hostname.replace(/^\[|\]$/g, ''), port: url.port || '5432', prefersTls: true } as const
     return (await askReadiness(address, replication.username ?? 'postgres', database, budget, clock)) !== 'no-response'
   }
+}
+
+function startingProcesses(postmaster: number): StartingProcesses {
+  const children = childrenOfOne(postmaster).map(({ pid }) => ({ pid, title: titleOf(pid) }))
+  const pidOf = (title: RegExp): number | null => children.find((child) => title.test(child.title))?.pid ?? null
+  return { postmaster, startup: pidOf(/: startup\b/), checkpointer: pidOf(/: checkpointer\b/) }
 }
 
 /** Writes in a child process: a hung write of the agent itself would hold one of its few I/O threads, and keep it from exiting. */

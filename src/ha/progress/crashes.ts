@@ -1,4 +1,5 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { StartingProcesses } from '../../ports/postgres-probes.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Finding } from './findings.ts'
 
@@ -7,6 +8,8 @@ export interface Crashes {
   readonly at: readonly Instant[]
   /** The server as last seen running; `null`: it has gone down since. */
   readonly last: { readonly startTime: string; readonly checkpointerPid: number | null } | null
+  /** The processes last seen during the present start. */
+  readonly starting?: StartingProcesses
 }
 
 export const NO_CRASHES: Crashes = { at: [], last: null }
@@ -23,7 +26,21 @@ export function seenRunning(before: Crashes, seen: Observation): Crashes {
 }
 
 export function seenDown(before: Crashes, now: Instant, isPlanned: boolean): Crashes {
-  return { at: [...recent(before, now), ...(before.last && !isPlanned ? [now] : [])], last: null }
+  return { ...before, at: [...recent(before, now), ...(before.last && !isPlanned ? [now] : [])], last: null }
+}
+
+/** A server that crashes again before a cycle has seen it run looks like one long start, but its children change. */
+export function seenStarting(before: Crashes, seen: StartingProcesses, now: Instant): Crashes {
+  const known = before.starting?.postmaster === seen.postmaster ? before.starting : seen
+  const starting = {
+    postmaster: seen.postmaster,
+    startup: seen.startup ?? known.startup,
+    checkpointer: seen.checkpointer ?? known.checkpointer,
+  }
+  const isReplaced = (child: 'startup' | 'checkpointer'): boolean =>
+    known[child] !== null && known[child] !== starting[child]
+  const hasCrashed = isReplaced('startup') || isReplaced('checkpointer')
+  return { at: [...recent(before, now), ...(hasCrashed ? [now] : [])], last: before.last, starting }
 }
 
 export function crashLoop(crashes: Crashes, now: Instant): readonly Finding[] {

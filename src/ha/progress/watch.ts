@@ -8,7 +8,7 @@ import { isLeader } from '../lease.ts'
 import type { Memory } from '../memory.ts'
 import type { FailoverPlan, Progress } from '../state/progress.ts'
 import { type Cycle, type Ha, saw } from '../world.ts'
-import { crashLoop, NO_CRASHES, seenDown, seenRunning } from './crashes.ts'
+import { crashLoop, NO_CRASHES, seenDown, seenRunning, seenStarting } from './crashes.ts'
 import { type Finding, findStalls, needsDiskProbe, needsPeers, withPeers } from './findings.ts'
 import { hasSynchronousCommits } from './quick-stall.ts'
 import { NO_SIGNALS, nextSignals, type Sample, seenIn } from './signals.ts'
@@ -157,7 +157,8 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
   const readings = probes.read()
   if (readings !== null && WATCHED.includes(postgres.state)) return readings
   const { sampledAt, crashes, stalls } = memory.progress
-  if (sampledAt === null) return null
+  const starting = readings?.starting
+  if (sampledAt === null && !starting) return null
   const now = clock.now()
   const shouldRun = postgres.state === 'running' || postgres.state === 'crashed' || isStarting(postgres.state)
   const isPlanned = !shouldRun || actions.running !== null || memory.settings.paused
@@ -165,7 +166,7 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
     signals: NO_SIGNALS,
     commitsAreSynchronous: false,
     plan: null,
-    crashes: seenDown(crashes, now, isPlanned),
+    crashes: seenDown(starting ? seenStarting(crashes, starting, now) : crashes, now, isPlanned),
   })
   // A hung disk outlasts the server that was killed because of it, and explains why that does not start.
   const stillHung = stalls.filter(({ cause }) => cause === 'disk_stalled' && probes.isDiskTestPending())

@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Instant } from '../../cluster/time.ts'
+import { crashLoop, NO_CRASHES, seenStarting } from './crashes.ts'
+
+type Pids = readonly [postmaster: number, startup: number | null, checkpointer: number | null]
+
+function isLoop(...samples: readonly Pids[]): boolean {
+  const now = 0 as Instant
+  const crashes = samples.reduce(
+    (before, [postmaster, startup, checkpointer]) => seenStarting(before, { postmaster, startup, checkpointer }, now),
+    NO_CRASHES,
+  )
+  return crashLoop(crashes, now).length > 0
+}
+
+test('a start whose processes are replaced again and again is a crash loop', () => {
+  assert.ok(isLoop([1, 10, 11], [1, null, null], [1, 20, null], [1, null, 31], [1, 40, 41]))
+})
+
+test('a long recovery is no crash loop, and neither are several restarts', () => {
+  assert.ok(!isLoop([1, null, null], [1, 10, null], [1, 10, 11], [1, 10, 11], [1, null, 11]))
+  assert.ok(!isLoop([1, 10, 11], [2, 20, 21], [3, 30, 31], [4, 40, 41]))
+})
