@@ -4,7 +4,7 @@ import type { JsonObject } from '../../cluster/json.ts'
 import { type MemberProblem, PROBLEMS } from '../../cluster/member-problem.ts'
 import { backupSummary, parseReport } from './backups/report.ts'
 import { statusEvents } from './events.ts'
-import { type HealthFacts, healthConditions } from './health.ts'
+import { type HealthFacts, healthConditions, healthNews } from './health.ts'
 
 const AT = '2026-12-17T01:00:00Z'
 
@@ -30,11 +30,11 @@ test('each problem that an agent can report makes a condition false', () => {
   assert.equal(states(facts(), summary()), 'True True True True')
   for (const code of Object.keys(PROBLEMS) as MemberProblem['code'][])
     for (const configuration of [{ backup: {} }, {}, null]) {
-      const unmet = healthConditions({ ...facts([code]), configuration }, {}).filter(({ status }) => status === 'False')
-      assert.deepEqual(
-        unmet.map(({ message }) => message),
-        [`shop-0: ${code}`],
+      const unmet = healthConditions({ ...facts([code]), configuration }, { backup: summary() }).filter(
+        ({ status }) => status === 'False',
       )
+      const messages = unmet.filter(({ reason }) => reason !== 'WindowClosed').map(({ message }) => message)
+      assert.deepEqual(messages, [`shop-0: ${code}`])
     }
 })
 
@@ -78,4 +78,39 @@ test('a failure, its end and each new backup are one event each', () => {
   assert.equal(events(facts(['archive_fails', 'archive_fails'])), '')
   assert.equal(events(facts(['disk_full'])), 'Normal ArchivingWorks, Normal WindowOpen, Warning MemberProblem')
   assert.equal(events(facts(), summary({}, 'second')), 'Normal BackupCompleted, Normal ProblemFree')
+})
+
+test('a new primary is not said to archive before it has archived a file', () => {
+  const archiving = (last_archived_at: string | null): JsonObject => ({
+    archiving: { state: 'working', last_archived_at },
+  })
+  assert.equal(states(facts(), summary(archiving(null))), 'Unknown True True True')
+  assert.equal(states(facts(), summary(archiving(AT))), 'True True True True')
+})
+
+test('WAL that is refused before the first backup is no alarm, unless that backup fails', () => {
+  assert.equal(states(facts(['archive_fails', 'archive_gap']), {}), 'Unknown Unknown Unknown True')
+  assert.equal(states(facts(['archive_fails', 'backup_fails']), {}), 'False False Unknown True')
+  assert.equal(states(facts(['foreign_timeline']), {}), 'Unknown Unknown False True')
+})
+
+test('the end of a backup failure announces no backup from before it', () => {
+  const backup = summary()
+  const now = { backup, conditions: healthConditions(facts(), { backup }).map((one) => ({ ...one })) }
+  const announces = (lastTransitionTime: string): boolean => {
+    const conditions = [{ type: 'LastBackupSucceeded', status: 'False', reason: 'BackupFailed', lastTransitionTime }]
+    return healthNews({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
+  }
+  assert.deepEqual([announces('2026-12-17T02:00:00Z'), announces('2026-12-17T00:00:00Z')], [false, true])
+})
+
+test('advice names the manifest and kubectl', () => {
+  const text = 'set backup.stanza and archive_command to one of your own; in the output of the agent (journalctl)'
+  const pods = [
+    { name: 'shop-0', isCurrent: true, isEnding: false, problems: [{ code: 'backup_fails', text }] },
+  ] as const
+  assert.equal(
+    healthConditions({ pods }, {})[0]?.message,
+    'shop-0: set spec.backup.path to one of your own; in the output of the agent (kubectl logs shop-0)',
+  )
 })

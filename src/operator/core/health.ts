@@ -1,5 +1,5 @@
 /** The conditions for what goes wrong while all members run: archiving, backups, and whatever else an agent reports. */
-import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
 import type { MemberProblem } from '../../cluster/member-problem.ts'
 import { listAt, mapAt, textAt, valueAt } from './fields.ts'
 
@@ -37,7 +37,8 @@ type Verdict = readonly [status: Condition['status'], reason: string, message: s
 
 const OF_ARCHIVING: readonly Code[] = ['archive_fails']
 const OF_BACKUP: readonly Code[] = ['backup_fails', 'backup_unconfigured']
-const OF_WINDOW: readonly Code[] = ['archive_gap', 'wal_not_archived', 'timeline_collision', 'foreign_timeline']
+const OF_OTHER_SERVER: readonly Code[] = ['timeline_collision', 'foreign_timeline']
+const OF_WINDOW: readonly Code[] = ['archive_gap', 'wal_not_archived', ...OF_OTHER_SERVER]
 const MESSAGE_MAX = 1000
 
 /**
@@ -60,9 +61,15 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
     : hasRepository(leader)
       ? null
       : ['Unknown', 'RollingUpdate', `${leader.name} is the leader, and its pod is still to be replaced`]
-  const stalled = failure(pods, 'ArchivingFailed', (code) => OF_ARCHIVING.includes(code))
   const failed = failure(pods.filter(hasRepository), 'BackupFailed', (code) => OF_BACKUP.includes(code))
-  const broken = failure(pods, 'ArchiveGap', (code) => OF_WINDOW.includes(code))
+  // WAL is refused until the first backup has prepared the repository. If that fails, it is reported.
+  const awaitsFirstBackup = makesBackups && textAt(summary, 'last') === '' && failed === null
+  const excused = (verdict: Verdict | null): Verdict | null =>
+    verdict && awaitsFirstBackup ? ['Unknown', 'FirstBackupPending', verdict[2]] : verdict
+  const stalled = excused(failure(pods, 'ArchivingFailed', (code) => OF_ARCHIVING.includes(code)))
+  const isForeign = pods.some(({ problems }) => problems.some(({ code }) => OF_OTHER_SERVER.includes(code)))
+  const gap = failure(pods, 'ArchiveGap', (code) => OF_WINDOW.includes(code))
+  const broken = isForeign ? gap : excused(gap)
   const otherwise = (verdict: Verdict): Verdict | null => (makesBackups ? (unknown ?? verdict) : null)
   const isOther = (code: Code): boolean => ![...OF_ARCHIVING, ...OF_BACKUP, ...OF_WINDOW].includes(code)
   const verdicts: readonly (readonly [string, Verdict | null])[] = [
@@ -78,9 +85,16 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
 
 function failure(pods: readonly ReportingPod[], reason: string, counts: (code: Code) => boolean): Verdict | null {
   const texts = pods.flatMap(({ name, problems }) =>
-    problems.filter(({ code }) => counts(code)).map(({ text }) => `${name}: ${text}`),
+    problems.filter(({ code }) => counts(code)).map(({ text }) => `${name}: ${forKubernetes(text, name)}`),
   )
   return texts.length === 0 ? null : ['False', reason, texts.join('; ')]
+}
+
+/** An agent advises as for a host. */
+function forKubernetes(text: string, pod: string): string {
+  return text
+    .replace('set backup.stanza and archive_command to', 'set spec.backup.path to')
+    .replace('(journalctl)', `(kubectl logs ${pod})`)
 }
 
 function notReported(summary: JsonObject, what: string): Verdict {
@@ -90,7 +104,7 @@ function notReported(summary: JsonObject, what: string): Verdict {
 function archiving(summary: JsonObject): Verdict {
   return textAt(summary, 'archiving') === 'working'
     ? ['True', 'ArchivingWorks', 'the leader archives WAL']
-    : notReported(summary, 'the leader has not reported on its archiver yet')
+    : notReported(summary, 'the leader has not reported an archived file yet')
 }
 
 function lastBackup(summary: JsonObject, unknown: Verdict | null): Verdict {
@@ -124,8 +138,10 @@ export function firstComplaint(conditions: readonly Condition[]): string | null 
 
 /** The health conditions whose change from one status to the next is worth an event. */
 export function healthNews(before: JsonObject, now: JsonObject): readonly Condition[] {
+  const conditionIn = (status: JsonObject, type: string): Json | undefined =>
+    listAt(status, 'conditions').find((one) => textAt(one, 'type') === type)
   const read = (status: JsonObject, type: string): Condition | null => {
-    const found = listAt(status, 'conditions').find((one) => textAt(one, 'type') === type)
+    const found = conditionIn(status, type)
     const [reason, message] = [textAt(found, 'reason'), textAt(found, 'message')]
     const known = (['True', 'False'] as const).find((one) => one === textAt(found, 'status'))
     return known ? { type, status: known, reason, message } : null
@@ -133,6 +149,10 @@ export function healthNews(before: JsonObject, now: JsonObject): readonly Condit
   return HEALTH_CONDITIONS.flatMap((type) => {
     const [old, next] = [read(before, type), read(now, type)]
     if (!next || (type === OTHERS && !old && next.status === 'True')) return []
+    const failedAt = old?.status === 'False' ? textAt(conditionIn(before, type), 'lastTransitionTime') : ''
+    const finishedAt = textAt(now, 'backup', 'lastFinishedAt')
+    // A failure also ends with a change of the leader. The last backup is then the one from before it.
+    if (type === BACKUP && next.status === 'True' && Date.parse(finishedAt) < Date.parse(failedAt)) return []
     // The text of a failure may change with each attempt. That of a success names the backup.
     const isNewBackup = type === BACKUP && next.status === 'True' && next.message !== old?.message
     return isNewBackup || next.reason !== old?.reason ? [next] : []

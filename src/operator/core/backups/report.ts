@@ -47,13 +47,15 @@ export function parseReport(document: Json | undefined): ReportOutcome {
   const readAt = word(document, 'asked_at')
   if (readAt === '') return { kind: 'unknown', reason: failure ?? 'the leader has not read the repository yet' }
   const window = parseWindow(valueAt(document, 'recovery_window'))
+  const state = word(document, 'archiving', 'state')
   const gap = window?.gaps.at(-1)
   return {
     kind: 'report',
     readAt,
     isBusy: isObject(valueAt(document, 'running')),
     failure,
-    archiving: word(document, 'archiving', 'state'),
+    // An archiver that hangs on its first file has not failed yet.
+    archiving: state === 'working' && valueAt(document, 'archiving', 'last_archived_at') === null ? '' : state,
     series: { id: word(document, 'series', 'id'), version: word(document, 'series', 'version') },
     restorableFrom: word(document, 'restorable_from'),
     gap: gap ? gapText(gap) : null,
