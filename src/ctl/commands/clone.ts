@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 import { isAbsolute, join, resolve } from 'node:path'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
@@ -104,7 +104,11 @@ async function cloneFrom(
     terminal.write(
       `The copy has no TLS, so hostssl rules match no login. For 127.0.0.1:${port}, add a host rule to ${rules} and reload\n`,
     )
-  terminal.write(`When it is not needed any more: ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`)
+  // pg_ctl refuses to run as root, who may have started this command.
+  const asOwner = `sudo -u '#${(await stat(dataDir)).uid}'`
+  terminal.write(
+    `When it is not needed any more: ${asOwner} ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
+  )
   if (origin.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${origin.shortfall}`)
 }
 

@@ -3,7 +3,7 @@ import { defineCommand } from '../cli/command.ts'
 import { optional, word } from '../cli/options.ts'
 import { UsageError } from '../errors.ts'
 import { changeRaftGroup, raftStatus } from '../raft-changes.ts'
-import { checkTakeBack } from '../recovery/take-back.ts'
+import { checkAccessRules, checkTakeBack } from '../recovery/take-back.ts'
 import type { RaftStatus, Session } from '../session.ts'
 
 /** The embedded Raft group (spec dcs.md 3.8, administration). */
@@ -20,7 +20,10 @@ export default defineCommand({
       return
     }
     if (address === null) throw new UsageError("Missing argument 'HOST:PORT'.")
-    if (action === 'add') await checkTakeBack(session, address)
+    if (action === 'add') {
+      await checkAccessRules(session, address)
+      await checkTakeBack(session, address)
+    }
     await changeRaftGroup(session, action, address)
   },
 })

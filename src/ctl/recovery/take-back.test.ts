@@ -10,7 +10,7 @@ const host = (timeline: number | null, systemIdentifier: string | null = '7') =>
 
 test('an old host is taken back only if it has no timeline of its own', () => {
   for (const fit of [host(2), host(3), host(null, null), null]) assert.equal(takeBackObstacle(fit, 3), null)
-  assert.match(takeBackObstacle(host(4), 3) ?? '', /db2 is on timeline 4, which began without the cluster/)
+  assert.match(takeBackObstacle(host(4), 3) ?? '', /db2 is on timeline 4, which began after the recovery/)
   assert.match(takeBackObstacle(host(null), 3) ?? '', /unknown whether db2 was promoted/)
   assert.match(takeBackObstacle(host(1), 0) ?? '', /unknown whether db2 was promoted/)
 })
@@ -63,3 +63,22 @@ test('after a recovery, raft add adds no host that it cannot check', async () =>
 
 test('the timeline of the last recovery says nothing about a host that an earlier one left out', async () =>
   assert.match(await add(surveyOf('older', 2)), /unknown whether db2 was promoted/))
+
+test('raft add refuses a removed server, whose pg_hba rules are gone, and no witness', async () => {
+  const adding = async (networks: readonly string[], survey: JsonObject): Promise<string> => {
+    const pg_hba = networks.map((network) => `hostssl replication replicator ${network} scram-sha-256`)
+    const world = testWorld({ orders: { ...ORDERS, config: JSON.stringify({ postgresql: { pg_hba } }) } })
+    const counts = { term: 1, committed: 1, applied: 1, logLength: 1 }
+    world.raft = {
+      status: async () => ({ ...counts, self: '192.0.2.1:2380', role: 'leader', leader: null, members: [] }),
+      change: async () => ({ kind: 'refused', reason: 'the group was asked' }),
+      ask: async () => survey,
+    }
+    return (await world.run('raft', 'add', '192.0.2.2:2380')).err
+  }
+  const server = surveyOf(null, 1, null)
+  assert.match(await adding(['192.0.2.1/32'], server), /no replication rule .* member add db2=192\.0\.2\.2/)
+  assert.match(await adding(['192.0.2.1/32'], { ...server, host: null }), /the group was asked/)
+  for (const network of ['192.0.2.2/32', '192.0.2.0/24'])
+    assert.match(await adding(['192.0.2.1/32', network], server), /the group was asked/)
+})

@@ -1,4 +1,6 @@
+import { isIP } from 'node:net'
 import type { HostReport } from '../../cluster/host-report.ts'
+import { fields, hostNetwork, hostsIn, rulesIn } from '../../cluster/listed-hosts.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSuccessor } from '../../raft/node/lineage.ts'
 import { CtlError } from '../errors.ts'
@@ -19,7 +21,7 @@ export function takeBackObstacle(host: HostReport | null, recoveredTimeline: num
   if (!host.walEnd || recoveredTimeline === 0)
     return `it is unknown whether ${host.name} was promoted without the cluster`
   return host.walEnd.timeline > recoveredTimeline
-    ? `${host.name} is on timeline ${host.walEnd.timeline}, which began without the cluster`
+    ? `${host.name} is on timeline ${host.walEnd.timeline}, which began after the recovery. It may have followed the cluster through the archive, or a promotion among the old hosts, and the two cannot be told apart`
     : null
 }
 
@@ -46,4 +48,30 @@ export async function checkTakeBack(session: Session, address: string): Promise<
     throw new CtlError(
       `Nothing was changed: ${obstacle}. It may hold commits that the cluster lacks. Stop its agent, move its data directory to a safe place, start the agent, and run this again`,
     )
+}
+
+/**
+ * Before `raft add`. A removed host could vote again, but not stream: its `pg_hba` rules are gone. A witness needs none.
+ * @throws {CtlError} for a server that the rules of a cluster made by `matriarch init` do not admit
+ */
+export async function checkAccessRules(session: Session, address: string): Promise<void> {
+  const hostOf = (one: string): string => one.replace(/^\[|\]?:\d+$/g, '')
+  const [own, host] = [hostOf((await raftStatus(session)).self), hostOf(address)]
+  if (isIP(host) === 0) return
+  // A group can be changed before it has a cluster.
+  const snapshot = await readSnapshot(session, session.config.scope ?? '', null).catch(() => null)
+  const rules = rulesIn(snapshot?.groups[0].view.config?.document ?? {})
+  const listed = hostsIn(rules)
+  const admitsOthers = rules
+    .map(fields)
+    .some(
+      ([type, database = '', , from]) =>
+        type !== 'local' && database.includes('replication') && !listed.some((one) => hostNetwork(one) === from),
+    )
+  if (!listed.includes(own) || listed.includes(host) || admitsOthers) return
+  const peer = await askPeer(session, address)
+  if (typeof peer === 'string' || peer.host === null) return
+  throw new CtlError(
+    `Nothing was changed: pg_hba has no replication rule for ${host}, so ${peer.host.name} could not stream. To take a removed host back, first run matriarchctl member add ${peer.host.name}=${host}`,
+  )
 }

@@ -64,7 +64,7 @@ function ruleWords(story: Story): string {
 }
 
 function outageWords({ from, subject, request, leaders }: Story, { members, startedAt, backAt }: Outage): string {
-  const down = `No agent ran on ${namesText(members, 'or')} until ${printSeconds(startedAt)}; the last sign of life is from ${printSeconds(from)}.`
+  const down = `No agent ran on ${namesText(members, 'or')} until ${printSeconds(startedAt)}; their journals end at ${printSeconds(from)}, and commits may have gone on for a while after that.`
   const cause = `The leader ${subject} was not shut down: its host lost power or was reset, or its agent was killed.`
   const manual = request ? ` A ${request.action} to ${leaders?.after} was asked for.` : ''
   return `${down} ${cause}${manual}${backAt === null ? ' No journal shows a primary since then.' : ''}`

@@ -63,12 +63,14 @@ export function adviceOn({ code, text }: MemberProblem, place: Place, member: st
   if (code === 'archive_fails')
     return { todo: 'Repair the archive or the access to it. Never delete files in pg_wal.', command: log }
   if (code === 'cannot_reach_leader' && text.includes('nothing shows that WAL is missing'))
-    return { todo: 'Repair the network, pg_hba.conf or the replication password. It needs no new copy.', command: null }
+    return { todo: 'Repair the network, pg_hba.conf or the replication password.', command: null }
   if (code === 'cannot_copy' && /moved aside|set aside/.test(text))
     return {
       todo: 'Let the agent write to the data directory and its parent, or stop it and move the data to a safe place. It then makes a new copy.',
       command: null,
     }
+  if (code === 'parameter_refused' && text.includes('_preload_libraries = '))
+    return { todo: 'Install the missing library on every host, or take it out of the parameter.', command: null }
   // Half-rewound data are of no use, so nothing is lost by a new copy.
   if (code === 'cannot_start' && member !== null && text.includes('is half rewound, and cannot be moved aside'))
     return { todo: 'Once another member leads:', command: commandLine`matriarchctl reinit ${place.scope} ${member}` }

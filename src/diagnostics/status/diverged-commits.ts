@@ -8,6 +8,7 @@ import type { ClusterFacts, HeardMember } from './facts.ts'
 const WARNING_MS = 24 * 3_600_000
 
 const REPEAT = 'Check whether the application has to repeat these writes (docs/diverged-wal.md).'
+const RESTORED = 'matriarchctl restore has undone them.'
 
 /** Commits that a member had and its leader has not. */
 export function divergedCommits(
@@ -27,17 +28,19 @@ export function isAboutDivergedCommits({ todo }: Problem): boolean {
   return todo.includes(REPEAT)
 }
 
-/** Only the journals of several members show that commits were never acknowledged. Then they are nothing to mend. */
+/** Only the journals show that commits were never acknowledged, or were undone on purpose. Then they are nothing to mend. */
 export function withUnacknowledged(problems: readonly Problem[], stories: readonly Story[]): readonly Problem[] {
-  const known = stories.flatMap(divergedWalIn).filter(({ unacknowledged }) => unacknowledged)
-  const isKnown = ({ member, text }: Problem): boolean =>
-    known.some((one) => one.member === member && divergedCommitsText(one) === text)
-  const notes = problems.filter(isKnown).map(
-    (one): Problem => ({
-      ...one,
-      severity: 'note',
-      todo: `${UNACKNOWLEDGED} ${one.todo.replace(` ${REPEAT}`, '').replace('Then move', 'Move')}`,
+  const excused = stories.flatMap((story) =>
+    divergedWalIn(story).flatMap((wal) => {
+      const excuse = story.kind === 'restore' ? RESTORED : wal.unacknowledged ? UNACKNOWLEDGED : null
+      return excuse === null ? [] : [{ wal, excuse }]
     }),
   )
-  return [...problems.filter((one) => !isKnown(one)), ...notes]
+  const told = problems.map((one): Problem => {
+    const known = excused.find(({ wal }) => wal.member === one.member && divergedCommitsText(wal) === one.text)
+    if (!known) return one
+    const clear = known.wal.saved_bytes > 0 ? ' Move or delete the directory to clear this message.' : ''
+    return { ...one, severity: 'note', todo: `${known.excuse} ${savedWalText(known.wal)}${clear}` }
+  })
+  return told.toSorted((a, b) => Number(a.severity === 'note') - Number(b.severity === 'note'))
 }

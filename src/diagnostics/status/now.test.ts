@@ -638,6 +638,17 @@ test('a member with the log of another Raft group is one problem of the cluster,
   assert.equal(state.ifLeaderIsLost, null)
 })
 
+test('a member that has joined the Raft group is no longer said to stay out', () => {
+  const said = (address: string): number => {
+    const facts = factsOf({
+      members: { n2: replica({ problems: [{ code: 'raft_outsider', text: `${address}: stays out` }] }) },
+    })
+    return stateOf({ ...facts, members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })) })
+      .problems.length
+  }
+  assert.deepEqual([said('n3:2380'), said('n4:2380'), said('n3:2380, n4:2380')], [0, 1, 1])
+})
+
 test('a member outside the Raft group is not called absent by agents that have not noticed it yet', () => {
   const n1 = replica({ problems: [{ code: 'bootstrap_waits', text: 'n3 is absent' }] })
   const texts = (problems: Json): readonly string[] =>

@@ -3,7 +3,7 @@ import { memberNamed } from '../../cluster/view.ts'
 import { type ClusterFacts, heardMembers, type SeenMember } from './facts.ts'
 
 /** Every member reports these alike, and they concern the cluster. */
-const SHARED_PROBLEMS: readonly ProblemCode[] = ['raft_outsider', 'bootstrap_waits']
+export const SHARED_PROBLEMS: readonly ProblemCode[] = ['raft_outsider', 'bootstrap_waits']
 
 /** These have one cause, in the DCS or in the dynamic configuration, if all members report the same. */
 const OFTEN_SHARED: readonly ProblemCode[] = [
@@ -29,7 +29,14 @@ export function listedCommonProblems(facts: ClusterFacts): readonly MemberProble
 
 export function sharedProblem(facts: ClusterFacts, code: ProblemCode): MemberProblem | null {
   const all = heardMembers(facts).flatMap(({ report }) => report.problems)
-  return all.find((one) => one.code === code) ?? null
+  return all.find((one) => one.code === code && !hasJoined(facts, one)) ?? null
+}
+
+/** A follower remembers an outsider for a while. One that answers as a member has joined since. */
+function hasJoined(facts: ClusterFacts, { code, text }: MemberProblem): boolean {
+  const joined = heardMembers(facts).map(({ raftAddress }) => raftAddress)
+  const named = text.split(': ')[0]?.split(', ') ?? []
+  return code === 'raft_outsider' && named.every((address) => joined.includes(address))
 }
 
 /** An agent exits on a system ID mismatch, so only its last member key says why it does not answer. */

@@ -23,7 +23,7 @@ import { fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
 import { singlePointsOfFailure } from './forecast.ts'
 import { layoutOf } from './leader-loss.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
-import { commonProblems, foreignDataText, listedCommonProblems } from './outsiders.ts'
+import { commonProblems, foreignDataText, listedCommonProblems, SHARED_PROBLEMS } from './outsiders.ts'
 import { absentVoters, lostMajority, removalAdvice } from './raft-group.ts'
 import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
@@ -187,7 +187,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
 const SLOT_HELD_MOST = 10 ** 10
 
 function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
-  const common = new Set(commonProblems(facts).map(({ code }) => code))
+  const common = new Set([...SHARED_PROBLEMS, ...commonProblems(facts).map(({ code }) => code)])
   const isToldWithFigures = report.disks.some(({ retained }) => retained)
   return report.problems
     .filter(({ code }) => !common.has(code))
@@ -213,7 +213,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           code: 'no_answer',
           severity: 'error',
           text: 'its PostgreSQL does not answer its agent',
-          todo: 'Check the processes, the disks and the PostgreSQL log on its host.',
+          todo: 'On an overloaded host it may only be slow. If it lasts, check the processes, the disks and the PostgreSQL log there.',
         }
       : null,
   ({ report }, facts) =>

@@ -206,7 +206,7 @@ describe('two of three hosts are lost', () => {
       assert.equal((await survivor.sql('TABLE kept')).length, rows)
       const { code, text } = await on(survivor, `raft add ${raftOf(stray).self_addr}`)
       assert.equal(code, 1)
-      assert.match(text, /is on timeline \d+, which began without the cluster/)
+      assert.match(text, /is on timeline \d+, which began after the recovery/)
       for (const member of lost) {
         await member.stop(LIMIT_MS)
         rmSync(member.dataDir, { recursive: true })
