@@ -3991,6 +3991,27 @@ components:
               todo: {type: string}
               command: {type: [string, 'null']}
         ifLeaderIsLost: {type: [string, 'null']}
+        forecasts:
+          type: array
+          description: What the loss of each member and witness would mean now
+          items:
+            type: object
+            required: [host, leaders, writes]
+            properties:
+              host: {type: string, description: A member's name or a witness's Raft address}
+              leaders: {type: array, items: {type: string}, description: One of these would lead}
+              writes: {type: string, enum: [continue, stop, unknown]}
+              because: {type: [string, 'null'], description: Why writes would stop or why that is unknown}
+              lostBytes: {type: [number, 'null'], description: The most WAL of acknowledged commits that would be lost; null if unknown}
+        witnesses:
+          type: array
+          description: Raft voters that are no members
+          items:
+            type: object
+            required: [address, isConnected]
+            properties:
+              address: {type: string}
+              isConnected: {type: boolean}
         recoveryWindow: {type: array, items: {type: string}, description: A line for each interval and gap}
         members:
           type: array

@@ -55,6 +55,7 @@ export const WITH_TOOLS = [
 /** A few seconds each. The other simulations run with `--servers`, which keeps ./check short. */
 export const SHORT_SIMULATIONS = [
   'test/simulation/checks/checks',
+  'test/simulation/checks/forecast',
   'test/simulation/engine/*',
   'test/simulation/pg/**',
   'test/simulation/raft/linearizable',

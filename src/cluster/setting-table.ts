@@ -90,6 +90,12 @@ const SYNC_MODE: Kind<SyncMode> = {
   schema: {},
 }
 
+const ADDRESSES: Kind<readonly string[]> = {
+  parse: (value) => (Array.isArray(value) && value.every((one) => typeof one === 'string') ? value : undefined),
+  expected: 'a list of addresses',
+  schema: { type: 'array', items: { type: 'string' } },
+}
+
 const CROSS_SITE: Kind<CrossSiteMode> = {
   parse: parseCrossSiteMode,
   expected: `one of ${CROSS_SITE_MODES.join(', ')}`,
@@ -217,6 +223,15 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
   recovered_timeline: setting(NUMBER, 0, {
     meaning:
       "Set by `matriarchctl recover`: the survivor's timeline. `raft add` takes back no old host with a later one.",
+    isOurs: true,
+  }),
+  expect_redundancy: optional(BOOLEAN, {
+    meaning:
+      'Whether `status` warns that one loss can stop writes in a cluster of fewer than three hosts. `matriarchctl member` sets it when the third host leaves.',
+    isOurs: true,
+  }),
+  joining_hosts: setting(ADDRESSES, [], {
+    meaning: 'Set by `matriarchctl member`. `status` reports these addresses while they are not in the Raft group.',
     isOurs: true,
   }),
   synchronous_cross_site: setting(CROSS_SITE, 'any', {

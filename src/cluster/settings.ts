@@ -60,6 +60,9 @@ export interface ClusterSettings {
   readonly recoveredAt: number
   /** 0: unknown. */
   readonly recoveredTimeline: number
+  /** `null`: it depends on how many hosts the cluster has had. */
+  readonly expectsRedundancy: boolean | null
+  readonly joiningHosts: readonly string[]
   readonly synchronousNodeCount: number
   readonly synchronousCrossSite: CrossSiteMode
   readonly failsafeMode: boolean
@@ -186,6 +189,8 @@ export function clusterSettings(
     isStrictModeSuspended: read('strict_mode_suspended'),
     recoveredAt: read('recovered_at'),
     recoveredTimeline: read('recovered_timeline'),
+    expectsRedundancy: SETTINGS.expect_redundancy.parse(document['expect_redundancy']) ?? null,
+    joiningHosts: read('joining_hosts'),
     synchronousNodeCount: read('synchronous_node_count'),
     synchronousCrossSite: read('synchronous_cross_site'),
     failsafeMode: read('failsafe_mode'),

@@ -1,6 +1,7 @@
 import { bytesText, spanText } from '../cluster/quantities.ts'
+import type { Witness } from '../diagnostics/status/raft-group.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
-import { takeoverCell } from '../diagnostics/status/takeover-cell.ts'
+import { takeoverCell, witnessWords } from '../diagnostics/status/takeover-cell.ts'
 import { type Placed, treesOf } from '../diagnostics/status/trees.ts'
 import { MemberActions } from './actions.tsx'
 import type { Model } from './model.ts'
@@ -30,6 +31,9 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
         <tbody>
           {inOrderOfWal(state.members).map(({ item, depth }) => (
             <Row key={item.name} model={model} state={state} member={item} depth={depth} />
+          ))}
+          {state.witnesses.map((witness) => (
+            <WitnessRow key={witness.address} witness={witness} />
           ))}
         </tbody>
       </table>
@@ -84,6 +88,24 @@ function Row({
       <td>{behindText(member, rateOf(model, name), leaderRate(model, state))}</td>
       <td class="wide">{rateText(rateOf(model, name))}</td>
       <td>{takeoverCell(member)}</td>
+    </tr>
+  )
+}
+
+function WitnessRow({ witness }: { readonly witness: Witness }) {
+  const [address, role, state] = witnessWords(witness)
+  return (
+    <tr class={witness.isConnected ? '' : 'gone'}>
+      <th scope="row">{address}</th>
+      <td class="wide">{role}</td>
+      <td class="state">
+        <span class="narrow">{role}, </span>
+        {state}
+      </td>
+      <td class="wide" />
+      <td />
+      <td class="wide" />
+      <td />
     </tr>
   )
 }

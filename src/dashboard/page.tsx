@@ -1,9 +1,11 @@
+import type { Problem } from '../cluster/problem.ts'
 import { spanText } from '../cluster/quantities.ts'
 import { storyText, storyTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
 import { isOvertaken, lastThatMatters, overtakenWords } from '../diagnostics/incidents/stories.ts'
 import type { Story } from '../diagnostics/incidents/story.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
+import { otherLosses } from '../diagnostics/status/takeover-cell.ts'
 import { VERDICTS } from '../diagnostics/status/verdict.ts'
 import { ClusterActions, Dialog } from './actions.tsx'
 import { HostAndSessions } from './activity.tsx'
@@ -85,25 +87,36 @@ function OtherPages({ state }: { readonly state: ClusterState }) {
 
 const SIGNS = { error: '✖ ', warning: '! ', note: '· ' } as const
 
-function ToDo({ state: { problems, ifLeaderIsLost } }: { readonly state: ClusterState }) {
+function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+  return (
+    <ul>
+      {problems.map(({ severity, member, text, todo, command, consequences }) => (
+        <li key={`${member} ${text.replaceAll(/\d+/g, '')}`} class={severity}>
+          <b>
+            <span aria-hidden="true">{SIGNS[severity]}</span>
+            {member === null ? '' : `${member}: `}
+            {text}
+          </b>
+          <br />
+          {todo} {command !== null && <code>{command}</code>}
+          {consequences && <Problems problems={consequences} />}
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function ToDo({ state }: { readonly state: ClusterState }) {
+  const { problems, ifLeaderIsLost } = state
   return (
     <section aria-labelledby="todo">
       <h2 id="todo">To do</h2>
       {problems.length === 0 && <p>Nothing.</p>}
-      <ul>
-        {problems.map(({ severity, member, text, todo, command }) => (
-          <li key={`${member} ${text.replaceAll(/\d+/g, '')}`} class={severity}>
-            <b>
-              <span aria-hidden="true">{SIGNS[severity]}</span>
-              {member === null ? '' : `${member}: `}
-              {text}
-            </b>
-            <br />
-            {todo} {command !== null && <code>{command}</code>}
-          </li>
-        ))}
-      </ul>
+      <Problems problems={problems} />
       {ifLeaderIsLost !== null && <p>{ifLeaderIsLost}</p>}
+      {otherLosses(state).map((text) => (
+        <p key={text}>{text}</p>
+      ))}
     </section>
   )
 }

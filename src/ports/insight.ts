@@ -51,6 +51,23 @@ export interface LostMember {
 export interface RaftGroup {
   readonly self: string
   readonly members: readonly { readonly address: string; readonly isVoter: boolean; readonly isConnected: boolean }[]
+  /** `raft.partner_addrs` and the own address. They still name the hosts that were removed since. */
+  readonly configured?: readonly string[]
+  /** Why this member has not taken its place in the group since its start. */
+  readonly waiting?: string
+}
+
+/** How a member would fare in the election if the leader were lost now. */
+export interface Prospect {
+  readonly member: string
+  readonly verdict: Verdict
+  readonly detail?: Position
+  /** The objection of a rule that no verdict describes. */
+  readonly because?: string
+  /** It is fit, but with the present WAL positions another member wins. */
+  readonly yields?: true
+  /** Why the verdict is only an estimate, after the member's name. */
+  readonly unknown?: string
 }
 
 /** A running primary other than the leader. */
@@ -117,10 +134,7 @@ export interface Insight {
    * How each member would stand if the leader were lost now, by the rules of the election.
    * @param documents what the members answered to `GET /patroni`, or more, by name
    */
-  successors(
-    leader: string | null,
-    documents: ReadonlyMap<string, string>,
-  ): readonly { readonly member: string; readonly verdict: Verdict; readonly detail?: Position }[]
+  successors(leader: string | null, documents: ReadonlyMap<string, string>): readonly Prospect[]
   /** The members whose tags and sites let them be synchronous standbys of `primary` once `lost` is gone. */
   readonly standbysOf: (primary: string, lost: string) => readonly string[]
 }

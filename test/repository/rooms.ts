@@ -53,10 +53,12 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/fence': { rooms: BORDER, packages: ['node:', 'koffi'] },
   'src/client': { rooms: [], packages: ['node:'] },
   'src/api': { rooms: [...BORDER, 'diagnostics'], packages: ['node:'] },
+  // Of `ha` it runs only the preview of an election, for the forecast of `member`.
   'src/ctl': {
     rooms: [
       ...BORDER,
       'diagnostics',
+      'ha',
       'system',
       'dcs',
       'dcs/tree',

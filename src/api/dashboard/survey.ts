@@ -3,6 +3,7 @@ import { raftAddressOf } from '../../cluster/member.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { ClusterFacts, SeenMember } from '../../diagnostics/status/facts.ts'
+import { withoutRemoved } from '../../diagnostics/status/raft-group.ts'
 import { readReport } from '../../diagnostics/status/report.ts'
 import { type ClusterState, type MemberState, stateOf } from '../../diagnostics/status/state.ts'
 import { type Budget } from '../../ports/clock.ts'
@@ -57,13 +58,14 @@ export class Dashboard {
   /**
    * How many members could take over from this one, for those who ask again and again, such as Prometheus: nobody waits for an
    * answer of another member, each question is answered by the look that the one before has begun.
-   * @returns `null`: there was none lately, or there is no other member
+   * @returns `null`: there was none lately, there is no other member, or it is unknown whether any could
    */
   successors(call: Call): number | null {
     const seen = this.#seen
     this.document(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
     if (!seen || elapsedMs(seen.at, call.clock.now()) > LATELY_MS || seen.members.length < 2) return null
-    return seen.members.filter(({ takeover }) => takeover?.can).length
+    const able = seen.members.filter(({ takeover }) => takeover?.can).length
+    return able === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : able
   }
 
   async #look(call: Call): Promise<ClusterState | null> {
@@ -121,7 +123,7 @@ export class Dashboard {
       candidates: control.insight.successors(leader, documents),
       standbysOf: control.insight.standbysOf,
     }
-    return stateOf(facts)
+    return stateOf(withoutRemoved(facts))
   }
 
   /** Only where nobody who answers leads. */

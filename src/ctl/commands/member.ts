@@ -52,6 +52,7 @@ export default defineCommand({
       file: session.config.document,
       dynamic: view.config.document,
       running: view.members.map((member) => ({ name: member.name, address: memberHost({ member }) })),
+      members: view.members,
       leader: lockOwner(view),
       synchronous: view.sync.voters,
       group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),

@@ -2,12 +2,16 @@ import { isIP } from 'node:net'
 import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { fields, hostNetwork, hostsIn, rulesIn } from '../../cluster/listed-hosts.ts'
+import { type Member, memberDataFrom } from '../../cluster/member.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { slotName } from '../../cluster/slot-name.ts'
+import { version } from '../../cluster/stored.ts'
 import { parseInteger } from '../../cluster/values.ts'
+import { EMPTY_VIEW } from '../../cluster/view.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { singlePointsOfFailure } from '../../diagnostics/status/forecast.ts'
+import { previewAtBest, previewStandbys } from '../../ha/leadership/preview.ts'
 import { type Host, suitsStrictMode, synchronousCount, witnessFile } from '../../system/host-files.ts'
 import type { RaftMember } from '../session.ts'
 
@@ -23,6 +27,7 @@ export interface MemberFacts {
   readonly dynamic: JsonObject
   /** Those with a member key. */
   readonly running: readonly Host[]
+  readonly members: readonly Member[]
   readonly leader: string | null
   /** By the `sync` key. */
   readonly synchronous: readonly string[]
@@ -58,7 +63,7 @@ export function planMembers(
   const hosts = hostsIn(rules)
   if (!hosts.includes(own.address) || at(facts.file, HBA) !== undefined)
     return `expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for ${hostNetwork(own.address)} and whose files have no pg_hba`
-  const known = [...hosts, ...group.map(voterHost)]
+  const known = [...hosts, ...group.map(voterHost), ...awaitedHosts(dynamic)]
   const address = running.find(({ name }) => name === named)?.address ?? named
   const leaving = address !== null && known.includes(address) ? address : null
   // A witness leaves no rule by which a repeated run could be told.
@@ -71,17 +76,17 @@ export function planMembers(
   const changed = server && !isRepeated ? kept.flatMap((rule) => withCopy(rule, own.address, server.address)) : kept
   const { patch, notes } = countChange(dynamic, hosts.length, hostsIn(changed).length)
   const strict = strictChange(facts, hosts.length, hostsIn(changed).length)
-  const next = mergePatch(dynamic, { ...patch, ...strict.patch, postgresql: { pg_hba: changed } })
   const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
   const voters = group.filter((one) => voterHost(one) !== leaving)
+  const recorded = records(facts, leaving, joining, voters.length + (joining ? 1 : 0))
+  const next = mergePatch(dynamic, { ...patch, ...strict.patch, ...recorded, postgresql: { pg_hba: changed } })
   const file = joining && joiningFile(facts, joining, voters, next)
-  const voting = [...voters.map(voterHost), ...(joining ? [joining.address] : [])]
   return {
     leaving,
     leavingVoters,
     dynamic: next,
     file: file && isWitness ? witnessFile(file) : file,
-    notes: [...notes, ...strict.notes, ...risks(own, next, voting)],
+    notes: [...notes, ...strict.notes, ...risks(facts, next, voters, { leaving, joining, isWitness })],
   }
 }
 
@@ -100,18 +105,47 @@ export function withHosts(dynamic: JsonObject, addresses: readonly string[]): Js
   return mergePatch(dynamic, { postgresql: { pg_hba: changed } })
 }
 
-/** The forecast for the planned cluster at its best: all hosts run, and any server may lead or be a standby. */
-function risks(own: Host, dynamic: JsonObject, voters: readonly string[]): readonly string[] {
-  const servers = hostsIn(rulesIn(dynamic))
-  const present = [...new Set([...servers, ...voters])]
-  const without = (...gone: readonly string[]): readonly string[] => servers.filter((one) => !gone.includes(one))
+/** What `status` has to know later: which hosts are awaited, and that the cluster has had three voters. */
+function records(
+  { dynamic, group }: MemberFacts,
+  leaving: string | null,
+  joining: Host | null,
+  voters: number,
+): JsonObject {
+  const stillAwaited = awaitedHosts(dynamic).filter(
+    (address) => address !== leaving && !group.some((one) => voterHost(one) === address),
+  )
+  const awaited = [...new Set([...stillAwaited, ...(joining ? [joining.address] : [])])]
+  return {
+    joining_hosts: awaited.length > 0 ? awaited : null,
+    ...(group.length >= 3 && voters < 3 ? { expect_redundancy: true } : {}),
+  }
+}
+
+const awaitedHosts = (dynamic: JsonObject): readonly string[] => clusterSettings(dynamic, DEFAULT_TIMING).joiningHosts
+
+/** The forecast once the new host runs and all standbys have caught up. A host that is down now is taken to stay down. */
+function risks(
+  { own, running, leader: present, members }: MemberFacts,
+  dynamic: JsonObject,
+  staying: readonly RaftMember[],
+  { joining, isWitness }: MemberRequest,
+): readonly string[] {
+  const settings = clusterSettings(dynamic, DEFAULT_TIMING)
+  const nameOf = (voter: RaftMember): string =>
+    running.find(({ address }) => address === voterHost(voter))?.name ?? voterHost(voter)
+  const up = staying.filter(({ isThere }) => isThere).map(nameOf)
+  const added = joining ? [{ name: joining.name, data: memberDataFrom({}), session: null, version: version('0') }] : []
+  const planned = [...members.filter(({ name }) => up.includes(name)), ...(isWitness ? [] : added)]
+  const cluster = { view: { ...EMPTY_VIEW, members: planned }, settings }
+  const leader = present ?? own.name
   return singlePointsOfFailure({
-    settings: clusterSettings(dynamic, DEFAULT_TIMING),
-    leader: own.address,
-    servers,
-    voters: { present, total: present.length },
-    successors: without(own.address),
-    standbysOf: without,
+    settings,
+    leader,
+    servers: planned.map(({ name }) => name),
+    voters: { present: [...up, ...added.map(({ name }) => name)], total: staying.length + added.length },
+    successors: previewAtBest(cluster, leader).flatMap(({ member, verdict }) => (verdict === 'fit' ? [member] : [])),
+    standbysOf: (primary, lost) => previewStandbys(cluster, primary, lost),
   }).map(({ text, todo }) => `Afterwards ${text}. ${todo}`)
 }
 
@@ -239,6 +273,6 @@ function joiningFile(
   const bootstrap = isObject(file['bootstrap']) ? file['bootstrap'] : {}
   const members = [...new Set([...stays.map(({ name }) => name), own.name, host.name])]
   // `bootstrap.dcs` counts only if the DCS is ever empty. A pause, an upgrade or a suspension of today must not come back then.
-  const dcs = mergePatch(dynamic, { pause: null, upgrade: null, strict_mode_suspended: null })
+  const dcs = mergePatch(dynamic, { pause: null, upgrade: null, strict_mode_suspended: null, joining_hosts: null })
   return { ...merged, bootstrap: { ...bootstrap, members, dcs } }
 }

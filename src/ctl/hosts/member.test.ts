@@ -17,6 +17,8 @@ function cluster() {
   const keys = () => world.clusters.get('orders') ?? {}
   const config = () =>
     keys()['config'] as {
+      expect_redundancy?: boolean
+      joining_hosts?: string[]
       synchronous_node_count?: number
       synchronous_mode_strict?: boolean
       postgresql: { pg_hba: string[] }
@@ -93,7 +95,7 @@ test('a host is replaced at its own address without a change of the rules', asyn
   lose('db3', '192.0.2.13')
   const before = config()
   assert.equal((await member('replace', '192.0.2.13', 'db3=192.0.2.13')).code, 0)
-  assert.deepEqual(config(), before)
+  assert.deepEqual(config(), { ...before, joining_hosts: ['192.0.2.13'] })
   assert.equal(file().raft.self_addr, '192.0.2.13:2380')
 })
 
@@ -105,6 +107,31 @@ test('member remove lowers the count of synchronous standbys again, and warns of
   lose('db3', '192.0.2.13')
   assert.match((await member('remove', '192.0.2.13')).out, /can stop all writes: .* would lose its quorum/)
   assert.deepEqual(hosts('all'), ['192.0.2.11', '192.0.2.12'])
+})
+
+test('a host is awaited until it joins or is removed, also a witness, and the loss of the third voter is recorded', async () => {
+  const { member, config, lose } = cluster()
+  await member('add', 'vote=192.0.2.14', '--witness')
+  assert.deepEqual(config().joining_hosts, ['192.0.2.14'])
+  assert.equal((await member('remove', '192.0.2.14')).code, 0)
+  assert.deepEqual([config().joining_hosts, config().expect_redundancy], [undefined, undefined])
+  lose('db3', '192.0.2.13')
+  await member('remove', '192.0.2.13')
+  assert.equal(config().expect_redundancy, true)
+})
+
+test('the confirmation counts neither a host that is down nor a server that must not lead', async () => {
+  const down = cluster()
+  down.lose('db3', '192.0.2.13')
+  const added = await down.member('add', 'db4=192.0.2.14')
+  assert.match(added.out, /without db1, db2 or db4, the Raft group would lose its quorum/)
+  const { made, member, lose } = cluster()
+  lose('db3', '192.0.2.13')
+  const keys = made.world.clusters.get('orders') ?? {}
+  const db1 = { ...(keys['members/db1'] as object), tags: { nofailover: true } }
+  made.world.clusters.set('orders', { ...keys, 'members/db1': db1 })
+  const replaced = await member('replace', '192.0.2.13', 'vote=192.0.2.14', '--witness')
+  assert.match(replaced.out, /without db2, no member could take over/)
 })
 
 test('strict mode goes off at two servers, and comes back with the third', async () => {

@@ -7,7 +7,7 @@ import { isOvertaken, overtakenWords } from '../../diagnostics/incidents/stories
 import type { Story } from '../../diagnostics/incidents/story.ts'
 import { withVerdict } from '../../diagnostics/status/problems.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
-import { takeoverCell } from '../../diagnostics/status/takeover-cell.ts'
+import { otherLosses, takeoverCell, witnessWords } from '../../diagnostics/status/takeover-cell.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict.ts'
 import { displayWidth } from '../../terminal/width.ts'
 
@@ -25,13 +25,14 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
     ...(problems.length === 0 ? ['Nothing to do.'] : ['', 'TO DO']),
     ...problems.flatMap((one) => problemLines(one, Math.max(40, width))),
     '',
-    ...memberLines(members),
+    ...memberLines(state),
     ...members.flatMap(({ name, work }) =>
       work.flatMap((one) =>
         wrap(`${name}: ${one.operation}, ${one.step}: ${progressText(one)}`, Math.max(40, width), ''),
       ),
     ),
     ...(ifLeaderIsLost === null ? [] : wrap(ifLeaderIsLost, Math.max(40, width), '')),
+    ...otherLosses(state).flatMap((text) => wrap(text, Math.max(40, width), '')),
     ...(planned ? [`Planned: switchover at ${planned.at}${planned.to === null ? '' : ` to ${planned.to}`}`] : []),
     ...(last
       ? [
@@ -74,8 +75,8 @@ function problemLines(problem: Problem, width: number): readonly string[] {
 
 const HEAD = ['Member', 'Role', 'State', 'TL', 'Received', 'Replayed', 'Could take over']
 
-function memberLines(members: readonly MemberState[]): string[] {
-  const rows = [HEAD, ...members.map(memberCells)]
+function memberLines({ members, witnesses }: ClusterState): string[] {
+  const rows = [HEAD, ...members.map(memberCells), ...witnesses.map(witnessWords)]
   const widths = HEAD.map((_, column) => Math.max(...rows.map((row) => displayWidth(row[column] ?? ''))))
   return rows.map((row) =>
     row

@@ -56,7 +56,10 @@ export class MemberBackend implements Backend {
   }
 
   get group(): RaftGroup | null {
-    return this.#node?.membership ?? null
+    if (!this.#node) return null
+    const { membership, arrival } = this.#node
+    const configured = [...new Set([membership.self, ...this.#options.partners])]
+    return { ...membership, configured, ...(arrival.kind === 'arrived' ? {} : { waiting: arrival.reason }) }
   }
 
   get local(): LocalKeys {
@@ -93,7 +96,7 @@ export class MemberBackend implements Backend {
     }
   }
 
-  /** An outsider serves no REST API and publishes no key, so the members of the group speak for it. */
+  /** An outsider publishes no key, so the members of the group speak for it. */
   #reportOutsiders(addresses: readonly string[]): void {
     const isRecovered = this.#node !== null && replacedGroups(this.#node.replica) !== null
     const advice = isRecovered

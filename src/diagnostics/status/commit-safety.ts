@@ -5,6 +5,8 @@ import { isVoter } from '../../cluster/sync-state.ts'
 import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
 
+export const NO_LOSS = 'no commit is lost'
+
 /** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
 export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, successors: readonly string[]): string {
   const involved = [leader, ...heardMembers(facts).filter(({ name }) => successors.includes(name))]
@@ -20,9 +22,7 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
   if (older.length > 0)
     return `commits may be lost if a standby has just restarted or the primary is only paused, because Patroni or a release before 5.1 votes on ${older.join(', ')}`
   const silent = involved.find(({ report }) => report.commitSettings === null)
-  return silent
-    ? `whether commits are lost is unknown, because ${silent.name} does not report its settings`
-    : 'no commit is lost'
+  return silent ? `whether commits are lost is unknown, because ${silent.name} does not report its settings` : NO_LOSS
 }
 
 /** With these settings of a primary, no commit is acknowledged before a standby has it that an election would find. */

@@ -1,14 +1,10 @@
-import { unfitness, unfitnessWords } from '../../cluster/fitness.ts'
-import type { Position, Verdict } from '../../cluster/journal-event.ts'
 import { requiredSlots, shortfallWords, slotShortfall } from '../../cluster/logical-slots.ts'
 import { mayBePromoted } from '../../cluster/member.ts'
 import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
-import { failoverPriority } from '../../cluster/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
-import type { Insight, RaftGroup, StrayPrimary } from '../../ports/insight.ts'
+import type { Insight, Prospect, RaftGroup, StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
-import { verdictWords } from '../incidents/step-words.ts'
 import type { MemberReport } from './report.ts'
 
 /** A member as it answered, or did not. */
@@ -28,13 +24,6 @@ export interface SeenMember {
   readonly raftAddress?: string | undefined
 }
 
-/** A member that could take over, or could not: by the rules of the election itself. */
-export interface Candidate {
-  readonly member: string
-  readonly verdict: Verdict
-  readonly detail?: Position
-}
-
 /** Everything that one member, the teller, knows about the cluster in one moment. */
 export interface ClusterFacts {
   /** Milliseconds since 1970, by the clock of the teller. */
@@ -48,7 +37,7 @@ export interface ClusterFacts {
   readonly storeHeardMsAgo: number
   /** By name. */
   readonly members: readonly SeenMember[]
-  readonly candidates: readonly Candidate[]
+  readonly candidates: readonly Prospect[]
   readonly standbysOf: Insight['standbysOf']
   /** What the PostgreSQL of the lock's owner says, where its agent says nothing; `null`: it was not asked. */
   readonly silentOwner: ServerRole | null
@@ -97,7 +86,7 @@ export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
 }
 
 /** What keeps a member from taking the lock even if it wins the election. Failing writes at one member, as in a full DCS, count for all. */
-function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
+export function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
   const reporters = (code: ProblemCode): readonly string[] =>
     members.filter(({ report }) => report?.problems.some((one) => one.code === code)).map(({ name }) => name)
   if (reporters('dcs_write_fails').length > 0) return 'needs a DCS that accepts writes'
@@ -111,32 +100,10 @@ export function slotWords({ view, settings }: ClusterFacts, name: string): strin
   return shortfallWords(slotShortfall(requiredSlots(view.status.logicalSlots), member.data.logicalSlots))
 }
 
-/** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
-export function candidateWords(facts: ClusterFacts, { member, verdict, detail }: Candidate): string {
-  const { members } = facts
-  const slots = slotWords(facts, member)
-  const unfit = unfitnessWords(facts.view, member)
-  const words = unfit
-    ? `${unfit}, and is a last resort`
-    : `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
-  if (verdict === 'fit') return dcsObstacle(members, member) ?? words
-  const report = members.find(({ name }) => name === member)?.report
-  if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
-  return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
-}
-
-/** Members that could take over now, the best first. */
-export function successors(facts: ClusterFacts): readonly string[] {
-  const { candidates, members, view } = facts
-  const lacksSlots = (name: string): number => (slotWords(facts, name) === null ? 0 : 1)
-  const lsnOf = (name: string): number => members.find((member) => member.name === name)?.report?.lsn ?? 0
-  const priorityOf = (name: string): number => failoverPriority(memberNamed(view, name)?.data.tags ?? {})
-  const fit = candidates
+/** Members that could take over now. Those that would win with the present WAL positions come first. */
+export function successors({ candidates, members }: ClusterFacts): readonly string[] {
+  return candidates
     .filter(({ member, verdict }) => verdict === 'fit' && dcsObstacle(members, member) === null)
+    .sort((a, b) => Number(a.yields ?? false) - Number(b.yields ?? false))
     .map(({ member }) => member)
-  const defects = (name: string): number => unfitness(view, name).length
-  return fit.sort(
-    (a, b) =>
-      lsnOf(b) - lsnOf(a) || priorityOf(b) - priorityOf(a) || defects(a) - defects(b) || lacksSlots(a) - lacksSlots(b),
-  )
 }

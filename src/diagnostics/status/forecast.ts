@@ -1,7 +1,7 @@
 /**
  * What if this host were lost now? Writes go on only if three things hold without it: the Raft group has a majority, a member
- * leads, and in strict mode that member has a standby. Who may be elected and who may be a standby is decided by the HA cycle's
- * rules, in ha/leadership/preview.ts.
+ * leads, and in strict mode that member has a standby. Who wins the election and who may be a standby is decided by the HA cycle's
+ * rules, through ha/leadership/preview.ts. test/simulation/checks/forecast.test.ts compares the answers with real losses.
  */
 import { namesText } from '../../cluster/quantities.ts'
 import { type ClusterSettings, minimumSync, syncMode } from '../../cluster/settings.ts'
@@ -15,7 +15,7 @@ export interface Layout {
   readonly servers: readonly string[]
   /** `null`: the DCS runs on other hosts. */
   readonly voters: { readonly present: readonly string[]; readonly total: number } | null
-  /** Those that the election would accept. */
+  /** Those that may win the election, depending on which of them gets the last WAL. */
   readonly successors: readonly string[]
   /** Those that could confirm the commits of `primary` without `lost`. */
   standbysOf(primary: string, lost: string): readonly string[]
@@ -28,7 +28,7 @@ export const OBSTACLES = {
 } as const
 export type Obstacle = keyof typeof OBSTACLES
 
-export interface Forecast {
+export interface Outcome {
   /** One of these has the lock afterwards. */
   readonly leaders: readonly string[]
   /** Those of them that would take writes. */
@@ -37,8 +37,21 @@ export interface Forecast {
   readonly obstacle: Obstacle | null
 }
 
-/** A pause is left out: it is reported by itself, and the forecast tells what holds after it. */
-export function forecast(layout: Layout, lost: string): Forecast {
+/** The outcome for a running cluster, as it is published. */
+export interface Forecast {
+  /** A member's name, or a witness's Raft address. */
+  readonly host: string
+  /** With the present WAL positions, one of these leads afterwards. */
+  readonly leaders: readonly string[]
+  readonly writes: 'continue' | 'stop' | 'unknown'
+  /** Why writes stop, or why that is unknown. */
+  readonly because: string | null
+  /** The most WAL of acknowledged commits that is lost; `null`: unknown. */
+  readonly lostBytes: number | null
+}
+
+/** A pause is left out: it is reported by itself, and this tells what holds after it. */
+export function outcomeOf(layout: Layout, lost: string): Outcome {
   const { settings, leader, servers, voters } = layout
   const hasQuorum = !voters || voters.present.filter((one) => one !== lost).length >= majority(voters.total)
   // In failsafe mode the primary outlasts the DCS while every member answers it.
@@ -49,6 +62,10 @@ export function forecast(layout: Layout, lost: string): Forecast {
   const needed = syncMode(settings) === 'off' ? 0 : minimumSync(settings)
   const writers = leaders.filter((one) => needed === 0 || layout.standbysOf(one, lost).length >= needed)
   return { leaders, writers, obstacle: writers.length < leaders.length ? 'no standby' : null }
+}
+
+export function hostsOf({ servers, voters }: Layout): readonly string[] {
+  return [...new Set([...servers, ...(voters?.present ?? [])])]
 }
 
 export const SINGLE_LOSS = 'the loss of one host'
@@ -63,8 +80,8 @@ const REMEDIES: Readonly<Record<Obstacle, string>> = {
 /** The hosts that writes depend on, once for each reason. */
 export function singlePointsOfFailure(layout: Layout): readonly { readonly text: string; readonly todo: string }[] {
   const hosts = new Map<Obstacle, readonly string[]>()
-  for (const host of new Set([...layout.servers, ...(layout.voters?.present ?? [])])) {
-    const { obstacle } = forecast(layout, host)
+  for (const host of hostsOf(layout)) {
+    const { obstacle } = outcomeOf(layout, host)
     if (obstacle !== null) hosts.set(obstacle, [...(hosts.get(obstacle) ?? []), host])
   }
   return [...hosts].map(([obstacle, names]) => ({

@@ -1,22 +1,25 @@
-import { unfitness } from '../../cluster/fitness.ts'
+/** Applies forecast.ts to a running cluster, and says what it cannot know. */
+import { pending } from '../../cluster/failover-request.ts'
 import { bytesText, namesText } from '../../cluster/quantities.ts'
 import { syncMode } from '../../cluster/settings.ts'
-import { failoverPriority } from '../../cluster/tags.ts'
 import { memberNamed } from '../../cluster/view.ts'
-import { synchronousLossText } from './commit-safety.ts'
+import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
 import {
   type ClusterFacts,
   type HeardMember,
   heardMembers,
   hearsStore,
   leaderOf,
-  slotWords,
+  type SeenMember,
   successors,
 } from './facts.ts'
 import { failoverDelayText } from './fast-failover.ts'
-import { forecast, type Layout, OBSTACLES } from './forecast.ts'
+import { type Forecast, hostsOf, type Layout, OBSTACLES, type Obstacle, outcomeOf } from './forecast.ts'
 import { mayRealDataBeOutside } from './outsiders.ts'
 import { votesOf } from './raft-group.ts'
+import { isAsIntended, verdictOf } from './verdict.ts'
+
+const PAUSED = 'the cluster is paused'
 
 /** @returns `null`: no member leads */
 export function layoutOf(facts: ClusterFacts): Layout | null {
@@ -26,66 +29,130 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
   const streams = (name: string): boolean => heard.some((one) => one.name === name && one.report.isStreaming)
   const hostAt = (address: string): string => facts.members.find((one) => one.raftAddress === address)?.name ?? address
   const votes = votesOf(facts)
+  const first = winners(facts)
   return {
     settings: facts.settings,
     leader: leader.name,
     servers: heard.map(({ name }) => name),
     voters: votes && { present: votes.present.map(hostAt), total: votes.present.length + votes.absent.length },
-    successors: successors(facts),
+    successors: successors(facts).filter((name) => first.includes(name) || streams(name)),
     standbysOf: (primary, lost) => facts.standbysOf(primary, lost).filter(streams),
   }
 }
 
-/** Why a member that the election accepts would take no writes after the loss of the leader's host. */
-export function takeoverObstacle(facts: ClusterFacts, name: string): string | null {
-  const layout = layoutOf(facts)
-  const obstacle = layout && forecast({ ...layout, successors: [name] }, layout.leader).obstacle
-  return obstacle && OBSTACLES[obstacle]
+/** Those that win the election with the present WAL positions. Among them the fastest takes the lock. */
+function winners(facts: ClusterFacts): readonly string[] {
+  return successors(facts).filter((name) => !facts.candidates.some(({ member, yields }) => member === name && yields))
 }
 
-/** Who takes over if the leader is lost now, how soon, and what would be missing. `null`: nobody leads, or nobody could. */
+export function forecastsOf(facts: ClusterFacts): readonly Forecast[] {
+  const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
+  if (leader && layout) return hostsOf(layout).map((host) => forecastOf(facts, layout, leader, host))
+  const because = 'no member is known to lead'
+  return heardMembers(facts).map(({ name }) => ({
+    host: name,
+    leaders: [],
+    writes: 'unknown',
+    because,
+    lostBytes: null,
+  }))
+}
+
+function forecastOf(facts: ClusterFacts, layout: Layout, leader: HeardMember, host: string): Forecast {
+  const isLeader = host === leader.name
+  if (isLeader && facts.settings.paused) return { host, leaders: [], writes: 'stop', because: PAUSED, lostBytes: null }
+  const { leaders: possible, writers, obstacle } = outcomeOf(layout, host)
+  const leaders = isLeader ? winners(facts).filter((name) => possible.includes(name)) : possible
+  const blocked = possible.filter((name) => !writers.includes(name))
+  const doubt =
+    doubtAboutCluster(facts, layout, leader, host) ??
+    (obstacle === null && !isLeader ? null : doubtAboutOthers(facts, host, obstacle)) ??
+    (obstacle !== null && writers.length > 0
+      ? `writes stop if ${namesText(blocked, 'or')} wins the election: ${OBSTACLES[obstacle]}`
+      : null) ??
+    (possible.length > 0 && leaders.length === 0 ? 'no member wins the election with the present WAL positions' : null)
+  if (doubt !== null) return { host, leaders, writes: 'unknown', because: doubt, lostBytes: null }
+  const lostBytes = isLeader ? (leaders.length === 0 ? null : lossOf(facts, leader, leaders).bytes) : 0
+  return obstacle === null
+    ? { host, leaders, writes: 'continue', because: null, lostBytes }
+    : { host, leaders, writes: 'stop', because: OBSTACLES[obstacle], lostBytes }
+}
+
+/** The rules tell what a loss does to a cluster at rest, whose leader runs them. */
+function doubtAboutCluster(facts: ClusterFacts, layout: Layout, leader: HeardMember, host: string): string | null {
+  const request = pending(facts.view.failover)
+  const votes = votesOf(facts)
+  const unplaced = heardMembers(facts).filter(({ raftAddress }) => raftAddress === undefined)
+  if (mayRealDataBeOutside(facts)) return 'a host outside the cluster may hold the real data'
+  if (!hearsStore(facts)) return `${facts.teller} does not reach the DCS`
+  if (request && request.scheduledAt === null) return 'a change of leader is under way'
+  if (votes?.present.length === votes?.needed && layout.voters && unplaced.some(({ name }) => name === host))
+    return `the Raft group has no spare voter and ${host} does not report whether it votes`
+  if (host === leader.name) return null
+  if (!leader.report.hasPage) return `${leader.name} runs Patroni or an older release`
+  if (!hearsStore(facts, leader.name)) return `${leader.name} does not reach the DCS`
+  if (facts.settings.paused) return `${PAUSED}, so no agent adapts to a loss`
+  return isAsIntended(verdictOf(facts)) ? null : `${leader.name} is not known to take writes now`
+}
+
+/** A member that is hidden, or between two states, may yet vote, lead or confirm commits. One whose key has expired is gone. */
+function doubtAboutOthers(facts: ClusterFacts, lost: string, obstacle: Obstacle | null): string | null {
+  const doubtAbout = ({ name, report }: SeenMember): string | null => {
+    if (report === null) return memberNamed(facts.view, name) ? 'does not answer' : null
+    if (obstacle === 'no quorum' || name === leaderOf(facts)?.name) return null
+    if (!hearsStore(facts, name)) return 'does not reach the DCS'
+    if (!memberNamed(facts.view, name)) return 'has no member key yet'
+    if (obstacle === 'no standby' && report.inRecovery && !report.isStreaming) return 'does not stream yet'
+    if (report.action !== null || report.state === 'starting') return `is not ready: ${report.action ?? report.state}`
+    return doubtAboutVerdict(facts, name)
+  }
+  const doubts = facts.members.flatMap((member) => {
+    const doubt = member.name === lost ? null : doubtAbout(member)
+    return doubt === null ? [] : [`${member.name} ${doubt}`]
+  })
+  return doubts[0] ?? null
+}
+
+/** Why the election's verdict on a member that answers may not hold, after its name. */
+export function doubtAboutVerdict({ candidates, members }: ClusterFacts, name: string): string | null {
+  const candidate = candidates.find(({ member }) => member === name)
+  // Its agent reads the timeline once a cycle, so this is usual just after a change of leader.
+  const mayBeStale =
+    candidate?.verdict === 'old-timeline' && members.some((one) => one.name === name && one.report?.isStreaming)
+  return candidate?.unknown ?? (mayBeStale ? "streams, but has not reported the leader's timeline yet" : null)
+}
+
+/** The leader's forecast in words. `null`: nobody leads, or nobody could take over, which are problems of their own. */
 export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
-  const next = layout?.successors[0]
-  if (!leader || !layout || next === undefined || mayRealDataBeOutside(facts)) return null
-  const outcome = outageText(facts, layout, leader, next) ?? takeoverText(facts, leader, next)
-  return `If ${leader.name} were lost now: ${outcome}.`
+  if (!leader || !layout || mayRealDataBeOutside(facts)) return null
+  const { leaders, writes, because } = forecastOf(facts, layout, leader, leader.name)
+  if (writes !== 'unknown' && layout.successors.length === 0) return null
+  const start = `If ${leader.name} were lost now:`
+  if (because === PAUSED) return `${start} no automatic failover, because ${because}.`
+  const names = namesText(leaders, 'or')
+  if (writes === 'stop')
+    return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.`
+  const takeover = (): string =>
+    `${names} takes over, ${failoverDelayText(facts)}; ${lossOf(facts, leader, leaders).text}`
+  if (writes === 'continue') return `${start} ${takeover()}.`
+  const isLikely = leaders.length > 0 && outcomeOf(layout, leader.name).obstacle === null && hearsStore(facts)
+  return `${start} unknown, because ${because}.${isLikely ? ` Otherwise ${takeover()}.` : ''}`
 }
 
-function outageText(facts: ClusterFacts, layout: Layout, leader: HeardMember, next: string): string | null {
-  if (facts.settings.paused) return 'no automatic failover, because the cluster is paused'
-  if (!hearsStore(facts, next)) return `${next} could not take over until it reaches the DCS again`
-  const { leaders, writers, obstacle } = forecast(layout, leader.name)
-  if (obstacle === null) {
-    const votes = votesOf(facts)
-    return leader.raftAddress === undefined && votes && votes.present.length === votes.needed
-      ? `unknown, because the Raft group has no spare voter and ${leader.name} does not report whether it votes`
-      : null
+function lossOf(
+  facts: ClusterFacts,
+  leader: HeardMember,
+  leaders: readonly string[],
+): { readonly bytes: number | null; readonly text: string } {
+  if (syncMode(facts.settings) !== 'off') {
+    const text = synchronousLossText(facts, leader, leaders)
+    return { bytes: text === NO_LOSS ? 0 : null, text }
   }
-  const because = `because ${OBSTACLES[obstacle]}`
-  if (leaders.length === 0) return `no failover, ${because}`
-  const blocked = namesText(
-    leaders.filter((name) => !writers.includes(name)),
-    'or',
-  )
-  return writers.length === 0
-    ? `${blocked} would lead but take no writes, ${because}`
-    : `unknown. Writes stop if ${blocked} wins the election, ${because}`
-}
-
-function takeoverText(facts: ClusterFacts, leader: HeardMember, next: string): string {
-  const { settings, members, view } = facts
-  const lsnOf = (name: string): number | null => members.find((one) => one.name === name)?.report?.lsn ?? null
-  const rank = (name: string): string =>
-    `${lsnOf(name)} ${failoverPriority(memberNamed(view, name)?.data.tags ?? {})} ${unfitness(view, name).length} ${slotWords(facts, name) === null}`
-  // Among equals the faster one wins.
-  const equals = successors(facts).filter((name) => rank(name) === rank(next))
-  const loss = syncMode(settings) === 'off' ? lossText(leader, lsnOf(next)) : synchronousLossText(facts, leader, equals)
-  return `${namesText(equals, 'or')} takes over, ${failoverDelayText(facts)}; ${loss}`
-}
-
-function lossText({ report }: HeardMember, theirs: number | null): string {
-  const behind = theirs === null || report.lsn === null ? null : Math.max(0, report.lsn - theirs)
-  if (behind === null) return 'commits of the last moments may be lost'
-  return behind === 0 ? 'it has all that is written now' : `up to ${bytesText(behind)} of commits are lost`
+  const theirs = facts.candidates.filter(({ member }) => leaders.includes(member)).map(({ detail }) => detail?.lsn ?? 0)
+  const least = Math.min(...theirs)
+  if (leader.report.lsn === null || least === 0) return { bytes: null, text: 'commits of the last moments may be lost' }
+  const bytes = Math.max(0, leader.report.lsn - least)
+  const text = bytes === 0 ? 'it has all that is written now' : `up to ${bytesText(bytes)} of commits are lost`
+  return { bytes, text }
 }

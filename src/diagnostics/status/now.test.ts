@@ -110,7 +110,7 @@ test('no takeover is promised without the store, and no winner among equals', ()
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(
     stateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
-    'If n1 were lost now: n2 could not take over until it reaches the DCS again.',
+    'If n1 were lost now: unknown, because n2 does not reach the DCS.',
   )
   assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
 })
@@ -521,7 +521,11 @@ describe('the diagnosis of a sick cluster', () => {
       'members/n2': { logical_slots: {} },
       'members/n3': { logical_slots: { cdc: 'ready' } },
     }
-    const state = stateOf(factsOf({ keys }))
+    const candidates = [
+      { member: 'n2', verdict: 'fit', yields: true },
+      { member: 'n3', verdict: 'fit' },
+    ] as const
+    const state = stateOf(factsOf({ keys, facts: { candidates } }))
     assert.deepEqual(state.members[1]?.takeover, { can: true, words: 'could take over, but lacks logical slot cdc' })
     assert.deepEqual(state.members.map(takeoverCell), ['', 'yes, but lacks logical slot cdc', 'yes'])
     assert.deepEqual(
@@ -573,11 +577,6 @@ describe('the document', () => {
     assert.deepEqual([state?.teller, state?.verdict], ['n [2J1', { code: 'not-known', sentence: 'a b' }])
     assert.deepEqual([state?.members.length, state?.problems], [1, []])
   })
-})
-
-test('of two standbys with the same WAL the one with the higher priority is named as the successor', () => {
-  const keys = { 'members/n3': { api_url: 'http://n3:8008/patroni', tags: { failover_priority: 2 } } }
-  assert.match(stateOf(factsOf({ keys })).ifLeaderIsLost ?? '', /n3 takes over/)
 })
 
 test('a minor update is advised as a rolling restart, and no restart while a member has fallen back', () => {
@@ -802,7 +801,7 @@ describe('the built-in Raft', () => {
       ...facts,
       view: { ...facts.view, members: facts.view.members.filter(({ name }) => scene.members?.[name] !== null) },
       members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })),
-      raftGroup: { self: 'n2:2380', members: group },
+      raftGroup: { self: 'n2:2380', members: group, configured: ['n1:2380', 'n2:2380', 'n3:2380'] },
     })
   }
 

@@ -10,24 +10,15 @@ import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
 import { divergedCommits } from './diverged-commits.ts'
-import {
-  type ClusterFacts,
-  candidateWords,
-  type HeardMember,
-  hearsStore,
-  leaderOf,
-  type SeenMember,
-  successors,
-} from './facts.ts'
+import { type ClusterFacts, type HeardMember, hearsStore, leaderOf, type SeenMember } from './facts.ts'
 import { fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
-import { singlePointsOfFailure } from './forecast.ts'
-import { layoutOf } from './leader-loss.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
 import { commonProblems, foreignDataText, listedCommonProblems, SHARED_PROBLEMS } from './outsiders.ts'
-import { absentVoters, lostMajority, removalAdvice } from './raft-group.ts'
+import { absentVoters, lostMajority, removalAdvice, unjoinedHosts } from './raft-group.ts'
+import { missingRedundancy, noSuccessor } from './redundancy.ts'
 import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
-import { isAsIntended, type Verdict, verdictOf } from './verdict.ts'
+import { isAsIntended, type Verdict } from './verdict.ts'
 import { notWarmed } from './warmth.ts'
 
 /** A problem as a check returns it: the caller knows the member. */
@@ -47,21 +38,6 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
   if (member.report === null) return [silent(facts, member)]
   const found = MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
   return found.length > 0 ? found : notReady(member)
-}
-
-/** Left out where its cause is listed: a broken replica, an absent voter, or the lack of a successor. */
-function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
-  const layout = layoutOf(facts)
-  if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
-  const isBroken = ({ name, report }: SeenMember): boolean =>
-    name !== layout.leader &&
-    !report?.isStreaming &&
-    ofMembers.some(({ member, severity }) => member === name && severity !== 'note')
-  const hasReplicas = facts.members.length > 1
-  if (facts.members.some(isBroken) || absentVoters(facts) || (hasReplicas && layout.successors.length === 0)) return []
-  // A single host promises no failover.
-  if (!hasReplicas && (layout.voters?.total ?? 1) === 1) return []
-  return singlePointsOfFailure(layout).map((found) => ({ ...found, severity: 'warning' }))
 }
 
 /** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
@@ -155,18 +131,8 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
           },
         ),
   (facts) => coded('voter_absent', absentVoters(facts)),
-  (facts) => {
-    const others = facts.members.length - 1
-    if (others === 0 || leaderOf(facts) === null || facts.settings.standbyCluster || successors(facts).length > 0)
-      return null
-    const why = facts.candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
-    return {
-      code: 'no_successor',
-      severity: 'error',
-      text: 'no member could take over now',
-      todo: `If the leader is lost, there is no primary.${why.length === 0 ? '' : ` ${why.join('; ')}.`}`,
-    }
-  },
+  unjoinedHosts,
+  noSuccessor,
   (facts) => {
     const leader = leaderOf(facts)
     const text = leader && localCommitText(leader)

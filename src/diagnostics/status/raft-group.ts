@@ -1,10 +1,11 @@
-import { splitHostPort } from '../../cluster/host-port.ts'
+import { hostOf, splitHostPort } from '../../cluster/host-port.ts'
 import { hostsIn, rulesIn } from '../../cluster/listed-hosts.ts'
 import { namesText } from '../../cluster/quantities.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { majority } from '../../raft/core/membership.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, hearsStore, type SeenMember } from './facts.ts'
+import { foreignDataText } from './outsiders.ts'
 import type { Found } from './problems.ts'
 
 interface Votes {
@@ -46,7 +47,7 @@ export function absentVoters(facts: ClusterFacts): Found | null {
   return {
     severity: 'warning',
     text: `${facts.teller} does not reach the Raft ${absent.length === 1 ? 'voter' : 'voters'} at ${namesText(absent)}`,
-    todo: `Start the agent there, or repair the network. Take a host that is gone for good out with matriarchctl ${listsHosts(facts) ? 'member' : 'raft'} remove.`,
+    todo: `Start the agent there, or repair the network. If the host is gone for good, ${listsHosts(facts) ? 'run matriarchctl member replace or, without a new host, matriarchctl member remove' : 'add another and run matriarchctl raft remove'}.`,
   }
 }
 
@@ -57,6 +58,50 @@ export function removalAdvice(facts: ClusterFacts, { name, raftAddress }: SeenMe
   if (!listsHosts(facts)) return commandLine`matriarchctl raft remove ${raftAddress}`
   const { host } = splitHostPort(raftAddress, null)
   return commandLine`matriarchctl member replace ${host} NAME=ADDRESS --ca DIRECTORY or, without a new host, matriarchctl member remove ${host}`
+}
+
+/** A voter that is no member. One that is not connected may also be a member whose agent was stopped. */
+export interface Witness {
+  readonly address: string
+  readonly isConnected: boolean
+}
+
+export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
+  const servers = listsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
+  // A member of an older release does not publish its Raft address, but it is on the host of its REST address.
+  const unplaced = facts.members.flatMap(({ raftAddress, apiUrl }) =>
+    raftAddress === undefined && apiUrl !== null ? [hostOf(apiUrl)] : [],
+  )
+  return (facts.raftGroup?.members ?? [])
+    .filter(({ address, isVoter }) => isVoter && !facts.members.some(({ raftAddress }) => raftAddress === address))
+    .filter(({ address }) => ![...servers, ...unplaced].includes(splitHostPort(address, null).host))
+    .map(({ address, isConnected }) => ({ address, isConnected }))
+}
+
+/** `member add` has changed the configuration for these hosts, and their agents have not come. */
+export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly Found[] {
+  const joined = raftGroup?.members.map(({ address }) => splitHostPort(address, null).host) ?? settings.joiningHosts
+  return settings.joiningHosts
+    .filter((host) => !joined.includes(host))
+    .map((host) => ({
+      severity: 'warning',
+      text: `member add is unfinished: the host ${host} has not joined the Raft group`,
+      todo: commandLine`Install the files that it wrote on that host, and start the agent there. If the address is wrong, run matriarchctl member remove ${host}`,
+    }))
+}
+
+/** The key of a member outlives its removal by up to `ttl`. Its silence is then no fault. */
+export function withoutRemoved(facts: ClusterFacts): ClusterFacts {
+  const { raftGroup, view } = facts
+  const isRemoved = (member: SeenMember): boolean =>
+    member.report === null &&
+    member.name !== lockOwner(view) &&
+    member.raftAddress !== undefined &&
+    raftGroup?.members.every(({ address }) => address !== member.raftAddress) === true &&
+    foreignDataText(facts, member) === null
+  const members = facts.members.filter((member) => !isRemoved(member))
+  const candidates = facts.candidates.filter(({ member }) => members.some(({ name }) => name === member))
+  return { ...facts, members, candidates }
 }
 
 /** Then `member remove` works, which also takes the host out of `pg_hba`. */

@@ -2,6 +2,7 @@ import type { Json } from '../../cluster/json.ts'
 import type { Problem, Severity } from '../../cluster/problem.ts'
 import type { RunningWork } from '../../cluster/work-progress.ts'
 import { Fields } from './fields.ts'
+import { readForecast, readTakeover, readWitness } from './read-forecast.ts'
 import type { ClusterState, MemberState } from './state.ts'
 import { verdictCode } from './verdict.ts'
 
@@ -22,7 +23,9 @@ export function readState(document: Json | undefined): ClusterState | null {
     verdict: { code: verdictCode(all.in('verdict').text('code')), sentence },
     problems: all.list('problems', readCause),
     ifLeaderIsLost: all.text('ifLeaderIsLost'),
+    forecasts: all.list('forecasts', readForecast),
     members: all.list('members', readMember),
+    witnesses: all.list('witnesses', readWitness),
     lockOwner: all.text('lockOwner'),
     storeHeardMsAgo: all.number('storeHeardMsAgo') ?? 0,
     settings: {
@@ -77,9 +80,6 @@ function readWork(fields: Fields): RunningWork | null {
 export function readMember(fields: Fields): MemberState | null {
   const name = fields.text('name')
   if (name === null) return null
-  const takeover = fields.in('takeover')
-  const words = takeover.text('words')
-  const planned = takeover.flag('onlyBySwitchover') ? { onlyBySwitchover: true as const } : {}
   return {
     name,
     apiUrl: fields.text('apiUrl'),
@@ -101,7 +101,7 @@ export function readMember(fields: Fields): MemberState | null {
     stalls: fields.texts('stalls'),
     work: fields.list('work', readWork),
     leaseLeftMs: fields.number('leaseLeftMs'),
-    takeover: words === null ? null : { can: takeover.flag('can'), words, ...planned },
+    takeover: readTakeover(fields.in('takeover')),
     warmRatio: fields.number('warmRatio'),
     slots: fields.list('slots', (slot) => {
       const slotName = slot.text('name')

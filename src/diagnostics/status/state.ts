@@ -1,25 +1,18 @@
 import { pending } from '../../cluster/failover-request.ts'
-import { unfitness } from '../../cluster/fitness.ts'
 import { memberAddress, rowRole } from '../../cluster/member-rows.ts'
 import type { Problem } from '../../cluster/problem.ts'
 import { windowLines } from '../../cluster/recovery-window.ts'
 import { syncMode } from '../../cluster/settings.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { RunningWork } from '../../cluster/work-progress.ts'
-import {
-  type Candidate,
-  type ClusterFacts,
-  candidateWords,
-  type HeardMember,
-  leaderOf,
-  leads,
-  type SeenMember,
-  successors,
-} from './facts.ts'
-import { ifLeaderIsLost, takeoverObstacle } from './leader-loss.ts'
+import { type ClusterFacts, type HeardMember, leaderOf, leads, type SeenMember } from './facts.ts'
+import type { Forecast } from './forecast.ts'
+import { forecastsOf, ifLeaderIsLost } from './leader-loss.ts'
 import { problemsOf, withVerdict } from './problems.ts'
+import { type Witness, witnessesOf } from './raft-group.ts'
 import type { DiskReport, SlotReport } from './report.ts'
 import { stallWords } from './stalls.ts'
+import { type Takeover, takeoverOf } from './takeover.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
 
 /** A member as the page and the tool show it. Positions and sizes are bytes. */
@@ -51,8 +44,8 @@ export interface MemberState {
   readonly stalls: readonly string[]
   readonly work: readonly RunningWork[]
   readonly leaseLeftMs: number | null
-  /** `null`: it leads. `onlyBySwitchover`: it could lead, but only while the present leader's host stays up. */
-  readonly takeover: { readonly can: boolean; readonly words: string; readonly onlyBySwitchover?: true } | null
+  /** `null`: it leads. */
+  readonly takeover: Takeover | null
   /** The share of the primary's hot blocks that it has read; `null`: it is not warmed, or that is unknown. */
   readonly warmRatio: number | null
   readonly slots: readonly SlotReport[]
@@ -69,7 +62,10 @@ export interface ClusterState {
   readonly verdict: Verdict
   readonly problems: readonly Problem[]
   readonly ifLeaderIsLost: string | null
+  /** One for each member and witness that is up. */
+  readonly forecasts: readonly Forecast[]
   readonly members: readonly MemberState[]
+  readonly witnesses: readonly Witness[]
   readonly lockOwner: string | null
   readonly storeHeardMsAgo: number
   readonly settings: {
@@ -101,7 +97,9 @@ export function stateOf(facts: ClusterFacts): ClusterState {
     verdict,
     problems: withVerdict(problemsOf(facts), verdict),
     ifLeaderIsLost: ifLeaderIsLost(facts),
+    forecasts: forecastsOf(facts),
     members: facts.members.map((member) => memberState(facts, member)),
+    witnesses: witnessesOf(facts),
     lockOwner: leaderOf(facts)?.name ?? lockOwner(view),
     storeHeardMsAgo: Math.round(storeHeardMsAgo),
     settings: {
@@ -158,15 +156,6 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
     pendingRestart: report?.pendingRestart ?? [],
     scheduledRestart: report?.scheduledRestart ?? null,
   }
-}
-
-function takeoverOf(facts: ClusterFacts, candidate: Candidate): MemberState['takeover'] {
-  const { member } = candidate
-  const can = successors(facts).includes(member) && unfitness(facts.view, member).length === 0
-  const obstacle = can ? takeoverObstacle(facts, member) : null
-  return obstacle === null
-    ? { can, words: candidateWords(facts, candidate) }
-    : { can: false, words: obstacle, onlyBySwitchover: true }
 }
 
 /** Its own word counts more than what the store showed last. */

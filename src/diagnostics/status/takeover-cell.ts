@@ -1,8 +1,28 @@
-import type { MemberState } from './state.ts'
+/** The words for the forecast that `status` and the dashboard share. */
+import { namesText } from '../../cluster/quantities.ts'
+import type { Witness } from './raft-group.ts'
+import type { ClusterState, MemberState } from './state.ts'
 
 /** The answer under "Could take over". A yes keeps its reservation, such as a missing logical slot. */
 export function takeoverCell({ takeover, warmRatio }: Pick<MemberState, 'takeover' | 'warmRatio'>): string {
   if (takeover === null) return ''
+  if (takeover.unknown !== undefined) return `unknown: ${takeover.unknown}`
   const warm = warmRatio === null ? '' : ` (${Math.floor(warmRatio * 100)} % warm)`
   return takeover.can ? `yes${warm}${/, but .*/.exec(takeover.words)?.[0] ?? ''}` : `no: ${takeover.words}`
+}
+
+/** The cells under Member, Role and State. */
+export function witnessWords({ address, isConnected }: Witness): [name: string, role: string, state: string] {
+  return isConnected ? [address, 'witness', 'voting'] : [address, 'Raft voter', 'not connected']
+}
+
+/** The forecasts for all hosts but the leader's, one sentence for each outcome. Empty while writes do not succeed anyway. */
+export function otherLosses({ forecasts, lockOwner, verdict }: ClusterState): readonly string[] {
+  if (verdict.code !== 'writable') return []
+  const hosts = new Map<string, readonly string[]>()
+  for (const { host, writes, because } of forecasts) {
+    const outcome = `${writes === 'unknown' ? writes : `writes ${writes}`}${because === null ? '' : `, because ${because}`}`
+    if (host !== lockOwner) hosts.set(outcome, [...(hosts.get(outcome) ?? []), host])
+  }
+  return [...hosts].map(([outcome, names]) => `If ${namesText(names, 'or')} were lost now: ${outcome}.`)
 }

@@ -1,67 +1,159 @@
-import { mayBePromoted } from '../../cluster/member.ts'
-import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
+/**
+ * Runs the election and the choice of synchronous standbys without acting on them, for the forecast of `status`. It builds
+ * the facts that each member would have, and asks the rules that the HA cycle asks.
+ */
+import type { Verdict as MemberVerdict } from '../../cluster/journal-event.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
 import { isNostream, isNosync, replicatefrom } from '../../cluster/tags.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import { EMPTY_VIEW, memberNamed } from '../../cluster/view.ts'
+import { walEnd } from '../../cluster/wal-end.ts'
+import type { Prospect } from '../../ports/insight.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
-import { isQuorumActive, isSyncActive } from '../sync/active.ts'
-import { isSiteExcluded } from '../sync/by-site.ts'
-import type { ClusterFacts } from './facts.ts'
-import { dataObjection, inability, type MemberObjection, positionOf } from './member-rules.ts'
-import type { Considered } from './rule.ts'
+import { isQuorumActive } from '../sync/active.ts'
+import { orderBySite } from '../sync/by-site.ts'
+import { bestCopy } from './best-copy.ts'
+import { elect } from './contests.ts'
+import { NO_TRUST } from './dcs-trust.ts'
+import type { ClusterFacts, RaceFacts } from './facts.ts'
+import { dataObjection, inability, positionOf } from './member-rules.ts'
+import { OWN_RULES } from './own-rules.ts'
+import { judgePromises } from './promise-rule.ts'
+import { knownPosition, synchronousStandby } from './race-rules.ts'
+import { decide, type Verdict } from './rule.ts'
 import { consideredAs } from './succession.ts'
 
+const FREE_SINCE = 0 as Instant
+/** Every head start and every bounded wait of the election is over by then. */
+const MUCH_LATER = later(FREE_SINCE, 24 * 3_600_000)
+
 /**
- * How each member but the leader would stand in the race if the leader were lost now, given that it has the best copy then. For
- * those who look on: nothing is logged, nothing is noted in the journal, and no request of an operator counts.
- * @param leader `null`: nobody leads
+ * How each member but the leader would fare if the leader were lost now. A pause and an operator's request are left out.
+ * While there is a leader, any standby may be the furthest when it is lost, so `fit` means that it would win with the best copy.
+ * @param leader `null`: nobody leads, and `fit` means that it wins
  */
 export function previewSuccession(
   cluster: ClusterFacts,
   leader: string | null,
   heard: readonly PeerStatus[],
-): readonly Considered[] {
-  const { members, sync } = cluster.view
-  // A member that the key names counts itself; any other one needs the word of as many.
-  const voters = heard.filter(
-    (peer) => peer.name !== leader && isSyncMember(sync, peer.name) && peer.kind === 'reachable',
+): readonly Prospect[] {
+  const said = cluster.view.members.map(
+    ({ name }): PeerStatus =>
+      heard.find((one) => one.name === name && name !== leader) ?? { kind: 'unreachable', name },
   )
-  const lacksVotes = isQuorumActive(cluster) && voters.length <= sync.quorum
-  return members
-    .filter(({ name }) => name !== leader)
-    .map((member): Considered => {
-      const { name } = member
-      if (!mayBePromoted(member)) return { member: name, verdict: 'not-allowed' }
-      if (isSyncActive(cluster) && !isQuorumActive(cluster) && !isSyncMember(sync, name))
-        return { member: name, verdict: 'not-synchronous' }
-      const peer = heard.find((one) => one.name === name)
-      if (peer?.kind !== 'reachable') return { member: name, verdict: 'unreachable' }
-      const objection = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
-      if (!objection && lacksVotes && !isSyncLeader(sync, name)) return { member: name, verdict: 'too-few-votes' }
-      return consideredAs(peer, objection ?? (leader === null ? newerTimeline(cluster, peer, heard) : null))
-    })
+  const answers = said.map((peer) => caughtUp(cluster, peer, said))
+  const rivals = answers.filter(({ name }) => name !== leader)
+  const winnersAt = (now: Instant): readonly PeerStatus[] =>
+    rivals.filter((peer) => race(cluster, peer, answers, now).objection === null)
+  const first = winnersAt(FREE_SINCE)
+  const winners = first.length > 0 ? first : winnersAt(MUCH_LATER)
+  return rivals.map((peer): Prospect => {
+    const isForeign = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
+    const doubt = isForeign ? { unknown: 'runs Patroni or a release before 5.1' } : {}
+    if (winners.includes(peer)) return { ...consideredAs(peer, null), ...doubt }
+    const verdict = race(cluster, peer, leader === null ? answers : behind(peer, answers), MUCH_LATER)
+    if (verdict.objection === null) return { ...consideredAs(peer, null), yields: true, ...doubt }
+    const prospect = refusal(cluster, peer, verdict)
+    return prospect.verdict === 'not-allowed' ? prospect : { ...prospect, ...doubt }
+  })
+}
+
+/** For a planned cluster: all members run, have the same WAL, and are synchronous if they may be. */
+export function previewAtBest({ view, settings }: ClusterFacts, leader: string): readonly Prospect[] {
+  const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
+  const level = { inRecovery: true, lsn: walEnd(1 as Lsn), follows: null, role: 'replica', timeline: null } as const
+  const heard = view.members.map(
+    ({ name, data }): PeerStatus => ({ kind: 'reachable', name, ...level, tags: data.tags, watchdogFailed: false }),
+  )
+  return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, heard)
 }
 
 /** The members that would stream directly from `primary`, and may be its synchronous standbys, once the key of `lost` has expired. */
 export function previewStandbys({ view, settings }: ClusterFacts, primary: string, lost: string): readonly string[] {
+  const replicas = view.members.filter(({ name, data }) => name !== primary && name !== lost && !isNostream(data.tags))
+  const direct = replicas.filter(
+    (member) => !replicas.some((other) => other !== member && other.name === replicatefrom(member.data.tags)),
+  )
+  const standbys = direct
+    .filter(({ data }) => !isNosync(data.tags))
+    .map(({ name, data }) => ({ name, site: data.site, isDoubtful: false }))
   const policy = { mode: settings.synchronousCrossSite, primarySite: memberNamed(view, primary)?.data.site ?? null }
-  const replicas = view.members.filter(({ name }) => name !== primary && name !== lost)
-  return replicas
-    .filter(({ data: { tags, site } }) => !isNosync(tags) && !isNostream(tags) && !isSiteExcluded(policy, site))
-    .filter((member) => !replicas.some((other) => other !== member && other.name === replicatefrom(member.data.tags)))
-    .map(({ name }) => name)
+  return orderBySite(policy, standbys).map(({ name }) => name)
 }
 
-/** A member stands back for a rival on a newer timeline, however much WAL it has itself. */
-function newerTimeline(
-  cluster: ClusterFacts,
-  { name, timeline }: Extract<PeerStatus, { kind: 'reachable' }>,
-  heard: readonly PeerStatus[],
-): MemberObjection | null {
-  const { sync } = cluster.view
-  if (timeline === null || (isSyncActive(cluster) && isSyncLeader(sync, name))) return null
-  const newer = heard
-    .filter((peer) => peer.kind === 'reachable')
-    .filter((peer) => inability(peer) === null && (!isSyncActive(cluster) || isSyncMember(sync, peer.name)))
-    .find((peer) => (peer.timeline ?? timeline) > timeline)?.timeline
-  return newer ? { rule: 'old-timeline', timeline, clusterTimeline: newer } : null
+/** As `shouldTakeLock` and `collectPromises` decide for one member. Its agent is taken to have run, and read the DCS, for long. */
+function race({ view, settings }: ClusterFacts, own: PeerStatus, all: readonly PeerStatus[], now: Instant): Verdict {
+  const { name } = own
+  const peer = own.kind === 'reachable' ? own : null
+  const facts: RaceFacts = {
+    view: { ...view, leader: null },
+    settings: { ...settings, paused: false },
+    name,
+    tags: peer?.tags ?? memberNamed(view, name)?.data.tags ?? {},
+    now,
+    server:
+      peer?.inRecovery === false
+        ? { kind: 'primary', timeline: peer.timeline, systemIdentifier: null }
+        : { kind: 'standby' },
+    request: null,
+    lockedView: view,
+    trust: { ...NO_TRUST, isConfirmed: true },
+    freeSince: FREE_SINCE,
+    agentStartedAt: LONG_AGO,
+    promotionFailedAt: null,
+    fenceFailedAt: null,
+    watchdogWorks: !peer?.watchdogFailed,
+    position: peer && positionOf(peer),
+    aheadSeenAt: FREE_SINCE,
+    answers: all.filter((other) => other.name !== name),
+    startSeenAt: null,
+    unattended: null,
+    primarySeen: null,
+  }
+  const early = decide(OWN_RULES, facts)
+  if (early.verdict !== 'undecided') return early
+  const verdict = elect(facts)
+  const { position, answers } = facts
+  if (verdict.objection !== null || position === null || !isQuorumActive(facts)) return verdict
+  const reserved = view.status.timeline ?? null
+  const promised = judgePromises({ name, sync: view.sync, position, answers, reserved, hasEnded: true })
+  if (promised.kind === 'promote') return verdict
+  return { ...verdict, verdict: 'stand-back', objection: { rule: bestCopy.name, because: promised.because } }
+}
+
+/** A member first streams the WAL of a standby that is ahead and will not lead. */
+function caughtUp(cluster: ClusterFacts, peer: PeerStatus, all: readonly PeerStatus[]): PeerStatus {
+  const { catchUpFrom } = race(cluster, peer, all, FREE_SINCE)
+  const source = all.find(({ name }) => name === catchUpFrom)
+  if (peer.kind !== 'reachable' || source?.kind !== 'reachable' || isNostream(peer.tags)) return peer
+  return source.timeline === peer.timeline ? { ...peer, lsn: source.lsn } : peer
+}
+
+/** The answers as they would be if `best` had more WAL than the others on its timeline. */
+function behind(best: PeerStatus, all: readonly PeerStatus[]): readonly PeerStatus[] {
+  if (best.kind !== 'reachable') return all
+  return all.map((peer) =>
+    peer.kind === 'reachable' && peer.timeline === best.timeline && peer.lsn >= best.lsn
+      ? { ...peer, lsn: walEnd(Math.max(1, best.lsn - 1) as Lsn) }
+      : peer,
+  )
+}
+
+/** Names the objection in the terms of the journal. A rule that has no such term speaks for itself. */
+function refusal(cluster: ClusterFacts, peer: PeerStatus, { objection, considered }: Verdict): Prospect {
+  const as = (verdict: MemberVerdict): Prospect => ({ member: peer.name, verdict })
+  const rule = objection?.rule
+  if (rule === synchronousStandby.name) return as('not-synchronous')
+  if (rule === knownPosition.name) return as('unreachable')
+  if (peer.kind === 'unreachable')
+    return as(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
+  const own = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
+  if (own) return consideredAs(peer, own)
+  const rival = considered.find(({ verdict }) => verdict === 'primary' || verdict === 'ahead')
+  if (rule !== bestCopy.name || rival?.verdict === 'primary')
+    return { ...as('passed-over'), because: objection?.because ?? '' }
+  if (rival?.detail && rival.detail.timeline !== peer.timeline)
+    return { ...as('old-timeline'), detail: { timeline: peer.timeline } }
+  if (rival?.detail) return { ...as('behind'), detail: rival.detail }
+  return as(considered.some(({ verdict }) => verdict.startsWith('equal-')) ? 'equal' : 'too-few-votes')
 }

@@ -1,119 +1,186 @@
 /**
- * Compares the forecast of `status` with what a loss then does. `FORECAST_STATES=1000` samples more states. The simulated DCS has no
- * voters, so the test stops it when it has taken away their majority.
+ * Compares the forecast of `status` with what a loss then does: who leads, whether writes go on, and how much is lost.
+ * `FORECAST_STATES=2000` samples more states, from number `FORECAST_FROM` on. The simulated DCS has no voters, so the test stops it
+ * while the agents that would be its majority do not run.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { later } from '../../../src/cluster/time.ts'
-import { forecast, type Layout } from '../../../src/diagnostics/status/forecast.ts'
-import { layoutOf } from '../../../src/diagnostics/status/leader-loss.ts'
-import { readReport } from '../../../src/diagnostics/status/report.ts'
-import { addressesOf } from '../../../src/ha/leadership/known-members.ts'
-import { previewStandbys, previewSuccession } from '../../../src/ha/leadership/preview.ts'
-import type { PeerStatus } from '../../../src/ports/peers.ts'
+import type { Forecast } from '../../../src/diagnostics/status/forecast.ts'
+import { type ClusterState, stateOf } from '../../../src/diagnostics/status/state.ts'
+import type { RaftGroup } from '../../../src/ports/insight.ts'
 import { Rng } from '../engine/random.ts'
+import { CATALOGUE } from '../faults/catalogue.ts'
+import type { FaultKind } from '../faults/fault.ts'
 import { crashHost } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'
-import { WITNESS } from '../world/witness.ts'
+import { factsSeenBy } from './forecast-facts.ts'
 
 const STATES = Number(process.env['FORECAST_STATES'] ?? 60)
-const TAGS = [{}, {}, {}, {}, { nofailover: true }, { nosync: true }, { failover_priority: 2 }, { replicatefrom: 'b' }]
+const FROM = Number(process.env['FORECAST_FROM'] ?? 0)
 
-async function layoutSeenByLeader(stage: Stage, voters: readonly string[], down: readonly string[]): Promise<Layout> {
-  const { agent, name: leader } = stage.leader
-  assert.ok(agent)
-  const { memory, peers, clock } = agent.ha
-  const { view } = memory.store
-  assert.ok(view)
-  const heard: PeerStatus[] = []
-  const budget = { deadline: later(clock.now(), 1500), signal: new AbortController().signal }
-  void peers.statuses(addressesOf(view.members), budget).then((answers) => heard.push(...answers))
-  await stage.run(2000)
-  const cluster = { view, settings: memory.settings }
-  const layout = layoutOf({
-    ...cluster,
-    at: 0,
-    teller: leader,
-    scope: 'forecast',
-    storeHeardMsAgo: 0,
-    silentOwner: null,
-    members: view.members.map(({ name, data }) => ({
-      name,
-      raftAddress: name,
-      report: readReport(data.raw),
-      apiUrl: null,
-      silentBecause: null,
-      silentForMs: null,
-    })),
-    raftGroup: {
-      self: leader,
-      members: voters.map((address) => ({ address, isVoter: true, isConnected: !down.includes(address) })),
-    },
-    candidates: previewSuccession(cluster, leader, heard),
-    standbysOf: (primary, lost) => previewStandbys(cluster, primary, lost),
-  })
-  assert.ok(layout)
-  return layout
+const TAGS = [
+  ...[{}, {}, {}, {}, {}],
+  ...[{ nofailover: true }, { nosync: true }, { failover_priority: 2 }, { sync_priority: 3 }, { replicatefrom: 'b' }],
+]
+
+/** Faults that an agent can observe. One that shows only in a promotion, such as a failing script, cannot be forecast. */
+const OF_HOSTS: readonly FaultKind[] = [
+  ...(['agent killed', 'agent frozen', 'agent stopped', 'postmaster killed', 'postmaster frozen'] as const),
+  ...(['host crashed', 'host frozen', 'replay lags', 'bulk load', 'leader key deleted'] as const),
+  ...(['switchover', 'restart', 'reinitialize', 'paused'] as const),
+]
+/** Only with an external DCS, because the stand-in for Raft knows no network. They begin before the loop can have missed them. */
+const OF_NETWORK: readonly FaultKind[] = ['member isolated', 'member without store', 'store hangs']
+const NOTICED_MS = 9000
+
+type Moment = 'settled' | 'during a fault' | 'after a fault'
+
+interface Sample {
+  readonly moment: Moment
+  readonly told: Forecast
+  /** `null`: the forecast was right, or unknown. */
+  readonly wrong: string | null
 }
 
-/** @returns the kind of the forecast, or how it was wrong */
-async function loseOneHost(seed: string): Promise<string> {
+/** @returns the group as its members see it; `null`: the DCS is external */
+function standInForRaft(
+  { world }: Stage,
+  voters: readonly string[],
+  lost: ReadonlySet<string>,
+): () => RaftGroup | null {
+  if (voters.length === 0) return () => null
+  const runs = (name: string): boolean =>
+    !lost.has(name) && (!world.hosts.has(name) || world.host(name).agent?.process.isRunning === true)
+  let end: (() => void) | null = null
+  const poll = (): void => {
+    const hasMajority = voters.filter(runs).length * 2 > voters.length
+    if (hasMajority) end?.()
+    end = hasMajority ? null : (end ?? world.store.trouble('*', { kind: 'hung', applies: false }))
+    world.scheduler.after(250, poll)
+  }
+  poll()
+  return () => ({
+    self: '',
+    members: voters.map((address) => ({ address, isVoter: true, isConnected: runs(address) })),
+  })
+}
+
+async function disturb(stage: Stage, rng: Rng, moment: Moment, kinds: readonly FaultKind[]): Promise<string> {
+  const kind = rng.pick(kinds)
+  const end = CATALOGUE[kind]({ world: stage.world, rng })
+  await stage.run((OF_NETWORK.includes(kind) ? NOTICED_MS : 20) + rng.exponential(12_000))
+  if (moment === 'during a fault') return kind
+  end?.()
+  await stage.run(20 + rng.exponential(6000))
+  return kind
+}
+
+/** Where the WAL of each server ends. A write between the question and the loss can change who is ahead. */
+function walEnds({ world }: Stage): string {
+  return [...world.hosts.values()].map(({ server }) => server.files?.position.lsn).join()
+}
+
+async function whatHappens(stage: Stage): Promise<{ leader: string | null; writes: boolean; lostBytes: number }> {
+  const { writer, durability } = stage.world
+  const lostBefore = durability.lostBytes
+  await stage.run(75_000)
+  const { lastAckAt } = writer
+  await stage.run(3000)
+  const writes = writer.lastAckAt > lastAckAt
+  // In failsafe mode a primary writes without the leader key.
+  const leader = (writes ? stage.primary?.name : stage.holder) ?? null
+  return { leader, writes, lostBytes: durability.lostBytes - lostBefore }
+}
+
+function mistakes(
+  state: ClusterState,
+  told: Forecast,
+  seen: Awaited<ReturnType<typeof whatHappens>>,
+  { isStill, mustSurvive }: { readonly isStill: boolean; readonly mustSurvive: boolean },
+): readonly string[] {
+  const isGreen = state.verdict.code === 'writable' && state.problems.length === 0
+  const green = mustSurvive && isGreen && !seen.writes ? ['status was green'] : []
+  if (told.writes === 'unknown') return green
+  const able = state.members.filter(({ takeover }) => takeover?.can || takeover?.onlyBySwitchover)
+  const leaders =
+    isStill || told.leaders.length === 0 ? told.leaders : [...told.leaders, ...able.map(({ name }) => name)]
+  // A DCS without a quorum expires no key.
+  const isKeyStale = !seen.writes && told.because?.includes('quorum')
+  const isLeaderRight = isKeyStale || (seen.leader === null ? leaders.length === 0 : leaders.includes(seen.leader))
+  const isBound = told.lostBytes !== null && (isStill || state.settings.sync !== 'off')
+  return [
+    ...green,
+    ...(seen.writes === (told.writes === 'continue') ? [] : ['writes']),
+    ...(isLeaderRight ? [] : ['leader']),
+    ...(isBound && seen.lostBytes > (told.lostBytes ?? 0) ? ['loss'] : []),
+  ]
+}
+
+/** @returns `null`: no agent ran that could have been asked */
+async function loseOneHost(seed: string): Promise<Sample | null> {
   const rng = new Rng(seed)
   const members = ['a', 'b', 'c', 'd', 'e'].slice(0, rng.int(2, 5))
-  const voters = rng.pick([[], members, [...members, WITNESS]])
-  const witnesses = voters.slice(members.length)
+  const voters = rng.pick([[], [], members, members, [...members, 'w1'], [...members, 'w1', 'w2']])
   const tags = Object.fromEntries(members.slice(1).map((name) => [name, rng.pick(TAGS)]))
   const config = {
     synchronous_mode: rng.pick([false, true, 'quorum']),
     // Without any standby, a strict cluster would never take its first write.
-    synchronous_mode_strict: rng.chance(0.6) && !tags['b']?.nosync,
+    synchronous_mode_strict: rng.chance(0.6) && !('nosync' in (tags['b'] ?? {})),
     synchronous_node_count: rng.int(1, 2),
     failsafe_mode: rng.chance(0.3),
+    check_timeline: rng.chance(0.3),
   }
-  let result = 'wrong: not played'
+  const moment = rng.pick<Moment>(['settled', 'settled', 'during a fault', 'after a fault'])
+  let sample: Sample | null = null
   const play = async (stage: Stage): Promise<void> => {
     const { world } = stage
-    const down: string[] = []
+    const lost = new Set<string>()
+    const group = standInForRaft(stage, voters, lost)
     const lose = (name: string): void => {
-      down.push(name)
-      if (name !== WITNESS) crashHost(world, stage.host(name))
-      if (voters.length > 0 && down.length * 2 >= voters.length)
-        world.store.trouble('*', { kind: 'hung', applies: false })
+      lost.add(name)
+      if (world.hosts.has(name)) crashHost(world, stage.host(name))
     }
-    const others = [...stage.standbys.map(({ name }) => name), ...witnesses]
-    if (others.length > 1 && rng.chance(0.4)) lose(rng.pick(others))
-    await stage.run(45_000)
-    const layout = await layoutSeenByLeader(stage, voters, down)
-    const lost = rng.chance(0.5) ? layout.leader : rng.pick(others.filter((name) => !down.includes(name)))
-    const told = forecast(layout, lost)
-    lose(lost)
-    await stage.run(70_000)
-    const { lastAckAt } = world.writer
-    await stage.run(3000)
-    const writer = world.writer.lastAckAt > lastAckAt ? stage.leader.name : null
-    // In failsafe mode a primary writes without the leader key.
-    const leader = writer ?? stage.holder
-    const isLeaderRight =
-      told.obstacle === 'no quorum' ||
-      (leader === undefined ? told.leaders.length === 0 : told.leaders.includes(leader))
-    const isRight = isLeaderRight && writer === (told.writers.find((name) => name === leader) ?? null)
-    const kind = told.obstacle !== null && told.writers.length > 0 ? 'unknown' : (told.obstacle ?? 'writes go on')
-    result = isRight ? kind : `wrong: ${JSON.stringify({ seed, config, tags, voters, down, told, leader, writer })}`
+    const others = [...stage.standbys.map(({ name }) => name), ...voters.slice(members.length)]
+    if (others.length > 1 && rng.chance(0.35)) lose(rng.pick(others))
+    await stage.run(45_000 + rng.between(0, 5000))
+    const kinds = [...OF_HOSTS, ...(voters.length === 0 ? OF_NETWORK : [])]
+    const fault = moment === 'settled' ? null : await disturb(stage, rng, moment, kinds)
+    const agents = [...world.hosts.values()].flatMap(({ agent }) => (agent?.process.isRunning ? [agent] : []))
+    const before = walEnds(stage)
+    const facts = agents.length === 0 ? null : await factsSeenBy(world, rng.pick(agents), group)
+    const state = facts && stateOf(facts)
+    if (!state?.forecasts.length) return
+    const ofLeader = state.forecasts.find(({ host }) => host === state.lockOwner)
+    const told = ofLeader && rng.chance(0.5) ? ofLeader : rng.pick(state.forecasts)
+    lose(told.host)
+    await stage.run(50)
+    const isStill = walEnds(stage) === before
+    const seen = await whatHappens(stage)
+    const found = mistakes(state, told, seen, { isStill, mustSurvive: voters.length >= 3 })
+    const story = { seed, found, moment, fault, config, tags, voters, lost: [...lost], told, seen }
+    sample = { moment, told, wrong: found.length === 0 ? null : JSON.stringify(story) }
   }
-  const options = { writeEveryMs: 1000, witness: witnesses.length > 0 }
+  const options = { writeEveryMs: 1000 }
   const scenario = { name: seed, members, tags, config, options, guard: { name: 'none', out: {} }, play }
   assert.deepEqual((await perform(scenario, { guarded: true })).violations, [], seed)
-  return result
+  return sample
 }
 
-test('the forecast for the loss of a member or a witness says who leads, and whether writes go on', async (t) => {
-  const counts: Record<string, number> = {}
-  for (let state = 0; state < STATES; state += 1) {
-    const result = await loseOneHost(`forecast/${state}`)
-    counts[result] = (counts[result] ?? 0) + 1
+test('the forecast for the loss of a member or a witness is what then happens, or unknown', async (t) => {
+  const samples: Sample[] = []
+  for (let state = FROM; state < FROM + STATES; state += 1) {
+    const sample = await loseOneHost(`forecast/${state}`)
+    if (sample) samples.push(sample)
   }
-  t.diagnostic(JSON.stringify(counts))
-  const { unknown = 0, ...known } = counts
-  assert.deepEqual(Object.keys(known).sort(), ['no quorum', 'no standby', 'no successor', 'writes go on'])
-  assert.ok(unknown < STATES * 0.05)
+  const count = (moment: Moment, writes: Forecast['writes']): number =>
+    samples.filter((one) => one.moment === moment && one.told.writes === writes).length
+  for (const moment of ['settled', 'during a fault', 'after a fault'] as const) {
+    const figures = (['continue', 'stop', 'unknown'] as const).map((writes) => `${count(moment, writes)} ${writes}`)
+    t.diagnostic(`${moment}: ${figures.join(', ')}`)
+  }
+  const wrong = samples.flatMap((one) => one.wrong ?? [])
+  assert.equal(wrong.join('\n'), '')
+  const settled = samples.filter(({ moment }) => moment === 'settled').length
+  assert.ok(count('settled', 'unknown') < settled * 0.05)
+  assert.ok(count('settled', 'continue') > 0 && count('settled', 'stop') > 0 && samples.length > STATES * 0.9)
 })

@@ -1,0 +1,122 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import { memberDataFrom } from '../../cluster/member.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { version } from '../../cluster/stored.ts'
+import { EMPTY_VIEW } from '../../cluster/view.ts'
+import type { Prospect } from '../../ports/insight.ts'
+import type { ClusterFacts } from './facts.ts'
+import { withoutRemoved } from './raft-group.ts'
+import { readState } from './read-state.ts'
+import { readReport } from './report.ts'
+import { type ClusterState, stateOf } from './state.ts'
+import { otherLosses, takeoverCell } from './takeover-cell.ts'
+
+interface Scene {
+  readonly servers?: readonly string[]
+  readonly voters?: readonly string[]
+  readonly configured?: readonly string[]
+  /** Their keys still live. */
+  readonly silent?: readonly string[]
+  readonly config?: JsonObject
+  readonly candidate?: Partial<Prospect>
+}
+
+/** n1 leads. The state is passed through its JSON form. */
+function seen({ servers = ['n1', 'n2'], voters = servers, silent = [], ...scene }: Scene): ClusterState {
+  const documentOf = (name: string): JsonObject => ({
+    state: 'running',
+    dashboard: { holds_lock: name === 'n1' },
+    ...(name === 'n1'
+      ? { role: 'primary', xlog: { location: 900 } }
+      : { role: 'replica', xlog: { received_location: 800 }, replication_state: 'streaming' }),
+  })
+  const members = servers.map((name) => ({ name, version: version('1'), session: null, data: memberDataFrom({}) }))
+  const facts: ClusterFacts = {
+    at: 1,
+    teller: 'n1',
+    scope: 'orders',
+    view: { ...EMPTY_VIEW, members },
+    settings: clusterSettings(scene.config ?? {}, DEFAULT_TIMING),
+    storeHeardMsAgo: 0,
+    silentOwner: null,
+    members: servers.map((name) => ({
+      name,
+      apiUrl: null,
+      raftAddress: `${name}:2380`,
+      report: silent.includes(name) ? null : readReport(documentOf(name)),
+      silentBecause: null,
+      silentForMs: null,
+    })),
+    raftGroup: {
+      self: 'n1:2380',
+      configured: scene.configured ?? voters,
+      members: voters.map((name) => ({ address: `${name}:2380`, isVoter: true, isConnected: true })),
+    },
+    candidates: servers.slice(1).map((member) => ({
+      member,
+      verdict: silent.includes(member) ? 'unreachable' : 'fit',
+      detail: { lsn: 800 },
+      ...scene.candidate,
+    })),
+    standbysOf: (...gone) => servers.filter((name) => !gone.includes(name)),
+  }
+  const state = readState(JSON.parse(JSON.stringify(stateOf(withoutRemoved(facts)))))
+  assert.ok(state)
+  return state
+}
+
+const THREE = ['n1', 'n2', 'n3']
+const WITH_WITNESS = { voters: ['n1', 'n2', 'w'] }
+const problems = (scene: Scene): readonly string[] => seen(scene).problems.map(({ text }) => text)
+
+test('each member and witness has a forecast, and the witness is listed', () => {
+  const state = seen(WITH_WITNESS)
+  assert.deepEqual(state.forecasts, [
+    { host: 'n1', leaders: ['n2'], writes: 'continue', because: null, lostBytes: 100 },
+    { host: 'n2', leaders: ['n1'], writes: 'continue', because: null, lostBytes: 0 },
+    { host: 'w:2380', leaders: ['n1'], writes: 'continue', because: null, lostBytes: 0 },
+  ])
+  assert.deepEqual(state.witnesses, [{ address: 'w:2380', isConnected: true }])
+  assert.deepEqual(otherLosses(state), ['If n2 or w:2380 were lost now: writes continue.'])
+})
+
+test('a cluster that has had three voters is warned, and one that is meant to be smaller is not', () => {
+  const isWarned = (scene: Scene): boolean => problems(scene).some((text) => text.includes('can stop all writes'))
+  assert.deepEqual([problems({}), problems({ servers: ['n1'] })], [[], []])
+  assert.match(seen({}).ifLeaderIsLost ?? '', /no failover, because the Raft group would lose its quorum/)
+  assert.ok(isWarned({ configured: THREE }))
+  assert.ok(isWarned({ servers: ['n1'], configured: THREE }))
+  assert.ok(isWarned({ config: { expect_redundancy: true } }))
+  assert.deepEqual(problems({ configured: THREE, config: { expect_redundancy: false } }), [])
+  assert.ok(isWarned({ servers: ['n1'], voters: ['n1', 'v', 'w'], config: { expect_redundancy: false } }))
+})
+
+test('a standby that runs Patroni is unknown, and never unfit', () => {
+  const unknown = 'runs Patroni or a release before 5.1'
+  const fit = seen({ ...WITH_WITNESS, candidate: { unknown } })
+  assert.deepEqual(fit.members.map(takeoverCell), ['', `unknown: ${unknown}`])
+  assert.match(fit.ifLeaderIsLost ?? '', /now: unknown, because n2 runs Patroni .* Otherwise n2 takes over/)
+  assert.deepEqual(fit.problems, [])
+  assert.deepEqual(problems({ ...WITH_WITNESS, candidate: { unknown, verdict: 'too-few-votes' } }), [
+    'it is unknown whether a member could take over now',
+  ])
+})
+
+test('a standby whose agent does not answer is unknown while its key lives', () => {
+  const state = seen({ ...WITH_WITNESS, silent: ['n2'] })
+  assert.deepEqual(state.members.map(takeoverCell), ['', 'unknown: its agent does not answer'])
+  assert.equal(state.ifLeaderIsLost, 'If n1 were lost now: unknown, because n2 does not answer.')
+})
+
+test('a host that member add awaits is unfinished work until it is in the Raft group', () => {
+  assert.deepEqual(problems({ ...WITH_WITNESS, config: { joining_hosts: ['w', 'typo'] } }), [
+    'member add is unfinished: the host typo has not joined the Raft group',
+  ])
+})
+
+test('a removed member raises nothing while its key expires', () => {
+  const state = seen({ ...WITH_WITNESS, servers: ['n1', 'n2', 'n3'], silent: ['n3'] })
+  assert.deepEqual([state.problems, state.members.length, state.forecasts[0]?.writes], [[], 2, 'continue'])
+})

@@ -1,0 +1,32 @@
+import type { Fields } from './fields.ts'
+import type { Forecast } from './forecast.ts'
+import type { Witness } from './raft-group.ts'
+import type { Takeover } from './takeover.ts'
+
+export function readForecast(fields: Fields): Forecast | null {
+  const [host, writes] = [fields.text('host'), fields.text('writes')]
+  if (host === null) return null
+  return {
+    host,
+    leaders: fields.texts('leaders'),
+    writes: writes === 'continue' || writes === 'stop' ? writes : 'unknown',
+    because: fields.text('because'),
+    lostBytes: fields.number('lostBytes'),
+  }
+}
+
+export function readTakeover(fields: Fields): Takeover | null {
+  const [words, unknown] = [fields.text('words'), fields.text('unknown')]
+  if (words === null) return null
+  return {
+    can: fields.flag('can'),
+    words,
+    ...(fields.flag('onlyBySwitchover') ? { onlyBySwitchover: true } : {}),
+    ...(unknown === null ? {} : { unknown }),
+  }
+}
+
+export function readWitness(fields: Fields): Witness | null {
+  const address = fields.text('address')
+  return address === null ? null : { address, isConnected: fields.flag('isConnected') }
+}

@@ -1,0 +1,45 @@
+/** The problems that the forecast raises: a cluster that should outlast the loss of one host is not green unless it would. */
+import type { Problem } from '../../cluster/problem.ts'
+import { type ClusterFacts, hearsStore, leaderOf, type SeenMember, successors } from './facts.ts'
+import { type Layout, singlePointsOfFailure } from './forecast.ts'
+import { layoutOf } from './leader-loss.ts'
+import type { Found } from './problems.ts'
+import { absentVoters } from './raft-group.ts'
+import { candidateWords, takeoverOf } from './takeover.ts'
+import { isAsIntended, verdictOf } from './verdict.ts'
+
+export function noSuccessor(facts: ClusterFacts): Found | null {
+  const { members, settings, candidates } = facts
+  if (members.length < 2 || leaderOf(facts) === null || settings.standbyCluster || successors(facts).length > 0)
+    return null
+  const why = candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
+  const reasons = why.length === 0 ? '' : ` ${why.join('; ')}.`
+  if (candidates.some((candidate) => takeoverOf(facts, candidate).unknown))
+    return { code: 'no_successor', severity: 'warning', text: 'it is unknown whether a member could take over now', todo: reasons.trim() }
+  const todo = `If the leader is lost, there is no primary.${reasons}`
+  return { code: 'no_successor', severity: 'error', text: 'no member could take over now', todo }
+}
+
+/** Left out where its cause is listed: a broken replica, an absent voter, or the lack of a successor. */
+export function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
+  const layout = layoutOf(facts)
+  if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
+  const isBroken = ({ name, report }: SeenMember): boolean =>
+    name !== layout.leader &&
+    !report?.isStreaming &&
+    ofMembers.some(({ member, severity }) => member === name && severity !== 'note')
+  if (facts.members.some(isBroken) || absentVoters(facts) || noSuccessor(facts)) return []
+  const isSmall = (layout.voters?.total ?? facts.members.length) < 3
+  if (isSmall && !(facts.settings.expectsRedundancy ?? mayHaveBeenLarger(facts, layout))) return []
+  const accept = isSmall ? 'If the cluster is meant to be this small, set expect_redundancy to false. Otherwise: ' : ''
+  return singlePointsOfFailure(layout).map(({ text, todo }) => ({
+    severity: 'warning',
+    text,
+    todo: accept + todo,
+  }))
+}
+
+/** With another DCS nothing records the former members, and only a single one is plainly not meant to fail over. */
+function mayHaveBeenLarger({ raftGroup, members }: ClusterFacts, { voters }: Layout): boolean {
+  return voters ? (raftGroup?.configured?.length ?? 0) >= 3 : members.length > 1
+}

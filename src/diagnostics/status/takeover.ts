@@ -1,0 +1,52 @@
+import { unfitness, unfitnessWords } from '../../cluster/fitness.ts'
+import { memberNamed } from '../../cluster/view.ts'
+import type { Prospect } from '../../ports/insight.ts'
+import { verdictWords } from '../incidents/step-words.ts'
+import { type ClusterFacts, dcsObstacle, slotWords, successors } from './facts.ts'
+import { OBSTACLES, outcomeOf } from './forecast.ts'
+import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
+
+/** Whether writes would go on under this member if the leader's host were lost. */
+export interface Takeover {
+  readonly can: boolean
+  readonly words: string
+  /** It could lead, but only while the present leader's host stays up. */
+  readonly onlyBySwitchover?: true
+  /** Why `can` is only an estimate. */
+  readonly unknown?: string
+}
+
+export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
+  const { member } = candidate
+  const layout = layoutOf(facts)
+  const can = successors(facts).includes(member) && unfitness(facts.view, member).length === 0
+  const obstacle = can && layout ? outcomeOf({ ...layout, successors: [member] }, layout.leader).obstacle : null
+  if (obstacle !== null) return { can: false, words: OBSTACLES[obstacle], onlyBySwitchover: true }
+  const unknown = whyUnknown(facts, candidate)
+  return { can, words: candidateWords(facts, candidate), ...(unknown === null ? {} : { unknown }) }
+}
+
+/** While its key lives, a silent member may be running, and reach the others. */
+function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string | null {
+  const { members, view } = facts
+  const isSilent = members.some(({ name, report }) => name === member && report === null)
+  const mayRun = memberNamed(view, member)?.data.state !== 'stopped'
+  return verdict === 'unreachable' && isSilent && mayRun
+    ? 'its agent does not answer'
+    : doubtAboutVerdict(facts, member)
+}
+
+/** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
+export function candidateWords(facts: ClusterFacts, { member, verdict, detail, because }: Prospect): string {
+  const { members } = facts
+  if (because !== undefined) return `stands back: ${because}`
+  const slots = slotWords(facts, member)
+  const unfit = unfitnessWords(facts.view, member)
+  const words = unfit
+    ? `${unfit}, and is a last resort`
+    : `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
+  if (verdict === 'fit') return dcsObstacle(members, member) ?? words
+  const report = members.find(({ name }) => name === member)?.report
+  if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
+  return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
+}

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/json.ts'
+import type { Lsn } from '../../cluster/lsn.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { version } from '../../cluster/stored.ts'
+import { viewFromKeys } from '../../cluster/view.ts'
+import { walEnd } from '../../cluster/wal-end.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
+import { previewSuccession } from './preview.ts'
+
+type Reachable = Extract<PeerStatus, { kind: 'reachable' }>
+
+function standby(name: string, lsn: number, changes: Partial<Reachable> = {}): Reachable {
+  const server = { inRecovery: true, role: 'replica', timeline: null, watchdogFailed: false } as const
+  return { kind: 'reachable', name, lsn: walEnd(lsn as Lsn), follows: 'a', tags: {}, ...server, ...changes }
+}
+
+/** The member a is lost. @returns the verdicts of b and c */
+function fates(
+  heard: readonly PeerStatus[],
+  keys: JsonObject = {},
+  config: JsonObject = {},
+  leader: string | null = 'a',
+) {
+  const members = Object.fromEntries(['a', 'b', 'c'].map((name) => [`members/${name}`, { api_url: `http://${name}` }]))
+  const stored = Object.entries({ ...members, ...keys }).map(
+    ([key, value]) => [key, { text: JSON.stringify(value), version: version('1'), session: null }] as const,
+  )
+  const cluster = { view: viewFromKeys(new Map(stored)), settings: clusterSettings(config, DEFAULT_TIMING) }
+  return previewSuccession(cluster, leader, heard)
+    .filter(({ member }) => member !== 'a')
+    .map(({ verdict, yields, unknown }) => `${yields ? 'yields' : verdict}${unknown ? '?' : ''}`)
+}
+
+test('the winner has the most WAL, then the higher priority, then the logical slots', () => {
+  const preferred = { tags: { failover_priority: 2 } }
+  assert.deepEqual(fates([standby('b', 500), standby('c', 500)]), ['fit', 'fit'])
+  assert.deepEqual(fates([standby('b', 600), standby('c', 500, preferred)]), ['fit', 'yields'])
+  assert.deepEqual(fates([standby('b', 500), standby('c', 500, preferred)]), ['yields', 'fit'])
+  const keys = {
+    status: { optime: 500, logical_slots: { cdc: { lsn: 5, timeline: 4, database: 'd', plugin: 'p' } } },
+    'members/b': { logical_slots: {} },
+    'members/c': { logical_slots: { cdc: 'ready' } },
+  }
+  assert.deepEqual(fates([standby('b', 500), standby('c', 500)], keys), ['yields', 'fit'])
+})
+
+test('without a leader only the winner is fit', () => {
+  assert.deepEqual(fates([standby('b', 600), standby('c', 500)], {}, {}, null), ['fit', 'behind'])
+})
+
+test('a member that lags wins with the WAL of a standby that must not lead', () => {
+  const heard = [standby('b', 500), standby('c', 9_000_000, { tags: { nofailover: true } })]
+  assert.deepEqual(fates(heard, { status: { optime: 9_000_000 } }), ['fit', 'not-allowed'])
+  assert.deepEqual(fates(heard.slice(0, 1), { status: { optime: 9_000_000 } }), ['too-far-behind', 'unreachable'])
+})
+
+test('a quorum needs its votes, and the failsafe record bars a member that it leaves out', () => {
+  const sync = { leader: 'a', sync_standby: 'b,c', quorum: 1 }
+  assert.deepEqual(fates([standby('b', 500)], { sync }, { synchronous_mode: 'quorum' }), [
+    'too-few-votes',
+    'unreachable',
+  ])
+  const failsafe = { a: 'http://a', b: 'http://b' }
+  const heard = [standby('b', 500), standby('c', 500)]
+  assert.deepEqual(fates(heard, { failsafe }, { failsafe_mode: true }), ['fit', 'passed-over'])
+})
+
+test('the verdict on a member that sends no vote is an estimate', () => {
+  const { follows: _, ...patroni } = standby('c', 500)
+  assert.deepEqual(fates([standby('b', 500), patroni]), ['fit', 'fit?'])
+})
