@@ -15,7 +15,12 @@ export function noSuccessor(facts: ClusterFacts): Found | null {
   const why = candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
   const reasons = why.length === 0 ? '' : ` ${why.join('; ')}.`
   if (candidates.some((candidate) => takeoverOf(facts, candidate).unknown))
-    return { code: 'no_successor', severity: 'warning', text: 'it is unknown whether a member could take over now', todo: reasons.trim() }
+    return {
+      code: 'no_successor',
+      severity: 'warning',
+      text: 'it is unknown whether a member could take over now',
+      todo: reasons.trim(),
+    }
   const todo = `If the leader is lost, there is no primary.${reasons}`
   return { code: 'no_successor', severity: 'error', text: 'no member could take over now', todo }
 }
