@@ -48,6 +48,7 @@ import { StoreProbe } from './store-probe.ts'
 import { TornRecords } from './torn-record.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
 import { ownLogin, ownServer, upgradeKeeper } from './upgrade/side.ts'
+import { startStore } from './waiting.ts'
 import { walWatch } from './wal-watch.ts'
 import { Warming, warmingFacts } from './warming.ts'
 
@@ -206,11 +207,11 @@ export class Agent {
 
   /** @returns the exit code */
   async run(): Promise<number> {
-    const { settings, store, clock, log, service, server } = this.#parts
+    const { settings, clock, log, service, server } = this.#parts
     const { signal } = this.#end
     void service.starts()
     if (!(await lockDataDirectory(settings.config.postgresql.dataDir, clock, log.log('agent'), signal))) return 0
-    const started = await store.start(signal)
+    const started = await startStore(this.#parts, signal)
     if (started.kind === 'stopped') return 0
     if (started.kind === 'fatal') {
       log.log('agent').critical(started.text)

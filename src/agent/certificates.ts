@@ -1,6 +1,7 @@
 import type { JsonObject } from '../cluster/json.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import { elapsedMs, LONG_AGO } from '../cluster/time.ts'
+import { unfinishedRotation } from '../config/ca-rotation.ts'
 import {
   changeHostCertificates,
   hostTls,
@@ -61,6 +62,7 @@ export class CertificateKeeper implements CertificateDesk {
     this.#judgedAt = clock.now()
     const { findings, expiries } = judgeCertificates(this.#loaded.uses, this.#loaded.texts, clock.wallMs())
     this.expiries = expiries
+    problems.report('ca_rotation_unfinished', unfinishedRotation(this.#parts.document(), this.#loaded.texts))
     for (const [code, wanted] of [
       ['certificate_unusable', 'error'],
       ['certificate_expires', 'expiry'],

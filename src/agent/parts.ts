@@ -1,4 +1,5 @@
 import type { RestServer } from '../api/rest-server.ts'
+import type { WaitingAgent } from '../api/waiting.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import type { Config } from '../config/types.ts'
 import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
@@ -41,7 +42,7 @@ export interface AgentParts {
   readonly newStrike: () => Promise<Strike | null>
   /** Takes away what the lease guard does not need any more. */
   readonly leaveGuard: () => Promise<void>
-  readonly serve: (control: AgentControl) => RestServer
+  readonly serve: (control: AgentControl | WaitingAgent) => RestServer
   readonly journal: {
     readonly cycles: CycleJournal
     /** Writes down what is not written yet; gives up soon where the disk hangs. */

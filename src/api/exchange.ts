@@ -21,17 +21,15 @@ import { type ApiResponse, bare, errorPage, text, unsupportedMethod } from './re
 import { findRoute, type Route } from './routes.ts'
 import type { StatusText } from './status-text.ts'
 import type { UnreadAnswers } from './unread.ts'
+import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 import { isFromForeignPage } from './web-page.ts'
 
 /** What all requests share. The configuration is swapped as a whole at a reload. */
-export interface Service {
-  readonly control: AgentControl
+export interface Transport {
+  readonly version: string
   readonly clock: Clock
   readonly log: Log
-  readonly observer: Observer
-  readonly statusText: StatusText
   readonly allowlist: Allowlist
-  readonly dashboard: Dashboard
   readonly openApi: () => Promise<Buffer | null>
   readonly page: () => Promise<Buffer | null>
   readonly connections: Connections
@@ -48,6 +46,16 @@ export interface Service {
   readonly waiting: Set<AbortController>
 }
 
+export interface Service extends Transport {
+  readonly control: AgentControl
+  readonly observer: Observer
+  readonly statusText: StatusText
+  readonly dashboard: Dashboard
+}
+
+/** That of a running agent, or of one that still waits for its Raft group. */
+export type AnyService = Service | (Transport & { readonly agent: WaitingAgent })
+
 /** No configuration document is near this; the store itself takes less. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
 /** All bodies that are on their way at the same time. */
@@ -63,7 +71,7 @@ const LOGGED_TARGET_MAX = 500
 export function serve(
   request: IncomingMessage,
   response: ServerResponse,
-  service: Service,
+  service: AnyService,
   mayKeep: () => boolean,
 ): void {
   if (service.isStatusOnly && !(request.method === 'GET' && request.url === '/patroni')) {
@@ -91,7 +99,7 @@ export function serve(
 function answerTo(
   message: IncomingMessage,
   response: ServerResponse,
-  service: Service,
+  service: AnyService,
 ): ApiResponse | Promise<ApiResponse> {
   const { method = '', url = '/' } = message
   if (url.length > REQUEST_LINE_MAX) return errorPage(414)
@@ -99,6 +107,8 @@ function answerTo(
   const target = knownTarget(url)
   const route = findRoute(method, target.segment)
   if (!route) return unsupportedMethod(method)
+  if ('agent' in service)
+    return waitingAnswer(service.agent, { method, ...target }, { wallMs: service.clock.wallMs(), page: service.page })
   const status = service.control.status()
   const call = new LiveCall(service, status, response)
   if (route.guard === null) return route.handler({ method, ...target, body: NO_BODY }, call)
@@ -163,7 +173,7 @@ export function presented(socket: TLSSocket): boolean {
  * implementation pool connections without asking and try no second time when one turns out stale, which would make
  * this member look dead in a leader race: theirs are closed (spec rest-api.md 2.2).
  */
-function isKept(request: IncomingMessage, { isStopping }: Service): boolean {
+function isKept(request: IncomingMessage, { isStopping }: Transport): boolean {
   if (isStopping) return false
   const agent = request.headers['user-agent']
   return !agent?.startsWith('Patroni/') || request.headers.connection?.toLowerCase() === 'keep-alive'
@@ -198,7 +208,7 @@ function failed(
   request: IncomingMessage,
   remoteAddress: string | undefined,
   error: unknown,
-  { log }: Service,
+  { log }: Transport,
 ): ApiResponse {
   // Nobody is left to hear it.
   if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') return bare(400)
@@ -221,7 +231,7 @@ export function dateHeader(wallMs: number): string {
   return dateText
 }
 
-function send(request: IncomingMessage, response: ServerResponse, answer: ApiResponse, service: Service): void {
+function send(request: IncomingMessage, response: ServerResponse, answer: ApiResponse, service: Transport): void {
   if (response.destroyed || response.headersSent) return
   const isBare = answer.shape === 'bare' || request.method === 'HEAD' || request.method === 'OPTIONS'
   const shown = isBare ? bare(answer.status) : answer
@@ -244,7 +254,7 @@ function logRequest(
   remoteAddress: string | undefined,
   status: number,
   latencyMs: number,
-  { log }: Service,
+  { log }: Transport,
 ): void {
   const target = (request.url ?? '').slice(0, LOGGED_TARGET_MAX)
   const line = `${request.method} ${target} HTTP/${request.httpVersion}`

@@ -288,6 +288,20 @@ export const METRICS: readonly Metric[] = [
   ),
 ]
 
+/** Of an agent that has not inspected its server: it serves in no role, and has this problem. */
+export function waitingMetrics({ scope, name }: Pick<MemberStatus, 'scope' | 'name'>, code: string): string {
+  const member = `scope="${label(scope)}",name="${label(name)}"`
+  const samples: Readonly<Record<string, string>> = {
+    patroni_primary: `{${member}} 0`,
+    patroni_standby_leader: `{${member}} 0`,
+    patroni_replica: `{${member}} 0`,
+    matriarch_problem: `{${member},code="${code}"} 1`,
+  }
+  return METRICS.filter((one) => one.name in samples)
+    .map((one) => `# HELP ${one.name} ${one.help}\n# TYPE ${one.name} ${one.type}\n${one.name}${samples[one.name]}\n`)
+    .join('')
+}
+
 /** The body of `GET /metrics`, in the text format of Prometheus. */
 export function metricsText(picture: Picture, outlook: Outlook): string {
   const member = `scope="${label(picture.status.scope)}",name="${label(picture.status.name)}"`

@@ -3,7 +3,7 @@ import https from 'node:https'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { clientAddress } from './access.ts'
-import { dateHeader, presented, type Service, serve } from './exchange.ts'
+import { type AnyService, dateHeader, presented, serve } from './exchange.ts'
 import { refuseFloods } from './floods.ts'
 import { printAnswer } from './print-answer.ts'
 import { type ApiResponse, errorPage, unsupportedMethod } from './response.ts'
@@ -27,7 +27,7 @@ export interface Protocol {
   destroy(): void
 }
 
-export function createProtocol(material: TlsMaterial | null, service: Service): Protocol {
+export function createProtocol(material: TlsMaterial | null, service: AnyService): Protocol {
   let isRetired = false
   const onRequest = (request: http.IncomingMessage, response: http.ServerResponse): void =>
     service.connections.inTurn(request.socket, response, () => serve(request, response, service, () => !isRetired))
@@ -70,7 +70,7 @@ export function createProtocol(material: TlsMaterial | null, service: Service): 
   }
 }
 
-function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { log }: Service): void {
+function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { log }: AnyService): void {
   server.on('tlsClientError', (error, socket) =>
     log.debug(`TLS handshake with ${clientAddress(socket.remoteAddress)} failed: ${error.message}`),
   )
@@ -86,7 +86,7 @@ function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { 
 }
 
 /** Answers what is not HTTP as well as it can be answered, and hangs up. */
-function refuse(error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket: Socket, service: Service): void {
+function refuse(error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket: Socket, service: AnyService): void {
   service.log.debug(`Bad request from ${clientAddress(socket.remoteAddress)}: ${error.message}`)
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: http.ServerResponse | null }
   if (!socket.writable || error.code === 'ECONNRESET' || current?.headersSent) {

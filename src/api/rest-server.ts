@@ -10,7 +10,7 @@ import type { Log } from '../ports/log.ts'
 import { Allowlist, type Names } from './allowlist.ts'
 import { Connections } from './connections.ts'
 import { Dashboard } from './dashboard/survey.ts'
-import type { Service } from './exchange.ts'
+import type { AnyService, Transport } from './exchange.ts'
 import { headerSettings } from './headers.ts'
 import { listen, parseListen } from './listen.ts'
 import { Observer } from './observer.ts'
@@ -18,6 +18,7 @@ import { createProtocol, type Protocol } from './protocol.ts'
 import { StatusText } from './status-text.ts'
 import { loadTlsMaterial } from './tls-material.ts'
 import { UnreadAnswers } from './unread.ts'
+import type { WaitingAgent } from './waiting.ts'
 
 export type StartOutcome =
   | { readonly kind: 'listening'; readonly address: string; readonly port: number }
@@ -25,7 +26,7 @@ export type StartOutcome =
   | { readonly kind: 'failed'; readonly reason: string }
 
 export interface RestServerParts {
-  readonly control: AgentControl
+  readonly control: AgentControl | WaitingAgent
   readonly clock: Clock
   readonly log: Log
   /** The file that `GET /openapi.yaml` serves; `null`: none. Where absent, the one that is installed with the program. */
@@ -38,7 +39,7 @@ export interface RestServerParts {
 
 /** The REST server of one member: spec rest-api.md. It reads state, hands requests to the agent and decides nothing. */
 export class RestServer {
-  readonly #service: Service
+  readonly #service: AnyService
   #protocol: Protocol | null = null
   #listener: Server | null = null
   /** What is bound, as configured. */
@@ -47,25 +48,33 @@ export class RestServer {
   constructor(parts: RestServerParts, config: RestapiConfig) {
     const { control, clock, log, openApiFile = installedDescription(process.argv[1]) } = parts
     const { pageFile = installedPage(process.argv[1]) } = parts
-    this.#service = {
-      control,
+    const { version } = 'status' in control ? control.status() : control
+    const transport: Transport = {
+      version,
       clock,
       log,
-      observer: new Observer(control, clock),
-      statusText: new StatusText(),
       allowlist: new Allowlist(parts.names ?? new NameCache(clock), clock, log),
-      dashboard: new Dashboard(),
       openApi: readOnce(openApiFile),
       page: async () => (pageFile === null ? null : readFile(pageFile).catch(() => null)),
       connections: new Connections(),
       unread: new UnreadAnswers(clock),
       bodyBytes: 0,
       config,
-      headers: headerSettings(config, control.status().version, log),
+      headers: headerSettings(config, version, log),
       isStopping: false,
       isStatusOnly: false,
       waiting: new Set(),
     }
+    this.#service =
+      'status' in control
+        ? {
+            ...transport,
+            control,
+            observer: new Observer(control, clock),
+            statusText: new StatusText(),
+            dashboard: new Dashboard(),
+          }
+        : { ...transport, agent: control }
   }
 
   /** Binds and serves. */
@@ -104,7 +113,7 @@ export class RestServer {
   }
 
   async #apply(config: RestapiConfig): Promise<StartOutcome> {
-    const { allowlist, control, log } = this.#service
+    const { allowlist, version, log } = this.#service
     const tls = await loadTlsMaterial(config)
     if (tls.kind === 'failed') return { kind: 'failed', reason: tls.reason }
     // Before anybody can connect: an empty list lets everybody in.
@@ -115,7 +124,7 @@ export class RestServer {
       return bound
     }
     this.#service.config = config
-    this.#service.headers = headerSettings(config, control.status().version, log)
+    this.#service.headers = headerSettings(config, version, log)
     const material = tls.kind === 'tls' ? tls.material : null
     if (this.#protocol?.fingerprint !== (material?.fingerprint ?? 'plain')) {
       const old = this.#protocol

@@ -82,6 +82,11 @@ export const PROBLEMS = {
     remedy:
       'This member may hold the real data. [Find out which cluster is the right one](raft.md#another-system-identifier) before you remove anything.',
   },
+  raft_waits: {
+    meaning:
+      'The agent has started, and waits for its Raft group. It starts no PostgreSQL, and its health checks answer 503.',
+    remedy: 'Run `matriarchctl status` on its host. It names the hosts to start, or [another cause](raft.md).',
+  },
   raft_outsider: {
     meaning: 'The member at the named address has the log of another Raft group and stays out.',
     remedy:
@@ -171,6 +176,10 @@ export const PROBLEMS = {
   certificate_expires: {
     meaning: 'A TLS certificate of this member, or its CA, expires within 30 days or has expired.',
     remedy: '[Renew it](hosts.md#renew-the-certificates), or replace the file and reload the agent.',
+  },
+  ca_rotation_unfinished: {
+    meaning: '`certificates rotate-ca` has not finished: this member still trusts both the old and the new CA.',
+    remedy: 'When the clients trust the new CA, run `matriarchctl certificates rotate-ca` again with the same `--ca`.',
   },
   backup_unconfigured: {
     meaning:

@@ -34,18 +34,27 @@ export function Page({ model }: { readonly model: Model }) {
       </header>
       <Verdict model={model} state={state} />
       <div class={model.silentMs > 5_000 ? 'old' : ''}>
-        <div class="pair">
-          <ToDo state={state} />
-          <Last model={model} />
-        </div>
-        <Diagram members={state.members} lockOwner={state.lockOwner} maximumLag={state.settings.maximumLag} />
-        <History model={model} state={state} />
-        <Members model={model} state={state} />
-        <ClusterActions state={state} />
-        <Details state={state} />
-        <HostAndSessions model={model} state={state} />
+        {state.members.length === 0 ? <ToDo state={state} /> : <Cluster model={model} state={state} />}
       </div>
       <Dialog model={model} />
+    </>
+  )
+}
+
+/** An agent that waits for its Raft group knows none of this. */
+function Cluster({ model, state }: { readonly model: Model; readonly state: ClusterState }) {
+  return (
+    <>
+      <div class="pair">
+        <ToDo state={state} />
+        <Last model={model} />
+      </div>
+      <Diagram members={state.members} lockOwner={state.lockOwner} maximumLag={state.settings.maximumLag} />
+      <History model={model} state={state} />
+      <Members model={model} state={state} />
+      <ClusterActions state={state} />
+      <Details state={state} />
+      <HostAndSessions model={model} state={state} />
     </>
   )
 }

@@ -34,11 +34,14 @@ async function clusterState(call: Call): Promise<ApiResponse> {
   return document === null ? text(503, 'this member has not read the DCS yet') : jsonText(200, document)
 }
 
-/** In the file, a policy allows only the script and the style that are in it. */
 async function page(call: Call): Promise<ApiResponse> {
-  const body = await call.page()
-  if (body === null) return text(503, 'the page is not installed')
   const members = memberUrls(call).flatMap(({ apiUrl }) => (URL.canParse(apiUrl) ? [new URL(apiUrl).origin] : []))
+  return pageAnswer(await call.page(), members)
+}
+
+/** In the file, a policy allows only the script and the style that are in it. @param members the origins that it may ask */
+export function pageAnswer(body: Buffer | null, members: readonly string[]): ApiResponse {
+  if (body === null) return text(503, 'the page is not installed')
   const policy = `connect-src 'self' ${[...new Set(members)].join(' ')}; frame-ancestors 'none'`
   return {
     status: 200,

@@ -1,6 +1,7 @@
 import { parseJson } from '../../cluster/json.ts'
 import { raftAddressOf } from '../../cluster/member.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import { inOneLine } from '../../cluster/values.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { ClusterFacts, SeenMember } from '../../diagnostics/status/facts.ts'
 import { withoutRemoved } from '../../diagnostics/status/raft-group.ts'
@@ -24,6 +25,7 @@ const WATCHED_MS = 5_000
 const LATELY_MS = 180_000
 /** Members that an agent remembers as silent. */
 const REMEMBERED_MAX = 1_000
+const REASON_MAX = 300
 
 interface Silence {
   readonly since: Instant
@@ -158,7 +160,8 @@ export class Dashboard {
       this.#silences.delete(name)
       return { seen: { name, apiUrl, report, silentBecause: null, silentForMs: null }, document: reply.body }
     }
-    const silentBecause = reply.kind === 'silent' ? reply.reason : 'its answer can not be understood'
+    const refusal = reply.kind === 'answered' && reply.status === 503 ? inOneLine(reply.body, REASON_MAX) : ''
+    const silentBecause = reply.kind === 'silent' ? reply.reason : refusal || 'its answer can not be understood'
     const { since, isLowerBound } = this.#silence(name, now, silentForMs)
     const silence = { silentForMs: elapsedMs(since, now) || null, maySilenceBeLonger: isLowerBound }
     return { seen: { name, apiUrl, report: null, silentBecause, ...silence }, document: null }

@@ -43,7 +43,7 @@ export default defineCommand({
       const { state: told, failed } = await askAgents(session, name, group)
       if (told === null) {
         session.exitWith(EXIT.unknown)
-        // An agent serves no REST API while it waits for its Raft group.
+        // A witness, and an agent in its first seconds, answer only on the Raft port.
         return unknownText(name, failed, await raftTrouble(session), options.json)
       }
       // Read again when something has changed, not every two seconds.
@@ -76,7 +76,7 @@ function unknownText(scope: string, unasked: readonly string[], raft: RaftTroubl
   if (raft?.waitingAgent)
     return `${scope}: NOT KNOWN. The agent at ${raft.waitingAgent} runs, and waits for its Raft group.
 ${raft.text}
-An agent opens its REST port only after it has joined the group. These requests failed:
+These requests failed:
 ${unasked.map((one) => `  ${one}\n`).join('')}`
   const lines = [`${scope}: NOT KNOWN. No agent of this cluster could be asked:`, ...failed.map((one) => `  ${one}`)]
   return `${lines.join('\n')}

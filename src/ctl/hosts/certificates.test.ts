@@ -4,13 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
+import { unfinishedRotation } from '../../config/ca-rotation.ts'
 import {
   answerCertificates,
   changeHostCertificates,
   hostTls,
   readHostCertificates,
 } from '../../config/certificate-change.ts'
-import { certificatesIn, isSignedBy } from '../../config/certificates.ts'
+import { certificatesIn, certificateUses, isSignedBy, readCertificateFiles } from '../../config/certificates.ts'
 import type { CertificateChange } from '../../ports/certificates.ts'
 import { witnessFile } from '../../system/host-files.ts'
 import { ADDRESSES, hostsWorld, NOW_MS } from '../testing/hosts.ts'
@@ -80,6 +81,24 @@ test('a rotation that is interrupted after any change keeps all trust, and ends 
     assert.deepEqual(all('ca.crt'), Array(3).fill(read('new', 'ca.crt')))
     assert.equal(read('new', 'old-and-new-ca.crt'), read('ca', 'ca.crt') + read('new', 'ca.crt'))
   }
+})
+
+test('a rotation is reported as unfinished by each member that trusts both CAs, and by none afterwards', async () => {
+  const { run, at, world, documents, state } = cluster()
+  const reported = async () => {
+    const document = documents['db1'] ?? {}
+    const read = async (path: string) => readFileSync(path, 'utf8')
+    return unfinishedRotation(document, await readCertificateFiles(certificateUses(document), read))
+  }
+  assert.equal(await reported(), null)
+  world.input = ['n']
+  await run('certificates', 'rotate-ca', '--ca', at('new'))
+  assert.match((await reported()) ?? '', /unfinished: .* is from the old one/)
+  state.lostAt = state.changes + 4
+  await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
+  assert.match((await reported()) ?? '', /unfinished: .* is from the new one/)
+  await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
+  assert.equal(await reported(), null)
 })
 
 test('no certificate changes until the clients are ready', async () => {

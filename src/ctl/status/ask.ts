@@ -62,6 +62,8 @@ function heard({ members }: ClusterState): number {
 /** One hears everybody and knows; or all that are heard by anybody have spoken. */
 function isEnough(told: readonly ClusterState[]): boolean {
   if (told.some((state) => heard(state) === state.members.length && state.verdict.code !== 'not-known')) return true
+  // An agent that waits for its Raft group knows no member, and the others may be running without it.
+  if (told.every(({ members }) => members.length === 0)) return false
   // A leader that is cut off does not know that it has been replaced.
   if (told.every((one) => heard(one) === 1 && one.lockOwner === one.teller && one.verdict.code === 'not-writable'))
     return false

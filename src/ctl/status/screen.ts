@@ -76,6 +76,7 @@ function problemLines(problem: Problem, width: number): readonly string[] {
 const HEAD = ['Member', 'Role', 'State', 'TL', 'Received', 'Replayed', 'Could take over']
 
 function memberLines({ members, witnesses }: ClusterState): string[] {
+  if (members.length === 0) return []
   const rows = [HEAD, ...members.map(memberCells), ...witnesses.map(witnessWords)]
   const widths = HEAD.map((_, column) => Math.max(...rows.map((row) => displayWidth(row[column] ?? ''))))
   return rows.map((row) =>

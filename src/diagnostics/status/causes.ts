@@ -88,6 +88,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   checkpoint_wal: { any: ['unarchived_wal'] },
   unarchived_wal: { any: ['archive_fails'] },
   archive_fails: { any: ['archive_fails'] },
+  ca_rotation_unfinished: { any: ['ca_rotation_unfinished'] },
   wal_not_archived: { any: ['archive_fails'] },
   backup_fails: { any: ['archive_fails'] },
   no_dcs: { own: ['raft_storage'] },

@@ -18,7 +18,7 @@ import { absentVoters, lostMajority, removalAdvice, unjoinedHosts } from './raft
 import { missingRedundancy, noSuccessor } from './redundancy.ts'
 import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
-import { isAsIntended, type Verdict } from './verdict.ts'
+import { isAsIntended, type Verdict, verdictOf } from './verdict.ts'
 import { notWarmed } from './warmth.ts'
 
 /** A problem as a check returns it: the caller knows the member. */
@@ -161,7 +161,9 @@ function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): r
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map(({ code, text }) => ({
       code,
-      severity: ['slot_unmanaged', 'wal_retained', 'wraparound_near'].includes(code) ? 'warning' : 'error',
+      severity: ['slot_unmanaged', 'wal_retained', 'wraparound_near', 'ca_rotation_unfinished'].includes(code)
+        ? 'warning'
+        : 'error',
       text,
       ...adviceOn({ code, text }, facts, name),
       ...(isDefect({ code }) ? { command: commandLine`matriarchctl doctor ${facts.scope}` } : {}),

@@ -129,6 +129,9 @@ step('the CA is rotated, and nothing restarts', async () => {
   const running = await processes()
   const [rotate = ''] = stepOf(HOSTS, '## Rotate the CA')
   assert.match((await host(6).tryTo(rotate, 'n\n')).output, /still use their old certificates/)
+  await until('status shows the unfinished rotation', HEAL_MS, async () => {
+    return /rotate-ca is unfinished/.test((await host(6).tryTo('matriarchctl status')).output)
+  })
   await trust('orders-new/old-and-new-ca.crt')
   assert.match(await host(6).do(rotate, 'y\n'), /Success/)
   await trust('orders-new/ca.crt')

@@ -1,0 +1,63 @@
+import type { Problem } from '../../cluster/problem.ts'
+import { namesText } from '../../cluster/quantities.ts'
+import type { RaftGroup } from '../../ports/insight.ts'
+import { majority } from '../../raft/core/membership.ts'
+import type { ClusterState } from './state.ts'
+
+/** The reasons of the Raft node that only say that no leader is known. Any other one has a remedy of its own. */
+const NO_LEADER = /waiting for a (leader|majority)|has no leader at the moment/
+
+/** Why an agent that has just started is not in its Raft group yet, and which hosts it needs for that. */
+export function waitingProblem(name: string, { self, members, configured = [], waiting = '' }: RaftGroup): Problem {
+  const voters = members.filter(({ isVoter }) => isVoter)
+  const absent = voters.filter(({ isConnected }) => !isConnected).map(({ address }) => address)
+  const [present, needed] = [voters.length - absent.length, majority(voters.length)]
+  const problem = { code: 'raft_waits', severity: 'error', member: name, command: null } as const
+  if (voters.length > 0 && present < needed && NO_LEADER.test(waiting)) {
+    const hosts =
+      needed - present === 1
+        ? `the agent at ${namesText(absent, 'or')}`
+        : `${needed - present} of the agents at ${namesText(absent)}`
+    return {
+      ...problem,
+      text: `its agent waits for a Raft majority: it reaches ${present} of ${voters.length} voters, and ${needed} are needed`,
+      todo: `Start ${hosts}, or repair the network to them. Only if they are lost for good, run matriarchctl recover on the host with the most data.`,
+    }
+  }
+  const partners = voters.length === 0 ? configured.filter((address) => address !== self) : []
+  return {
+    ...problem,
+    text: `its agent waits for the Raft group: ${waiting.replace(/^raft: /, '') || 'it has just started'}`,
+    todo: partners.length === 0 ? '' : `Check that the agents at ${namesText(partners)} run, and can be reached.`,
+  }
+}
+
+interface Wait {
+  readonly name: string
+  readonly scope: string
+  readonly group: RaftGroup
+  readonly at: number
+  readonly waitedMs: number
+}
+
+/** Not "no primary": the voters that it cannot reach may have one. */
+export function waitingState({ name, scope, group, at, waitedMs }: Wait): ClusterState {
+  const sentence = `The agent of ${name} runs, and waits for its Raft group. It starts no PostgreSQL until then, and cannot tell whether another host has a primary.`
+  return {
+    at,
+    teller: name,
+    scope,
+    verdict: { code: 'not-known', sentence },
+    problems: [waitingProblem(name, group)],
+    ifLeaderIsLost: null,
+    forecasts: [],
+    members: [],
+    witnesses: [],
+    lockOwner: null,
+    storeHeardMsAgo: Math.round(waitedMs),
+    settings: { ttlMs: 0, paused: false, sync: 'unknown', strict: false, failsafe: false, maximumLag: 0 },
+    sync: null,
+    planned: null,
+    recoveryWindow: [],
+  }
+}
