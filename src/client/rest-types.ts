@@ -280,6 +280,23 @@ export interface ClusterState {
     readonly command?: string | null
   }>
   readonly ifLeaderIsLost?: string | null
+  /** What the loss of each member and witness would mean now */
+  readonly forecasts?: ReadonlyArray<{
+    /** A member's name or a witness's Raft address */
+    readonly host: string
+    /** One of these would lead */
+    readonly leaders: readonly string[]
+    readonly writes: 'continue' | 'stop' | 'unknown'
+    /** Why writes would stop or why that is unknown */
+    readonly because?: string | null
+    /** The most WAL of acknowledged commits that would be lost; null if unknown */
+    readonly lostBytes?: number | null
+  }>
+  /** Raft voters that are no members */
+  readonly witnesses?: ReadonlyArray<{
+    readonly address: string
+    readonly isConnected: boolean
+  }>
   /** A line for each interval and gap */
   readonly recoveryWindow?: readonly string[]
   readonly members: ReadonlyArray<{
