@@ -3,6 +3,7 @@ import { request as httpsRequest, type RequestOptions } from 'node:https'
 import type {
   BackupOrder,
   Backups,
+  ClusterState,
   ClusterTopology,
   DynamicConfig,
   DynamicConfigPatch,
@@ -108,6 +109,11 @@ export class MatriarchClient {
   /** The status, with the member's disks, slots and long operations. */
   report(options?: CallOptions): Promise<MemberReport> {
     return this.#read('/dashboard/member', options)
+  }
+
+  /** What `matriarchctl status` shows, as this member sees it: problems, and the forecast for the loss of each host. */
+  state(options?: CallOptions): Promise<ClusterState> {
+    return this.#read('/dashboard/state', options)
   }
 
   history(options?: CallOptions): Promise<History> {

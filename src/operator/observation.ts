@@ -5,7 +5,9 @@ import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
 import { writeObstacle } from '../cluster/write-obstacle.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
+import { failoverCondition } from './core/failover-ready.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
+import type { Condition } from './core/health.ts'
 import { memberKeyOf } from './core/member-key.ts'
 import { AGENT_USER, authoritySecret, certificateSecret, ordinalOf, podsService, restSecret } from './core/names.ts'
 import { hasRestTls } from './core/objects/connections.ts'
@@ -44,6 +46,8 @@ export interface Observation {
   readonly configuration: JsonObject | null
   /** Why the operator refuses the certificate of an agent that it has asked. */
   readonly distrust: string | null
+  /** `null`: a single member is not meant to fail over. */
+  readonly failover?: Condition | null
 }
 
 /** On a pod: it is replaced in a rolling update. Zalando's operator leaves it on those that it has not replaced yet. */
@@ -98,9 +102,15 @@ export async function observe(
     const hasSource = topology.members.some(({ role, state }) => leads(role) && HEALTHY.has(state))
     const members = topology.members.map((one) => withWriteObstacle(readMember(one, hasSource), items))
     const leader = asked.find((one) => members.some(({ name, isLeader }) => isLeader && name === one.name))
-    const [configuration, status] = await Promise.all([
+    const [configuration, status, state] = await Promise.all([
       agent.configuration({ signal }).catch(() => null),
       agent.status({ signal }).catch(() => null),
+      pods.length > 1
+        ? agents
+            .get(leader?.name ?? '')
+            ?.state({ signal })
+            .catch(() => null)
+        : null,
     ])
     const version = status?.server_version
     return {
@@ -115,10 +125,12 @@ export async function observe(
       problems: pods.flatMap(({ isCurrent, problems }) => (isCurrent ? problems : [])),
       configuration: isObject(configuration) ? configuration : null,
       distrust,
+      failover: pods.length > 1 ? failoverCondition(isObject(state) ? state : null) : null,
     }
   }
   const unknown = { members: null, agent: null, majorVersion: null, leader: null, configuration: null }
-  return { ...unknown, pods, agents, restarts: [], problems: [], isPaused: false, distrust }
+  const failover = pods.length > 1 ? failoverCondition(null) : null
+  return { ...unknown, failover, pods, agents, restarts: [], problems: [], isPaused: false, distrust }
 }
 
 interface RestTrust {

@@ -24,6 +24,7 @@ export type TeamsState = { readonly isSynced: boolean; readonly message: string 
 export interface StatusFacts extends HealthFacts {
   readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted' | 'deletionAwaits'>
   readonly members: readonly Member[] | null
+  readonly failover?: Condition | null
   readonly step: RolloutStep
   readonly restarts: readonly WaitingMember[]
   readonly poolers: readonly PoolerState[]
@@ -72,6 +73,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
       condition('Reconciled', failures.length === 0, failures.join('; ') || 'nothing has failed'),
       condition('FieldsUnderstood', manifest.ignored.length === 0, ignoredText(manifest.ignored)),
       ...(teams ? [teams] : []),
+      ...(facts.failover ? [facts.failover] : []),
       ...health,
     ].map((now) => withTime(now, previous['conditions'], nowIso)),
   }
@@ -83,7 +85,7 @@ function teamsCondition({ teams, previous }: StatusFacts): Condition | null {
   return last ? condition('TeamsSynced', textAt(last, 'status') === 'True', textAt(last, 'message')) : null
 }
 
-type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts'>
+type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts' | 'failover'>
 
 function memberFields({ members, step, restarts }: MemberFacts, wanted: number): JsonObject {
   const leader = members?.find(({ isLeader }) => isLeader)
@@ -115,7 +117,7 @@ export function membersStatus(
   nowIso: string,
 ): JsonObject {
   const changed = [writable(facts.members, 'no member is the leader'), ...healthConditions(facts, previous)]
-  const conditions = withConditions(previous, changed, nowIso)
+  const conditions = withConditions(previous, [...changed, ...(facts.failover ? [facts.failover] : [])], nowIso)
   return { ...memberFields(facts, pods), conditions }
 }
 
