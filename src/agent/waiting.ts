@@ -25,5 +25,9 @@ export async function startStore(
   const api = serve({ name, scope, version: VERSION, group: () => store.raftGroup?.() ?? group, waitedMs })
   const listening = await api.start()
   if (listening.kind === 'failed') log.log('api').warning(listening.reason)
-  return starting.finally(() => api.stop(0))
+  try {
+    return await starting
+  } finally {
+    await api.stop(0)
+  }
 }

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
-import type { Lsn } from '../../cluster/lsn.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
@@ -13,7 +12,7 @@ type Reachable = Extract<PeerStatus, { kind: 'reachable' }>
 
 function standby(name: string, lsn: number, changes: Partial<Reachable> = {}): Reachable {
   const server = { inRecovery: true, role: 'replica', timeline: null, watchdogFailed: false } as const
-  return { kind: 'reachable', name, lsn: walEnd(lsn as Lsn), follows: 'a', tags: {}, ...server, ...changes }
+  return { kind: 'reachable', name, lsn: walEnd(lsn), follows: 'a', tags: {}, ...server, ...changes }
 }
 
 /** The member a is lost. @returns the verdicts of b and c */

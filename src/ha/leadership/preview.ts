@@ -3,7 +3,6 @@
  * the facts that each member would have, and asks the rules that the HA cycle asks.
  */
 import type { Verdict as MemberVerdict } from '../../cluster/journal-event.ts'
-import type { Lsn } from '../../cluster/lsn.ts'
 import { isNostream, isNosync, replicatefrom } from '../../cluster/tags.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { EMPTY_VIEW, memberNamed } from '../../cluster/view.ts'
@@ -61,7 +60,7 @@ export function previewSuccession(
 /** For a planned cluster: all members run, have the same WAL, and are synchronous if they may be. */
 export function previewAtBest({ view, settings }: ClusterFacts, leader: string): readonly Prospect[] {
   const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
-  const level = { inRecovery: true, lsn: walEnd(1 as Lsn), follows: null, role: 'replica', timeline: null } as const
+  const level = { inRecovery: true, lsn: walEnd(1), follows: null, role: 'replica', timeline: null } as const
   const heard = view.members.map(
     ({ name, data }): PeerStatus => ({ kind: 'reachable', name, ...level, tags: data.tags, watchdogFailed: false }),
   )
@@ -134,7 +133,7 @@ function behind(best: PeerStatus, all: readonly PeerStatus[]): readonly PeerStat
   if (best.kind !== 'reachable') return all
   return all.map((peer) =>
     peer.kind === 'reachable' && peer.timeline === best.timeline && peer.lsn >= best.lsn
-      ? { ...peer, lsn: walEnd(Math.max(1, best.lsn - 1) as Lsn) }
+      ? { ...peer, lsn: walEnd(Math.max(1, best.lsn - 1)) }
       : peer,
   )
 }

@@ -19,15 +19,34 @@ const STATES = Number(process.env['FORECAST_STATES'] ?? 60)
 const FROM = Number(process.env['FORECAST_FROM'] ?? 0)
 
 const TAGS = [
-  ...[{}, {}, {}, {}, {}],
-  ...[{ nofailover: true }, { nosync: true }, { failover_priority: 2 }, { sync_priority: 3 }, { replicatefrom: 'b' }],
+  {},
+  {},
+  {},
+  {},
+  {},
+  { nofailover: true },
+  { nosync: true },
+  { failover_priority: 2 },
+  { sync_priority: 3 },
+  { replicatefrom: 'b' },
 ]
 
 /** Faults that an agent can observe. One that shows only in a promotion, such as a failing script, cannot be forecast. */
 const OF_HOSTS: readonly FaultKind[] = [
-  ...(['agent killed', 'agent frozen', 'agent stopped', 'postmaster killed', 'postmaster frozen'] as const),
-  ...(['host crashed', 'host frozen', 'replay lags', 'bulk load', 'leader key deleted'] as const),
-  ...(['switchover', 'restart', 'reinitialize', 'paused'] as const),
+  'agent killed',
+  'agent frozen',
+  'agent stopped',
+  'postmaster killed',
+  'postmaster frozen',
+  'host crashed',
+  'host frozen',
+  'replay lags',
+  'bulk load',
+  'leader key deleted',
+  'switchover',
+  'restart',
+  'reinitialize',
+  'paused',
 ]
 /** Only with an external DCS, because the stand-in for Raft knows no network. They begin before the loop can have missed them. */
 const OF_NETWORK: readonly FaultKind[] = ['member isolated', 'member without store', 'store hangs']
