@@ -1,10 +1,10 @@
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { storyDocument } from '../../diagnostics/incidents/print.ts'
-import { findStories, lastThatMatters } from '../../diagnostics/incidents/stories.ts'
+import { findStories, isAboutStandingBack, lastThatMatters } from '../../diagnostics/incidents/stories.ts'
 import type { Story } from '../../diagnostics/incidents/story.ts'
 import { isAboutDivergedCommits, withUnacknowledged } from '../../diagnostics/status/diverged-commits.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { VERDICTS } from '../../diagnostics/status/verdict.ts'
+import { isAsIntended, VERDICTS } from '../../diagnostics/status/verdict.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured } from '../reading.ts'
@@ -51,7 +51,10 @@ export default defineCommand({
       if (past?.of !== of) past = { of, stories: await storiesOf(session, told) }
       const ofWorkers = coversWorkers ? await workerProblems(session, name) : []
       const state = { ...told, problems: [...withUnacknowledged(told.problems, past.stories), ...ofWorkers] }
-      const last = lastThatMatters(past.stories.filter(({ until }) => until >= state.at - STORY_SINCE_MS))
+      const recent = past.stories.filter(({ until }) => until >= state.at - STORY_SINCE_MS)
+      const last = lastThatMatters(
+        isAsIntended(state.verdict) ? recent.filter((one) => !isAboutStandingBack(one)) : recent,
+      )
       session.exitWith(exitCode(state))
       const extent = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`
       if (!options.json) return statusScreen(state, last, session.terminal.width) + extent

@@ -150,3 +150,23 @@ test('a failover that only the journals know is not passed off as the last one',
     /LAST db1 took over later, .* matriarchctl history\. Before it: Failover at .*: db1 -> db2 /,
   )
 })
+
+test('consequences stand beneath their cause', async () => {
+  const consequences = [{ severity: 'error', member: 'db1', text: 'commits wait', todo: 'Or:', command: 'x' }]
+  const { out } = await status({ problems: [{ severity: 'error', member: 'db2', text: 'is down', consequences }] })
+  assert.match(out, /TO DO\n ! db2: is down\n {5}Consequences:\n {5}> db1: commits wait\n {9}Or:\n {9}\$ x\n\n/)
+})
+
+test('why a member once declined to lead is not shown beside a primary', async () => {
+  const at = 1_900_000_000_000 - 60_000
+  const entries = [{ at, kind: 'decided', what: 'stand back', detail: { because: 'promote another', rule: 'x' } }]
+  const records = [{ number: 1, at, until: at, times: 1, rule: 'no-action', text: '', tookMs: 1, entries }]
+  const showsLast = async (code: string): Promise<boolean> => {
+    const world = testWorld({ orders: ORDERS })
+    const told = state({ verdict: { code, sentence: 'x' } })
+    world.answer = ({ url }) =>
+      answered(200, JSON.stringify(url.endsWith('/dashboard/state') ? told : { name: 'db2', records }))
+    return (await world.run('status', 'orders')).out.includes('LAST')
+  }
+  assert.deepEqual([await showsLast('no-primary'), await showsLast('writable')], [true, false])
+})

@@ -98,3 +98,24 @@ test('commits are called unacknowledged only where the settings at the time and 
   }
   for (const [doubt, words] of Object.entries(doubts)) assert.equal(words, 'Lost on n1, warning, repeat: true', doubt)
 })
+
+test('commits that a restore has undone on purpose are a note', () => {
+  const detail = { found_at: 2 * HOUR, commits: 1, timeline: 4, first_commit_at: 5000, last_commit_at: 5000 }
+  const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
+  const n2 = { name: 'n2', apiUrl: null, report, silentBecause: null, silentForMs: null }
+  const found = divergedCommits(n2, { at: 2 * HOUR }).map((one) => ({
+    ...one,
+    member: 'n2',
+    code: 'status',
+    command: null,
+  }))
+  const after = (purpose: string): string | undefined => {
+    const request = { kind: 'saw', what: 'REST request', detail: { request: 'POST /restart', for: purpose } } as const
+    const events = mergedEvents([
+      { member: 'n1', records: [cycle(HOUR, request)] },
+      { member: 'n2', records: [cycle(2 * HOUR, { kind: 'did', what: 'save diverged WAL', detail })] },
+    ])
+    return withUnacknowledged(found, findStories(events))[0]?.severity
+  }
+  assert.deepEqual([after('restore'), after('failed-restore')], ['note', 'warning'])
+})

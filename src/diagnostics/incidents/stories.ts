@@ -56,6 +56,11 @@ export function lastThatMatters(stories: readonly Story[]): Story | null {
   return (last && isStoreSilent(last.anchor) ? grave : null) ?? last ?? stories.at(-1) ?? null
 }
 
+/** A member declined to lead. Its reason advises for a cluster without a primary, and is outdated once there is one. */
+export function isAboutStandingBack({ kind, anchor }: Story): boolean {
+  return kind === 'refusal' && isStep(anchor, 'decided', 'stand back')
+}
+
 /** The leader changed again after this story, and no journal has that change. Patroni writes none. */
 export function isOvertaken({ leaders }: Story, leader: string | null): boolean {
   return leaders !== null && leader !== null && leaders.after !== leader

@@ -24,7 +24,6 @@ export type StatusCode =
   | 'lagging'
   | 'no_successor'
   | 'no_standby'
-  | 'disk_space'
   | 'raft_disk_space'
   | 'retained_wal'
   | 'checkpoint_wal'
@@ -82,8 +81,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   suspended: { own: ['not_responding'] },
   no_stream: { own: [...CANNOT_FOLLOW, 'cannot_start', 'wal_incomplete'] },
   lagging: { own: [...CANNOT_FOLLOW, 'no_stream'] },
-  disk_space: { own: ['disk_full'] },
-  raft_disk_space: { own: ['disk_full', 'raft_storage'] },
+  raft_disk_space: { own: ['raft_storage'] },
   disk_full: { own: ['unarchived_wal', 'retained_wal', 'checkpoint_wal'] },
   checkpoint_wal: { any: ['unarchived_wal'] },
   unarchived_wal: { any: ['archive_fails'] },

@@ -36,12 +36,13 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
         },
       ]
     }
+    if (told('disk_full') !== undefined) return []
     if (freeBytes >= totalBytes * NEARLY_FULL && (fullInMs === null || fullInMs >= SOON_MS)) return []
     const todo =
       of === 'raft'
         ? 'Free up space, or this member loses the DCS when it is full.'
         : 'Free up space, or PostgreSQL stops when it is full. Never delete files in pg_wal.'
-    const code = of === 'raft' ? 'raft_disk_space' : 'disk_space'
+    const code = of === 'raft' ? 'raft_disk_space' : 'status'
     return [{ code, severity: freeBytes < totalBytes * 0.01 ? 'error' : 'warning', text, todo }]
   })
 }

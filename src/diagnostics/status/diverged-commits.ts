@@ -1,6 +1,7 @@
 import { divergedCommitsText, savedWalText } from '../../cluster/diverged-wal.ts'
 import type { Problem } from '../../cluster/problem.ts'
 import { divergedWalIn, UNACKNOWLEDGED } from '../incidents/diverged-commits.ts'
+import { isStep } from '../incidents/events.ts'
 import type { Story } from '../incidents/story.ts'
 import type { ClusterFacts, HeardMember } from './facts.ts'
 
@@ -28,11 +29,16 @@ export function isAboutDivergedCommits({ todo }: Problem): boolean {
   return todo.includes(REPEAT)
 }
 
+/** A restore that failed has given the data back. */
+function isRestore({ anchor }: Story): boolean {
+  return isStep(anchor, 'saw', 'REST request') && anchor.detail.for === 'restore'
+}
+
 /** Only the journals show that commits were never acknowledged, or were undone on purpose. Then they are nothing to mend. */
 export function withUnacknowledged(problems: readonly Problem[], stories: readonly Story[]): readonly Problem[] {
   const excused = stories.flatMap((story) =>
     divergedWalIn(story).flatMap((wal) => {
-      const excuse = story.kind === 'restore' ? RESTORED : wal.unacknowledged ? UNACKNOWLEDGED : null
+      const excuse = isRestore(story) ? RESTORED : wal.unacknowledged ? UNACKNOWLEDGED : null
       return excuse === null ? [] : [{ wal, excuse }]
     }),
   )

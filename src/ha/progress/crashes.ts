@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { StartingProcesses } from '../../ports/postgres-probes.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import type { Finding } from './findings.ts'
+import type { StallSign } from './findings.ts'
 
 export interface Crashes {
   /** Within the window, oldest first. */
@@ -43,7 +43,7 @@ export function seenStarting(before: Crashes, seen: StartingProcesses, now: Inst
   return { at: [...recent(before, now), ...(hasCrashed ? [now] : [])], last: before.last, starting }
 }
 
-export function crashLoop(crashes: Crashes, now: Instant): readonly Finding[] {
+export function crashLoop(crashes: Crashes, now: Instant): readonly StallSign[] {
   const at = recent(crashes, now)
   if (at[0] === undefined || at.length < LOOP_CRASHES) return []
   const detail = `PostgreSQL has crashed at least ${at.length} times in the last 5 minutes`

@@ -4,7 +4,7 @@ import type { ProbeState } from '../../ports/postgres-probes.ts'
 import { lastedMs, type Sample, type Signals, type Standstill, seenIn } from './signals.ts'
 
 /** A stall as one sample shows it. */
-export interface Finding {
+export interface StallSign {
   readonly cause: StallCause
   readonly since: Instant
   readonly confirmed: boolean
@@ -51,9 +51,9 @@ export function withPeers(signals: Signals, peersFail: boolean | null, at: Insta
 }
 
 /** What is wrong with the server, by its signals and their second witnesses. */
-export function findStalls(signals: Signals, sample: Sample, peersFail: boolean): readonly Finding[] {
+export function findStalls(signals: Signals, sample: Sample, peersFail: boolean): readonly StallSign[] {
   const { at, answer } = sample
-  const lasting = (cause: StallCause, signal: Standstill | null, leastMs: number, detail: string): Finding | null =>
+  const lasting = (cause: StallCause, signal: Standstill | null, leastMs: number, detail: string): StallSign | null =>
     signal && lastedMs(signal, at) >= leastMs ? { cause, since: signal.since, confirmed: true, detail } : null
   const disk = diskStall(signals, sample)
   const silent = noResponse(signals, sample, peersFail)
@@ -73,7 +73,7 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
   ].filter((finding) => finding !== null)
 }
 
-function diskStall({ io }: Signals, { at, disk }: Sample): Finding | null {
+function diskStall({ io }: Signals, { at, disk }: Sample): StallSign | null {
   if (io === null || lastedMs(io, at) < STALL_MS || disk.openSince === null || !isOverdue(disk, at)) return null
   const test = disk.last?.kind === 'failed' ? `fails: ${disk.last.reason}` : 'hangs'
   // A test write that has passed is progress too.
@@ -87,18 +87,18 @@ function diskStall({ io }: Signals, { at, disk }: Sample): Finding | null {
 }
 
 /** The second witness is a later login that fails in the same way. */
-function loginStall({ login }: Sample): Finding | null {
+function loginStall({ login }: Sample): StallSign | null {
   if (!login || login.fault === 'other' || elapsedMs(login.since, login.at) < STALL_MS) return null
   return { cause: 'login_fails', since: login.since, confirmed: true, detail: `a new session ends with ${login.error}` }
 }
 
-function walStall({ flush }: Signals, { at, disk }: Sample): Finding | null {
+function walStall({ flush }: Signals, { at, disk }: Sample): StallSign | null {
   if (flush === null || lastedMs(flush, at) < STALL_MS || disk.settledAt < flush.since) return null
   const detail = `commits wait for a WAL flush; a test write to the disk ${disk.last?.kind === 'passed' ? 'succeeds' : 'cannot run'}`
   return { cause: 'wal_stalled', since: flush.since, confirmed: false, detail }
 }
 
-function noResponse({ silence }: Signals, { at, connection, process }: Sample, peersFail: boolean): Finding | null {
+function noResponse({ silence }: Signals, { at, connection, process }: Sample, peersFail: boolean): StallSign | null {
   const cause = 'not_responding'
   if (connection.openSince !== null && elapsedMs(connection.openSince, at) >= STALL_MS) {
     const witness = {
@@ -115,7 +115,7 @@ function noResponse({ silence }: Signals, { at, connection, process }: Sample, p
   return { cause, since: silence.since, confirmed: false, detail: "PostgreSQL does not answer the agent's queries" }
 }
 
-function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): Finding | null {
+function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   if (replies?.peers !== 'fail' || lastedMs(replies, sample.at) < STALL_MS) return null
   const isIdle = !replies.hasServed && seenIn(sample) !== null
   const clients = isIdle ? 'no client commits' : 'clients may have commits that no standby has'
@@ -123,7 +123,7 @@ function unreachable({ replies }: Signals, sample: Sample, peersFail: boolean): 
   return { cause: 'unreachable', since: replies.since, confirmed: isIdle && peersFail, detail }
 }
 
-function unavailable(probe: string, { last, settledAt }: ProbeState): Finding | null {
+function unavailable(probe: string, { last, settledAt }: ProbeState): StallSign | null {
   if (last?.kind !== 'unavailable') return null
   return {
     cause: 'probe_unavailable',

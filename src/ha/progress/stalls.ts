@@ -1,10 +1,10 @@
 import { STALL_CAUSES } from '../../cluster/progress.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import { type Instant, later } from '../../cluster/time.ts'
-import type { Finding } from './findings.ts'
+import type { StallSign } from './findings.ts'
 
 /** A finding over the cycles in which it has held. */
-export interface OpenStall extends Finding {
+export interface OpenStall extends StallSign {
   /** The earliest `since` that it has had: what users are told. */
   readonly beganAt: Instant
   readonly samples: number
@@ -27,7 +27,7 @@ const SAMPLES = 3
 /** @param blindMs of the time since the last sample */
 export function nextStalls(
   before: readonly OpenStall[],
-  findings: readonly Finding[],
+  findings: readonly StallSign[],
   blindMs: number,
 ): readonly OpenStall[] {
   return STALL_CAUSES.flatMap((cause): OpenStall[] => {
@@ -70,7 +70,7 @@ export function firstDeadline(
   return deadlines.toSorted((a, b) => a.at - b.at)[0] ?? null
 }
 
-function leadsToFailover({ cause, confirmed }: Finding): boolean {
+function leadsToFailover({ cause, confirmed }: StallSign): boolean {
   if (cause === 'unreachable') return confirmed
   return cause === 'disk_stalled' || cause === 'not_responding' || cause === 'login_fails' || cause === 'wal_stalled'
 }

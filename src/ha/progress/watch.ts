@@ -9,7 +9,7 @@ import type { Memory } from '../memory.ts'
 import type { FailoverPlan, Progress } from '../state/progress.ts'
 import { type Cycle, type Ha, saw } from '../world.ts'
 import { crashLoop, NO_CRASHES, seenDown, seenRunning, seenStarting } from './crashes.ts'
-import { type Finding, findStalls, needsDiskProbe, needsPeers, withPeers } from './findings.ts'
+import { findStalls, needsDiskProbe, needsPeers, type StallSign, withPeers } from './findings.ts'
 import { hasSynchronousCommits } from './quick-stall.ts'
 import { NO_SIGNALS, nextSignals, type Sample, seenIn } from './signals.ts'
 import { nextStalls, type OpenStall } from './stalls.ts'
@@ -174,7 +174,7 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
   return null
 }
 
-function report(ha: Reporter, findings: readonly Finding[], now: Instant): void {
+function report(ha: Reporter, findings: readonly StallSign[], now: Instant): void {
   const { memory, log } = ha
   const { stalls: before, sampledAt, crashes, plan } = memory.progress
   const blindMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)

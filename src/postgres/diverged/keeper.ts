@@ -26,7 +26,7 @@ interface Job extends DivergedWalRequest {
   readonly signal: AbortSignal
 }
 
-interface Finding {
+interface Examined {
   readonly report: DivergedWal
   readonly files: WalFiles
 }
@@ -46,7 +46,7 @@ export class DivergedWalKeeper {
   /** See `Recovery.saveDivergedWal`. */
   async keep(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
     const job = { ...request, control: await this.#parts.dataDirectory.controlData(signal), signal }
-    const found = await this.#examine(job).catch((error: unknown): Finding | null => {
+    const found = await this.#examine(job).catch((error: unknown): Examined | null => {
       if (!job.control && errorCode(error) === 'ENOENT') return null
       const blank = this.#blank(job, job.control?.checkpointTimeline ?? UNKNOWN_TIMELINE, null)
       return this.#isNew(blank) ? { report: { ...blank, read_error: errorText(error) }, files: NO_FILES } : null
@@ -58,7 +58,7 @@ export class DivergedWalKeeper {
     return report && abridged(report)
   }
 
-  async #examine(job: Job): Promise<Finding | null> {
+  async #examine(job: Job): Promise<Examined | null> {
     const { dataDirectory, note } = this.#parts
     // Half rewound or half copied: pg_wal has the leader's files. Its own were saved before that work began.
     if (await note().read()) return null
@@ -76,7 +76,7 @@ export class DivergedWalKeeper {
     return job.numberUsedTwice ? this.#withoutFork(job, wal, 'the leader has the same timeline history') : null
   }
 
-  async #afterFork(job: Job, wal: LocalWal, fork: Lsn): Promise<Finding | null> {
+  async #afterFork(job: Job, wal: LocalWal, fork: Lsn): Promise<Examined | null> {
     const { log } = this.#parts
     const blank = this.#blank(job, wal.timeline, fork)
     if (!this.#isNew(blank)) return null
@@ -101,7 +101,7 @@ export class DivergedWalKeeper {
   }
 
   /** Nothing can be counted. If any WAL has diverged, the newest has. */
-  #withoutFork(job: Job, wal: LocalWal, reason: string): Finding | null {
+  #withoutFork(job: Job, wal: LocalWal, reason: string): Examined | null {
     const report = { ...this.#blank(job, wal.timeline, null), read_error: `the fork point is not known (${reason})` }
     const segments = namesIn(runsFrom(wal, ZERO_LSN)).toReversed()
     return this.#isNew(report) ? { report, files: { ...wal, segments } } : null

@@ -8,7 +8,7 @@ import { otherStore } from '../steps/other-store.ts'
 import { hasTeams, whyNoLogin } from '../teams/login.ts'
 import { podChanges, serviceChanges } from './changes.ts'
 
-interface Findings {
+interface Effects {
   /** The operator would refuse, or data or backups would be at risk. */
   readonly blockers: readonly string[]
   readonly changes: readonly string[]
@@ -39,7 +39,7 @@ export function adoptionReport(
   }
 }
 
-function section(title: string, { blockers, changes, ignored }: Findings): string {
+function section(title: string, { blockers, changes, ignored }: Effects): string {
   const lines = [
     ...blockers.map((line) => `BLOCKS   ${line}`),
     ...changes.map((line) => `changes  ${line}`),
@@ -48,7 +48,7 @@ function section(title: string, { blockers, changes, ignored }: Findings): strin
   return `${title}\n${(lines.length > 0 ? lines : ['no findings']).map((line) => `  ${line}\n`).join('')}`
 }
 
-function settingFindings({ settings, problems, unknown, refusals }: SettingsOutcome): Findings {
+function settingFindings({ settings, problems, unknown, refusals }: SettingsOutcome): Effects {
   const isRefused = (key: string): boolean => refusals.some((line) => line.startsWith(`${key} `))
   return {
     blockers: [
@@ -70,7 +70,7 @@ function clusterFindings(
   object: JsonObject,
   find: (kind: string, name: string) => JsonObject | undefined,
   settings: Settings,
-): Findings {
+): Effects {
   const read = parseManifest(object, settings)
   const parsed = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
   if (parsed.kind === 'invalid')
