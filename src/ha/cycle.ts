@@ -14,6 +14,7 @@ import { type CycleResult, result } from './messages.ts'
 import { beginProgressWatch, watchProgress } from './progress/watch.ts'
 import { race } from './race.ts'
 import { rebuildIfWalIsGone } from './rebuild/rebuild.ts'
+import { reconnectAfterRestart } from './reconnect.ts'
 import { forgetDivergence } from './recovery/divergence.ts'
 import { notRunning } from './recovery/recover.ts'
 import { learnWalOnDisk, settleWalOnDisk } from './recovery/start.ts'
@@ -109,6 +110,7 @@ async function decide(c: Cycle): Promise<CycleResult> {
   if (!postgres.isAlive()) return notRunning(c)
   if (!isLocked(c.view)) return race(c)
   const decided = await locked(c)
+  if (decided.rule === 'following-leader') await reconnectAfterRestart(c)
   return (c.storeFailed ? null : await scheduledRestart(c)) ?? decided
 }
 

@@ -42,4 +42,6 @@ export interface Memory {
   scheduledRestart: ScheduledRestart | null
   sync: SyncReadiness
   slotsSeen: SlotsSeen
+  /** The member that this standby follows, while its server is not running. */
+  stoppedUpstream: string | null
 }

@@ -44,5 +44,6 @@ export function newMemory(
     scheduledRestart: null,
     sync: NO_READINESS,
     slotsSeen: new Map(),
+    stoppedUpstream: null,
   }
 }

@@ -236,7 +236,10 @@ export class Scene {
   }
 
   /** What the agent knows from cycles before. */
-  remembers<P extends Exclude<keyof Memory, 'slotsSeen'>>(part: P, changes: Partial<Memory[P]>): this {
+  remembers<P extends Exclude<keyof Memory, 'slotsSeen' | 'stoppedUpstream'>>(
+    part: P,
+    changes: Partial<Memory[P]>,
+  ): this {
     Object.assign(this.ha.memory, { [part]: { ...this.ha.memory[part], ...changes } })
     return this
   }
