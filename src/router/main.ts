@@ -30,6 +30,8 @@ const NOBODY: CheckFinding = {
   text: 'no member answers, so the primary cannot be found: see "members" in the configuration',
 }
 
+const say = (line: string): void => void process.stderr.write(`${line}\n`)
+
 /** The program `matriarch router`. @returns the exit code */
 async function perform(args: readonly string[]): Promise<number> {
   const [word = '', second = '', third] = args
@@ -38,7 +40,7 @@ async function perform(args: readonly string[]): Promise<number> {
     return args.length === 0 ? 2 : 0
   }
   if (word === 'hold' && third !== undefined) {
-    await holdClients(second, args.slice(2), { clock: systemClock, say: (line) => process.stderr.write(`${line}\n`) })
+    await holdClients(second, args.slice(2), { clock: systemClock, say })
     // Whatever came of it: PostgreSQL has to stop.
     return 0
   }
@@ -67,7 +69,7 @@ async function print(what: string, config: RouterConfig): Promise<number> {
   }
   const backends = new Map<ClusterRoute, readonly Backend[]>()
   for (const cluster of config.clusters) {
-    const found = await findBackends(cluster, systemClock)
+    const found = await findBackends(cluster, systemClock, say)
     if (!found)
       process.stderr.write(`${cluster.scope}: no member answers: check the names and the ports of PostgreSQL\n`)
     backends.set(cluster, found ?? guessedBackends(cluster))
@@ -80,7 +82,7 @@ async function check({ clusters }: RouterConfig): Promise<number> {
   let errors = 0
   for (const cluster of clusters) {
     const { scope, poolers } = cluster
-    const backends = await findBackends(cluster, systemClock)
+    const backends = await findBackends(cluster, systemClock, say)
     const primary = backends?.find(({ isPrimary }) => isPrimary)
     for (const pooler of poolers) {
       const findings = [

@@ -68,6 +68,12 @@ export class DebianHost {
     return run('nsenter', ['--target', String(this.#pid), '--all', ...login], input)
   }
 
+  /** Runs a script with this machine's programs and files in the host's network, for programs that the host lacks. */
+  tryInNetwork(script: string): Promise<Outcome> {
+    const shell = ['env', '-i', `PATH=${process.env['PATH']}`, 'bash', '-c', script]
+    return run('nsenter', ['--target', String(this.#pid), '--net', ...shell], '')
+  }
+
   /** @returns what it printed @throws with that when it fails */
   async do(script: string, input: string | Buffer = ''): Promise<string> {
     const { status, output } = await this.tryTo(script, input)

@@ -3,6 +3,7 @@ import { createHttpClient } from '../../http/client.ts'
 import { loadTls } from '../../http/tls.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { ClusterRoute } from '../configuration.ts'
+import { failureText } from './failure.ts'
 import { parsePatroniCluster } from './patroni.ts'
 
 /** A member as a balancer has to know it. */
@@ -17,19 +18,22 @@ export interface Backend {
 
 const LIMIT_MS = 3000
 
-/** Asks one member after the other for all of them. @returns `null`: none answers */
+/** Asks one member after the other for all of them. @returns `null` if none answers; `report` then gets the errors */
 export async function findBackends(
   { members, discover, tls }: ClusterRoute,
   clock: Clock,
+  report: (line: string) => void,
 ): Promise<readonly Backend[] | null> {
   const verification = tls.cacert === null ? 'none' : 'chain'
   const http = createHttpClient({ userAgent: 'matriarch-router', tls: () => loadTls(tls, verification) }, clock)
+  const failures: string[] = []
   try {
     for (const member of discover === null ? members : [...members, discover]) {
       const answer = await http.request(
         { method: 'GET', url: new URL('/cluster', member) },
         { deadline: later(clock.now(), LIMIT_MS), signal: new AbortController().signal },
       )
+      if (answer.kind === 'failed') failures.push(`${member}: ${failureText(member, answer)}`)
       const found = answer.kind === 'response' ? parsePatroniCluster(answer.body) : null
       if (!found) continue
       return Object.entries(found.addresses).map(([name, address]) => ({
@@ -39,6 +43,7 @@ export async function findBackends(
         isPrimary: name === found.leader,
       }))
     }
+    for (const line of failures) report(line)
     return null
   } finally {
     http.close()

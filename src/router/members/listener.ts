@@ -11,6 +11,7 @@ import type { HttpClient, HttpFailure, HttpResponse } from '../../http/client.ts
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { MemberSeen } from '../core/route.ts'
+import { failureText } from './failure.ts'
 import { PatroniMember } from './patroni-member.ts'
 import { refusesConnections } from './probe.ts'
 
@@ -86,7 +87,7 @@ export class MemberListener {
       // The member closed a kept connection, or its proxy did: that says nothing about it.
       if (answer.kind === 'failed' && answer.stale) continue
       if (answer.kind === 'response' && answer.status === 401) this.#refusals += 1
-      this.#complain(reasonOf(answer))
+      this.#complain(answer.kind === 'failed' ? failureText(this.#url, answer) : refusalText(answer))
       await this.#afterFailure(answer, signal)
       await clock.sleep(pauseMs, signal)
       pauseMs = Math.min(pauseMs * 1.5, AGAIN_MAX_MS)
@@ -194,8 +195,7 @@ export class MemberListener {
   }
 }
 
-function reasonOf(answer: HttpResponse | HttpFailure): string {
-  if (answer.kind === 'failed') return answer.reason
+function refusalText(answer: HttpResponse): string {
   switch (answer.status) {
     case 200:
       return 'the answer is not that of a member of this cluster'

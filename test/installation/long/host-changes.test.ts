@@ -1,16 +1,12 @@
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import { parse, stringify } from 'yaml'
 import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
 import { changeMembers, copy, HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import { install, setUpRouter } from './router-host.ts'
 
-const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
 const HOSTS = 'docs/hosts.md'
-const ROUTING = 'docs/routing.md'
 const SERVERS = Object.fromEntries([1, 2, 3, 4, 5, 6].map((n) => [`db${n}`, `192.0.2.1${n}`]))
 const THROUGH_ROUTER = 'psql "host=127.0.0.1 port=6432 user=shop dbname=postgres" -XAt -v ON_ERROR_STOP=1'
 
@@ -18,37 +14,6 @@ let hosts: Hosts | string = 'they have not booted'
 const named = (name: string) => (hosts as Hosts).get(name)
 const host = (n: number) => named(`db${n}`)
 const count = async (file: string) => Number(await named('app').do(`cat ${file} | wc -l`))
-
-async function install(on: DebianHost, packages: RegExp): Promise<void> {
-  const files = readdirSync(debs).filter((name) => packages.test(name))
-  for (const name of files) await on.do(`cat > '${name}'`, readFileSync(join(debs, name)))
-  await on.do(`dpkg -i ${files.map((name) => `'${name}'`).join(' ')}`)
-}
-
-/** As docs/routing.md says. The router knows only the first hosts. */
-async function setUpRouter(app: DebianHost, primary: DebianHost): Promise<void> {
-  const { restapi } = parse(await primary.do('cat /etc/matriarch/patroni.yml'))
-  await install(app, /^(pgbouncer|libevent|libc-ares)/)
-  await app.do('install -m 644 orders/ca.crt /etc/matriarch/ca.crt')
-  const orders = {
-    members: [1, 2, 3].map((n) => `https://192.0.2.1${n}:8008`),
-    credentials: restapi.routers,
-    tls: { ca: '/etc/matriarch/ca.crt' },
-    pgbouncer: { sockets: ['/var/run/postgresql/.s.PGSQL.6432'], include: '/etc/pgbouncer/matriarch/orders.ini' },
-  }
-  await app.do('cat > /etc/matriarch/router.yml', stringify({ clusters: { orders } }))
-  await app.do(stepOf(ROUTING, '2. Start the router')[0] ?? '')
-  await until('the router has written its file', HEAL_MS, async () => {
-    return (await app.tryTo(`test -e ${orders.pgbouncer.include}`)).status === 0
-  })
-  const [print = '', secrets = ''] = stepOf(ROUTING, '3. Change')
-  await app.do('cat > /etc/pgbouncer/pgbouncer.ini', await app.do(print))
-  await app.do('cat > /etc/pgbouncer/userlist.txt', await primary.do(`cd /; ${secrets}`))
-  await app.do('systemctl restart pgbouncer')
-  await until('the router has no objection', HEAL_MS, async () => {
-    return (await app.tryTo(stepOf(ROUTING, '4. Check')[0] ?? '')).status === 0
-  })
-}
 
 before(async () => {
   hosts = await hostsWithPackage({ ...SERVERS, app: '192.0.2.21' })
