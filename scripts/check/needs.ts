@@ -74,6 +74,11 @@ const FINDS = {
     const version = '1.64.0'
     return { variables: { CFN_LINT: pythonEnvironment(`cfn-lint-${version}`, [`cfn-lint==${version}`]) } }
   },
+  'site generator'() {
+    if (spawnSync(process.execPath, ['../scripts/installed.mjs'], { cwd: 'site' }).status === 0) return
+    say('installing the npm packages of site/package-lock.json')
+    output('npm', ['ci', '--loglevel=error'], 'site')
+  },
   tini() {
     tini()
   },

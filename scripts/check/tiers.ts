@@ -179,7 +179,14 @@ export const TABLE: readonly Row[] = [
     files: ['test/installation/long/aws'],
     needs: [...HOSTS, 'Debian updates', 'SeaweedFS'],
   },
+  {
+    suite: 'installation',
+    tier: 'long',
+    files: ['test/installation/long/tls-examples'],
+    needs: [...HOSTS, 'Debian updates', 'promtool'],
+  },
   { suite: 'installation', tier: 'long', files: ['test/installation/long/**'], needs: [...HOSTS, 'Debian updates'] },
+  { suite: 'site', tier: 'servers', files: ['test/site/*'], needs: ['tools', 'site generator'] },
   { suite: 'aws', tier: 'long', files: ['test/aws/**'], needs: ['tools', 'cfn-lint'] },
   {
     // Forty seconds, in which each server and one agent are restarted.

@@ -64,6 +64,7 @@ test('every relative link in the documents leads to a file, and to a heading tha
     .filter(({ target, heading }) => {
       if (!existsSync(target)) return true
       if (heading === undefined) return false
+      if (read(target).includes(`<a id="${heading}">`)) return false
       return ![...read(target).matchAll(/^#+ (.*)$/gm)].some(([, title = '']) => anchor(title) === heading)
     })
   assert.deepEqual(broken, [])

@@ -1,0 +1,4 @@
+// oxlint-disable-next-line import/no-unassigned-import -- Vite bundles the style sheets that a theme imports.
+import './style.css'
+
+export { default } from 'vitepress/theme-without-fonts'
