@@ -70,7 +70,7 @@ export class DebianHost {
 
   /** Runs a script with this machine's programs and files in the host's network, for programs that the host lacks. */
   tryInNetwork(script: string): Promise<Outcome> {
-    const shell = ['env', '-i', `PATH=${process.env['PATH']}`, 'bash', '-c', script]
+    const shell = ['env', '-i', `PATH=${process.env['PATH']}`, 'bash', '--norc', '-c', script]
     return run('nsenter', ['--target', String(this.#pid), '--net', ...shell], '')
   }
 
