@@ -32,7 +32,7 @@ test('a link to a missing page, file or heading fails the build, which names eac
   assert.equal(status, 1, stderr)
   assert.deepEqual(stderr.match(/(?<=^broken link in docs\/troubleshooting.md: ).*/gm), [
     './gone.html: no such page or file',
-    './../src/gone.ts: no such page or file',
+    '../src/gone.ts: no such page or file',
     `${BASE}docs/#gone: no such heading`,
     '#gone: no such heading',
   ])
