@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/json.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { version } from '../../cluster/stored.ts'
+import { parseTimeline } from '../../cluster/timeline.ts'
 import { viewFromKeys } from '../../cluster/view.ts'
 import { walEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
@@ -53,6 +54,11 @@ test('a member that lags wins with the WAL of a standby that must not lead', () 
   const heard = [standby('b', 500), standby('c', 9_000_000, { tags: { nofailover: true } })]
   assert.deepEqual(fates(heard, { status: { optime: 9_000_000 } }), ['fit', 'not-allowed'])
   assert.deepEqual(fates(heard.slice(0, 1), { status: { optime: 9_000_000 } }), ['too-far-behind', 'unreachable'])
+})
+
+test('a member whose WAL goes on past the fork is on an old timeline, not 0 bytes behind', () => {
+  const keys = { status: { optime: 9_000_000 }, history: [[1, 500, 'no recovery target specified']] }
+  assert.equal(fates([standby('b', 9_000_000, { timeline: parseTimeline(1) })], keys)[0], 'old-timeline')
 })
 
 test('a quorum needs its votes, and the failsafe record bars a member that it leaves out', () => {

@@ -147,12 +147,14 @@ function refusal(cluster: ClusterFacts, peer: PeerStatus, { objection, considere
   if (peer.kind === 'unreachable')
     return as(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
   const own = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
+  const onOldTimeline = { ...as('old-timeline'), detail: { timeline: peer.timeline } }
+  // It lacks more than the positions show, because its WAL past the fork does not count.
+  if (own?.rule === 'too-far-behind' && own.lostBytes > own.neededLsn - peer.lsn) return onOldTimeline
   if (own) return consideredAs(peer, own)
   const rival = considered.find(({ verdict }) => verdict === 'primary' || verdict === 'ahead')
   if (rule !== bestCopy.name || rival?.verdict === 'primary')
     return { ...as('passed-over'), because: objection?.because ?? '' }
-  if (rival?.detail && rival.detail.timeline !== peer.timeline)
-    return { ...as('old-timeline'), detail: { timeline: peer.timeline } }
+  if (rival?.detail && rival.detail.timeline !== peer.timeline) return onOldTimeline
   if (rival?.detail) return { ...as('behind'), detail: rival.detail }
   return as(considered.some(({ verdict }) => verdict.startsWith('equal-')) ? 'equal' : 'too-few-votes')
 }
