@@ -48,7 +48,7 @@ import { StoreProbe } from './store-probe.ts'
 import { TornRecords } from './torn-record.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
 import { ownLogin, ownServer, upgradeKeeper } from './upgrade/side.ts'
-import { startStore } from './waiting.ts'
+import { answeringMeanwhile } from './waiting.ts'
 import { walWatch } from './wal-watch.ts'
 import { Warming, warmingFacts } from './warming.ts'
 
@@ -211,7 +211,7 @@ export class Agent {
     const { signal } = this.#end
     void service.starts()
     if (!(await lockDataDirectory(settings.config.postgresql.dataDir, clock, log.log('agent'), signal))) return 0
-    const started = await startStore(this.#parts, signal)
+    const started = await answeringMeanwhile(this.#parts, this.#parts.store.start(signal))
     if (started.kind === 'stopped') return 0
     if (started.kind === 'fatal') {
       log.log('agent').critical(started.text)
@@ -227,7 +227,7 @@ export class Agent {
       own: this.#ha.identity(),
       expiryMs: (found) => memberKeyExpiryMs(found, settings.config),
       load: async () => {
-        const found = await this.#firstView()
+        const found = await answeringMeanwhile(this.#parts, this.#firstView())
         this.#formerPrimaries.note(found, clock.now())
         return found
       },

@@ -1,32 +1,31 @@
 import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
-import type { StartOutcome } from '../dcs/tree/store.ts'
 import type { AgentParts } from './parts.ts'
 
-/** A group that is complete lets a member in sooner than this. */
+/** A group that has its majority answers sooner than this. */
 const PATIENCE_MS = 2000
 
 /**
- * Starts the DCS client. While the built-in Raft keeps it waiting, the REST port says so. The port is closed again before this
- * returns, because the name check would take an answer from it for that of a second agent.
+ * Awaits a step of the start that needs the DCS. While the built-in Raft keeps it waiting, the REST port says so. The port is closed
+ * again before this returns, because the name check would take an answer from it for that of a second agent.
  */
-export async function startStore(
+export async function answeringMeanwhile<T>(
   { store, settings, serve, clock, log }: Pick<AgentParts, 'store' | 'settings' | 'serve' | 'clock' | 'log'>,
-  signal: AbortSignal,
-): Promise<StartOutcome> {
+  step: Promise<T>,
+): Promise<T> {
   const since = clock.now()
   const ended = new AbortController()
-  const starting = store.start(signal).finally(() => ended.abort())
-  await Promise.race([starting, clock.sleep(PATIENCE_MS, ended.signal)])
+  const waiting = step.finally(() => ended.abort())
+  await Promise.race([waiting, clock.sleep(PATIENCE_MS, ended.signal)])
   const group = ended.signal.aborted ? null : store.raftGroup?.()
-  if (!group) return starting
+  if (!group) return waiting
   const { name, scope } = settings.config
   const waitedMs = (): number => elapsedMs(since, clock.now())
   const api = serve({ name, scope, version: VERSION, group: () => store.raftGroup?.() ?? group, waitedMs })
   const listening = await api.start()
   if (listening.kind === 'failed') log.log('api').warning(listening.reason)
   try {
-    return await starting
+    return await waiting
   } finally {
     await api.stop(0)
   }

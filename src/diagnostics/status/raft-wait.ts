@@ -8,12 +8,12 @@ import type { ClusterState } from './state.ts'
 const NO_LEADER = /waiting for a (leader|majority)|has no leader at the moment/
 
 /** Why an agent that has just started is not in its Raft group yet, and which hosts it needs for that. */
-export function waitingProblem(name: string, { self, members, configured = [], waiting = '' }: RaftGroup): Problem {
+export function waitingProblem(name: string, { self, members, configured = [], waiting }: RaftGroup): Problem {
   const voters = members.filter(({ isVoter }) => isVoter)
   const absent = voters.filter(({ isConnected }) => !isConnected).map(({ address }) => address)
   const [present, needed] = [voters.length - absent.length, majority(voters.length)]
   const problem = { code: 'raft_waits', severity: 'error', member: name, command: null } as const
-  if (voters.length > 0 && present < needed && NO_LEADER.test(waiting)) {
+  if (voters.length > 0 && present < needed && (waiting === undefined || NO_LEADER.test(waiting))) {
     const hosts =
       needed - present === 1
         ? `the agent at ${namesText(absent, 'or')}`
@@ -27,7 +27,7 @@ export function waitingProblem(name: string, { self, members, configured = [], w
   const partners = voters.length === 0 ? configured.filter((address) => address !== self) : []
   return {
     ...problem,
-    text: `its agent waits for the Raft group: ${waiting.replace(/^raft: /, '') || 'it has just started'}`,
+    text: `its agent waits for the Raft group: ${waiting?.replace(/^raft: /, '') ?? 'the group has not answered its first read'}`,
     todo: partners.length === 0 ? '' : `Check that the agents at ${namesText(partners)} run, and can be reached.`,
   }
 }

@@ -45,6 +45,10 @@ told('an agent that waits for a Raft majority answers, and names the hosts to st
   const [first, ...others] = [cluster.member('n1'), cluster.member('n2'), cluster.member('n3')] as const
   await Promise.all(cluster.members.map((member) => member.killHost()))
   await first.start()
+  // The witness may still have led the group, and have let the agent in. After a second start it finds no leader.
+  await statusSays(3, /Start the agent at/)
+  await first.stop(LIMIT_MS)
+  await first.start()
   const said = await statusSays(3, /NOT KNOWN. The agent of n1 runs.* reaches 2 of 4 voters, and 3 are needed/)
   for (const other of others)
     assert.ok(/Start the agent at (.*), or repair/.exec(said)?.[1]?.includes(raftAddress(other)))

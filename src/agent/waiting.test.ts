@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { waitingAnswer } from '../api/waiting.ts'
+import { readPeerStatus } from '../peers/peers.ts'
+import type { RaftGroup } from '../ports/insight.ts'
+
+const voters = (...connected: readonly boolean[]): RaftGroup['members'] =>
+  connected.map((isConnected, i) => ({ address: `db${i + 1}:2380`, isVoter: true, isConnected }))
+
+async function ask(path: string, group: Omit<RaftGroup, 'self'>): Promise<string> {
+  const agent = {
+    name: 'db1',
+    scope: 's',
+    version: '1',
+    waitedMs: () => 0,
+    group: () => ({ self: 'db1:2380', ...group }),
+  }
+  const request = { method: 'GET', path, segment: '', query: new Map<string, string>() }
+  return String((await waitingAnswer(agent, request, { wallMs: 0, page: async () => null })).body)
+}
+
+test('to an election a waiting agent is unreachable, and does not vouch that its server is stopped', async () => {
+  const body = await ask('/patroni', { members: voters(true, false, false) })
+  assert.deepEqual(readPeerStatus('db1', body), { kind: 'unreachable', name: 'db1' })
+})
+
+test('it names the hosts to start, unless starting them would not let it in', async () => {
+  const members = voters(true, false, false, false, false)
+  assert.match(await ask('/dashboard/state', { members }), /Start 2 of the agents at db2:2380, .* db5:2380/)
+  const removed = await ask('/dashboard/state', { members, waiting: 'raft: this member was removed' })
+  assert.match(removed, /waits for the Raft group: this member was removed/)
+  assert.doesNotMatch(removed, /Start|matriarchctl recover/)
+  const fresh = { members: [], configured: ['db1:2380', 'db2:2380'], waiting: 'raft: too few for a new group' }
+  assert.match(await ask('/dashboard/state', fresh), /the agents at db2:2380 run/)
+})
