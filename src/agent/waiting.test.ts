@@ -15,13 +15,17 @@ async function ask(path: string, group: Omit<RaftGroup, 'self'>): Promise<string
     waitedMs: () => 0,
     group: () => ({ self: 'db1:2380', ...group }),
   }
-  const request = { method: 'GET', path, segment: '', query: new Map<string, string>() }
+  const request = { method: 'GET', path, segment: path.split('/')[1] ?? '', query: new Map<string, string>() }
   return String((await waitingAnswer(agent, request, { wallMs: 0, page: async () => null })).body)
 }
 
 test('to an election a waiting agent is unreachable, and does not vouch that its server is stopped', async () => {
   const body = await ask('/patroni', { members: voters(true, false, false) })
   assert.deepEqual(readPeerStatus('db1', body), { kind: 'unreachable', name: 'db1' })
+})
+
+test('a router gets the reason, and no document by which it would take the agent for Patroni', async () => {
+  assert.match(await ask('/routing', { members: voters(true, false, false) }), /^its agent waits for a Raft majority/)
 })
 
 test('it names the hosts to start, unless starting them would not let it in', async () => {

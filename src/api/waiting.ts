@@ -8,6 +8,7 @@ import { pageAnswer } from './dashboard/endpoints.ts'
 import { waitingMetrics } from './metrics.ts'
 import type { Target } from './request.ts'
 import { type ApiResponse, bare, json, jsonText, text } from './response.ts'
+import { ROUTES } from './routes.ts'
 
 export interface WaitingAgent {
   readonly name: string
@@ -19,7 +20,7 @@ export interface WaitingAgent {
 
 export async function waitingAnswer(
   agent: WaitingAgent,
-  { method, path, query }: Target & { readonly method: string },
+  { method, path, segment, query }: Target & { readonly method: string },
   { wallMs, page }: { readonly wallMs: number; readonly page: () => Promise<Buffer | null> },
 ): Promise<ApiResponse> {
   const { name, scope, version } = agent
@@ -38,9 +39,9 @@ export async function waitingAnswer(
     case '/dashboard/state':
       if (query.get('live') === '1') return text(503, 'ask without live')
       return jsonText(200, JSON.stringify(waitingState({ name, scope, group, at: wallMs, waitedMs: agent.waitedMs() })))
-    case '/dashboard/member':
-      return text(503, reason)
     default:
+      // A status document at a route of ours would tell routers and matriarchctl that this is Patroni, or an older release.
+      if (Object.hasOwn(ROUTES, segment) && segment !== 'patroni') return text(503, reason)
       return json(503, { state: 'unknown', problems: [{ code, text: reason }], patroni: { version, scope, name } })
   }
 }
