@@ -70,7 +70,7 @@ async function perform(read: Arguments): Promise<number> {
       return explain(read.configPath)
     }
     case 'schema': {
-      const { configurationSchema } = await import('../config/validation/schema.ts')
+      const { configurationSchema } = await import('../config/schema.ts')
       process.stdout.write(`${JSON.stringify(configurationSchema(), null, 2)}\n`)
       return 0
     }

@@ -144,7 +144,7 @@ function typed(
   const store = storeConfig(document)
   const name = root.required('name')
   const scope = root.required('scope')
-  const namespace = root.text('namespace') ?? 'service'
+  const namespace = root.textOrDefault('namespace')
   const citus = citusConfig(document)
   const restapi = root.section('restapi')
   const postgresql = postgresqlConfig(root.section('postgresql'), place)

@@ -1,5 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { parseBool, parseInteger, shortForm, textForm } from '../cluster/values.ts'
+import { DYNAMIC, defaultOf } from './keys/all.ts'
 import type { Finding } from './section.ts'
 
 /**
@@ -7,8 +8,6 @@ import type { Finding } from './section.ts'
  * the store alone and is given on the command line, so that neither a file nor ALTER SYSTEM changes it on one member.
  */
 interface Enforced {
-  /** `null`: derived from other settings, never configured. */
-  readonly fallback: Json
   readonly accepts: (value: Json) => boolean
   /** The same in words. */
   readonly expected: string
@@ -46,21 +45,21 @@ export function derivedFrom(parameter: string): string | null {
 
 /** In the order of the command line. */
 const ENFORCED: ReadonlyMap<string, Enforced> = new Map<string, Enforced>([
-  ['listen_addresses', { fallback: null, ...NEVER, since: 90100 }],
-  ['port', { fallback: null, ...NEVER, since: 90100 }],
-  ['cluster_name', { fallback: null, ...NEVER, since: 90500 }],
-  ['wal_level', { fallback: 'hot_standby', ...WAL_LEVEL, since: 90100 }],
-  ['hot_standby', { fallback: 'on', ...ON, since: 90100 }],
-  ['max_connections', { fallback: 100, ...atLeast(25), since: 90100 }],
-  ['max_wal_senders', { fallback: 10, ...atLeast(3), since: 90100 }],
-  ['wal_keep_segments', { fallback: 8, ...atLeast(1), since: 90100, fileOnly: true }],
-  ['wal_keep_size', { fallback: '128MB', ...atLeast(16, 'MB'), since: 130000, fileOnly: true }],
-  ['max_prepared_transactions', { fallback: 0, ...atLeast(0), since: 90100 }],
-  ['max_locks_per_transaction', { fallback: 64, ...atLeast(32), since: 90100 }],
-  ['track_commit_timestamp', { fallback: 'off', ...BOOLEAN, since: 90500 }],
-  ['max_replication_slots', { fallback: 10, ...atLeast(4), since: 90400 }],
-  ['max_worker_processes', { fallback: 8, ...atLeast(2), since: 90400 }],
-  ['wal_log_hints', { fallback: 'on', ...BOOLEAN, since: 90400 }],
+  ['listen_addresses', { ...NEVER, since: 90100 }],
+  ['port', { ...NEVER, since: 90100 }],
+  ['cluster_name', { ...NEVER, since: 90500 }],
+  ['wal_level', { ...WAL_LEVEL, since: 90100 }],
+  ['hot_standby', { ...ON, since: 90100 }],
+  ['max_connections', { ...atLeast(25), since: 90100 }],
+  ['max_wal_senders', { ...atLeast(3), since: 90100 }],
+  ['wal_keep_segments', { ...atLeast(1), since: 90100, fileOnly: true }],
+  ['wal_keep_size', { ...atLeast(16, 'MB'), since: 130000, fileOnly: true }],
+  ['max_prepared_transactions', { ...atLeast(0), since: 90100 }],
+  ['max_locks_per_transaction', { ...atLeast(32), since: 90100 }],
+  ['track_commit_timestamp', { ...BOOLEAN, since: 90500 }],
+  ['max_replication_slots', { ...atLeast(4), since: 90400 }],
+  ['max_worker_processes', { ...atLeast(2), since: 90400 }],
+  ['wal_log_hints', { ...BOOLEAN, since: 90400 }],
 ])
 
 export function isEnforced(parameter: string): boolean {
@@ -74,7 +73,7 @@ export const ENFORCED_PARAMETERS: readonly string[] = [...ENFORCED.keys()]
 export const COMMAND_LINE_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => !ENFORCED.get(name)?.fileOnly)
 
 /** Derived from other settings: neither configured, nor taken from a running server when it is adopted. */
-export const DERIVED_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => ENFORCED.get(name)?.fallback === null)
+export const DERIVED_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => enforcedDefault(name) === null)
 
 /** @param version as `server_version_num`, of which only the major part counts */
 export function unknownEnforced(version: number): readonly string[] {
@@ -82,15 +81,15 @@ export function unknownEnforced(version: number): readonly string[] {
 }
 
 /** `null` for one that is derived. */
-export function enforcedDefault(name: string): Json {
-  return ENFORCED.get(name)?.fallback ?? null
+function enforcedDefault(name: string): Json {
+  return defaultOf(`${DYNAMIC}.postgresql.parameters.${name.toLowerCase()}`) ?? null
 }
 
 /** What is in force where nothing is configured. */
 export const DEFAULT_PARAMETERS: JsonObject = Object.fromEntries(
   Array.from(ENFORCED)
-    .filter(([, { fallback, fileOnly }]) => fallback !== null && !fileOnly)
-    .map(([name, { fallback }]) => [name, fallback]),
+    .filter(([name, { fileOnly }]) => enforcedDefault(name) !== null && !fileOnly)
+    .map(([name]) => [name, enforcedDefault(name)]),
 )
 
 /**
@@ -113,9 +112,9 @@ export function checkedDynamicParameters(parameters: JsonObject): {
       return []
     }
     const shown = `${name}=${shortForm(value)}`
-    const message = `postgresql parameter ${shown} failed validation, defaulting to ${textForm(rule.fallback)}`
+    const message = `postgresql parameter ${shown} failed validation, defaulting to ${textForm(enforcedDefault(name))}`
     findings.push({ severity: 'error', path, message: `${message}; expected: ${rule.expected}` })
-    return [[name, rule.fallback]]
+    return [[name, enforcedDefault(name)]]
   })
   return { parameters: Object.fromEntries(checked), findings }
 }

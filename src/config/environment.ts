@@ -1,5 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { parseBool, parseInteger, parseReal } from '../cluster/values.ts'
+import { KEYS } from './keys/all.ts'
+import type { VariableType } from './keys/key.ts'
 import { parseYaml } from './yaml.ts'
 
 /** The `PATRONI_*` variables of a process, understood once at its start (spec configuration.md 4). */
@@ -18,17 +20,6 @@ export interface Environment {
   readonly warnings: readonly string[]
 }
 
-type VariableType =
-  | 'text'
-  | 'integer'
-  | 'real'
-  | 'boolean'
-  | 'list'
-  | 'dictionary'
-  | 'format'
-  | 'number or text'
-  | 'flag or text'
-
 interface Variable {
   readonly path: readonly string[]
   readonly type: VariableType
@@ -36,53 +27,17 @@ interface Variable {
   readonly conditional?: true
 }
 
-const LIBPQ_USERS = ['superuser', 'replication', 'rewind']
-const LIBPQ_KEYS =
-  'username password sslmode sslcert sslkey sslpassword sslrootcert sslcrl sslcrldir gssencmode channel_binding sslnegotiation require_auth ssl_min_protocol_version'
-
 /** Variables with a meaning of their own (spec configuration.md 4.2), without the prefix. */
-const NAMED: ReadonlyMap<string, Variable> = new Map([
-  ...variables([], 'text', 'name namespace scope site'),
-  ...variables([], 'number or text', 'thread_pool_size thread_stack_size'),
-  ...variables(['log'], 'text', 'type level traceback_level dateformat dir'),
-  ...variables(['log'], 'format', 'format'),
-  ...variables(['log'], 'dictionary', 'static_fields loggers'),
-  ...variables(['log'], 'integer', 'max_queue_size file_size file_num mode'),
-  ...variables(['log'], 'boolean', 'deduplicate_heartbeat_logs'),
-  ...variables(
-    ['restapi'],
-    'text',
-    'listen connect_address certfile keyfile keyfile_password cafile ciphers verify_client server_tokens',
+const NAMED: ReadonlyMap<string, Variable> = new Map<string, Variable>([
+  ...KEYS.flatMap(({ path, env }) =>
+    env ? [[variableName(path), { path: path.split('.'), type: env }] as const] : [],
   ),
-  ...variables(['restapi'], 'list', 'allowlist'),
-  ...variables(['restapi'], 'boolean', 'allowlist_include_members'),
-  ...variables(['restapi'], 'integer', 'request_queue_size thread_pool_size'),
-  ...variables(['restapi'], 'dictionary', 'http_extra_headers https_extra_headers'),
-  ...credentials('restapi'),
-  ...credentials('ctl'),
-  ...variables(['ctl'], 'boolean', 'insecure'),
-  ...variables(['ctl'], 'text', 'cacert certfile keyfile keyfile_password'),
-  ...variables(['postgresql'], 'text', 'listen connect_address proxy_address config_dir data_dir pgpass bin_dir'),
-  ...'pg_ctl initdb pg_controldata pg_basebackup postgres pg_isready pg_rewind'
-    .split(' ')
-    .map((tool) => variable(`POSTGRESQL_BIN_${tool}`, ['postgresql', 'bin_name', tool], 'text')),
-  // Named so in the reference's documentation, though it never was read.
-  variable('POSTGRESQL_BIN_IS_READY', ['postgresql', 'bin_name', 'pg_isready'], 'text'),
-  ...LIBPQ_USERS.flatMap((user) =>
-    LIBPQ_KEYS.split(' ').map((key) => variable(`${user}_${key}`, ['postgresql', 'authentication', user, key], 'text')),
+  // Patroni documents this name, but never read it.
+  ['POSTGRESQL_BIN_IS_READY', { path: ['postgresql', 'bin_name', 'pg_isready'], type: 'text' }],
+  ...['etcd.username', 'etcd.password', 'etcd3.username', 'etcd3.password', 'consul.scheme'].map(
+    (path) => [variableName(path), { path: path.split('.'), type: 'text', conditional: true }] as const,
   ),
-  ...variables(['raft'], 'text', 'self_addr bind_addr data_dir password cacert cert key'),
-  ...variables(['raft'], 'list', 'partner_addrs'),
-  ...variables(
-    ['raft'],
-    'real',
-    'min_timeout max_timeout connection_timeout append_entries_period connection_retry_time leader_fallback_timeout',
-  ),
-  ...variables(['citus'], 'integer', 'group'),
-  ...variables(['citus'], 'text', 'database'),
-  ...['etcd', 'etcd3'].flatMap((section) => variables([section], 'text', 'username password', true)),
-  ...variables(['consul'], 'text', 'scheme', true),
-  variable('RETRIABLE_HTTP_CODES', ['kubernetes', 'retriable_http_codes'], 'list', true),
+  ['RETRIABLE_HTTP_CODES', { path: ['kubernetes', 'retriable_http_codes'], type: 'list', conditional: true }],
 ])
 
 /** Older names (spec configuration.md 3.14); the newer one wins. */
@@ -240,26 +195,9 @@ class Tree {
   }
 }
 
-function variable(
-  name: string,
-  path: readonly string[],
-  type: VariableType,
-  conditional?: true,
-): readonly [string, Variable] {
-  return [name.toUpperCase(), { path, type, ...(conditional ? { conditional } : {}) }]
-}
-
-function variables(
-  section: readonly string[],
-  type: VariableType,
-  keys: string,
-  conditional?: true,
-): (readonly [string, Variable])[] {
-  return keys.split(' ').map((key) => variable([...section, key].join('_'), [...section, key], type, conditional))
-}
-
-function credentials(section: string): (readonly [string, Variable])[] {
-  return ['username', 'password'].map((key) => variable(`${section}_${key}`, [section, 'authentication', key], 'text'))
+function variableName(path: string): string {
+  const short = path.replace(/(?:^postgresql\.)?authentication\./, '').replace('bin_name', 'bin')
+  return short.replaceAll('.', '_').toUpperCase()
 }
 
 function types(type: VariableType, suffixes: string): (readonly [string, VariableType])[] {

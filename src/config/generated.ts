@@ -3,7 +3,7 @@ import { textForm } from '../cluster/values.ts'
 import { compareCodePoints } from './code-points.ts'
 import { checkedDynamicParameters, DEFAULT_PARAMETERS, isEnforced } from './enforced-parameters.ts'
 import { mergePatch } from './merge.ts'
-import { DEFAULT_LOG_FORMAT } from './section-log.ts'
+import { EARLY_LOG } from './section-log.ts'
 import { printYaml } from './yaml-print.ts'
 
 export const FIXME = '#FIXME'
@@ -23,7 +23,7 @@ export function template(host: Host, environment: JsonObject): JsonObject {
       type: 'plain',
       level: 'INFO',
       traceback_level: 'ERROR',
-      format: DEFAULT_LOG_FORMAT,
+      format: EARLY_LOG.format,
       max_queue_size: 1000,
     },
     postgresql: {

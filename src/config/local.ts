@@ -2,6 +2,7 @@ import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { compareCodePoints } from './code-points.ts'
 import { addConditional, type Environment } from './environment.ts'
 import type { ConfigFiles } from './files.ts'
+import { RESERVED_NAME } from './keys/member.ts'
 import { withModernShapes } from './legacy.ts'
 import { mergePatch } from './merge.ts'
 import { textsIn } from './texts.ts'
@@ -30,8 +31,6 @@ export interface LocalConfiguration {
 export type LocalOutcome =
   | { readonly kind: 'ok'; readonly local: LocalConfiguration }
   | { readonly kind: 'broken'; readonly problems: readonly Problem[]; readonly exitCode: 1 }
-
-export const RESERVED_NAME = '__patroni_strict_sync_replica_placeholder__'
 
 export interface LocalRequest {
   /** From the command line; `null`: none was given. */

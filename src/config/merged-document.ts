@@ -9,26 +9,12 @@ import {
   parametersMapping,
   withoutNulls,
 } from './enforced-parameters.ts'
+import { keysBelow } from './keys/all.ts'
 
 const DYNAMIC_ONLY = ['ttl', 'loop_wait', 'retry_timeout', 'standby_cluster']
 
 /** Keys that libpq is given for a user; others in `authentication` are dropped (spec configuration.md 14.1). */
-export const USER_KEYS = [
-  'username',
-  'password',
-  'sslmode',
-  'sslcert',
-  'sslkey',
-  'sslpassword',
-  'sslrootcert',
-  'sslcrl',
-  'sslcrldir',
-  'gssencmode',
-  'channel_binding',
-  'sslnegotiation',
-  'require_auth',
-  'ssl_min_protocol_version',
-]
+export const USER_KEYS = [...keysBelow('postgresql.authentication.superuser')]
 
 /**
  * The effective configuration as one tree (spec configuration.md 2.3): defaults, over them the dynamic document, over

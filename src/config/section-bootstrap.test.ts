@@ -10,7 +10,7 @@ const PARTNERS = {
   partner_addrs: ['192.0.2.11:2380', '192.0.2.12:2380', '[2001:db8::d]:2380'],
 }
 const FIRST_INIT = { restapi: { certfile: CERT }, raft: { ...PARTNERS, cert: CERT }, bootstrap: { dcs: {} } }
-const membersOf = (document: JsonObject) => bootstrapConfig(new Section(document, [], []))?.members
+const membersOf = (document: JsonObject) => bootstrapConfig(new Section(document, ['bootstrap'], []))?.members
 
 test('a file of the first init lists its Raft partners as members, unless it says otherwise', () => {
   assert.deepEqual(membersOf(FIRST_INIT), ['192.0.2.12', '2001:db8::d'])

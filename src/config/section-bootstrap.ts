@@ -8,7 +8,7 @@ import type { BootstrapConfig } from './types.ts'
 export function bootstrapConfig(document: Section): BootstrapConfig | null {
   if (document.get('bootstrap') === undefined) return null
   const bootstrap = document.section('bootstrap')
-  const method = bootstrap.text('method') ?? 'initdb'
+  const method = bootstrap.textOrDefault('method')
   const section = bootstrap.get(method)
   const custom = method !== 'initdb' && isObject(section) && isTruthy(section['command']) ? section : null
   if (method !== 'initdb' && !custom) bootstrap.warning('method', 'names no section with a command; initdb is used')

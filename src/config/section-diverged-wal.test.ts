@@ -7,7 +7,7 @@ import { divergedWalConfig } from './section-diverged-wal.ts'
 test('diverged_wal takes sizes with units; a value that cannot be used is named and has its default', () => {
   const findings: Finding[] = []
   const read = (document: JsonObject): unknown =>
-    divergedWalConfig(new Section(document, [], findings), '/data', { cwd: '/' })
+    divergedWalConfig(new Section(document, ['diverged_wal'], findings), '/data', { cwd: '/' })
   assert.deepEqual(read({ dir: 'x', max_size: '5GB', retention_days: 1 }), {
     dir: '/x',
     maxBytes: 5 * 2 ** 30,

@@ -4,8 +4,6 @@ import type { Section } from './section.ts'
 import type { Place } from './section-postgresql.ts'
 import type { DivergedWalConfig } from './types.ts'
 
-const DEFAULT_BYTES = 1024 ** 3
-const DEFAULT_DAYS = 14
 const DAY_MS = 86_400_000
 
 /** Section `diverged_wal`. Its directory is outside the data directory, which a rewind or a new copy overwrites. */
@@ -14,14 +12,16 @@ export function divergedWalConfig(section: Section, dataDir: string, place: Pick
   const dir = resolve(place.cwd, section.text('dir') ?? fallback)
   const isInside = dir === dataDir || dir.startsWith(dataDir + sep)
   if (isInside) section.warning('dir', `is inside the data directory, using ${fallback}`)
-  const size = section.get('max_size') ?? DEFAULT_BYTES
+  const [defaultSize, defaultDays] = [section.defaultOf('max_size'), Number(section.defaultOf('retention_days'))]
+  const size = section.get('max_size') ?? defaultSize
   const bytes = parseInteger(size, 'B') ?? -1
-  if (bytes < 0) section.warning('max_size', `'${shortForm(size)}' is not a size such as 512MB, using 1GB`)
-  const days = section.integer('retention_days', DEFAULT_DAYS)
-  if (days < 1) section.warning('retention_days', `${days} is less than 1, using ${DEFAULT_DAYS}`)
+  if (bytes < 0)
+    section.warning('max_size', `'${shortForm(size)}' is not a size such as 512MB, using ${shortForm(defaultSize)}`)
+  const days = section.integer('retention_days')
+  if (days < 1) section.warning('retention_days', `${days} is less than 1, using ${defaultDays}`)
   return {
     dir: isInside ? fallback : dir,
-    maxBytes: bytes < 0 ? DEFAULT_BYTES : bytes,
-    retentionMs: (days < 1 ? DEFAULT_DAYS : days) * DAY_MS,
+    maxBytes: bytes < 0 ? Number(parseInteger(defaultSize, 'B')) : bytes,
+    retentionMs: (days < 1 ? defaultDays : days) * DAY_MS,
   }
 }

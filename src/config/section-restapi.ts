@@ -2,12 +2,6 @@ import { isTruthy, parseBool } from '../cluster/values.ts'
 import type { Section } from './section.ts'
 import type { Credentials, CtlConfig, RestapiConfig } from './types.ts'
 
-/**
- * As many as are served at once. With the 5 of other managers the kernel drops some of the connections of balancers that come
- * in the same moment; their health checks then wait for a second, or time out.
- */
-const DEFAULT_QUEUE = 512
-
 /** Section `restapi` (spec configuration.md 3.3). */
 export function restapiConfig(restapi: Section): RestapiConfig {
   const listen = restapi.required('listen')
@@ -28,7 +22,7 @@ export function restapiConfig(restapi: Section): RestapiConfig {
     allowlistIncludeMembers: restapi.flag('allowlist_include_members'),
     httpExtraHeaders: restapi.textMap('http_extra_headers'),
     httpsExtraHeaders: restapi.textMap('https_extra_headers'),
-    requestQueueSize: restapi.integer('request_queue_size', DEFAULT_QUEUE),
+    requestQueueSize: restapi.integer('request_queue_size'),
     serverTokens: serverTokens(restapi),
   }
 }
@@ -63,7 +57,7 @@ function user(section: Section): Credentials | null {
 }
 
 function verifyClient(restapi: Section): RestapiConfig['verifyClient'] {
-  const value = (restapi.text('verify_client') ?? 'none').toLowerCase()
+  const value = restapi.textOrDefault('verify_client').toLowerCase()
   if (value === 'none' || value === 'optional' || value === 'required') return value
   if (parseBool(value) !== false)
     restapi.fatal(
@@ -74,7 +68,7 @@ function verifyClient(restapi: Section): RestapiConfig['verifyClient'] {
 }
 
 function serverTokens(restapi: Section): RestapiConfig['serverTokens'] {
-  const value = (restapi.text('server_tokens') ?? 'original').toLowerCase()
+  const value = restapi.textOrDefault('server_tokens').toLowerCase()
   if (value === 'original' || value === 'minimal' || value === 'productonly') return value
   restapi.warning('server_tokens', 'is not one of original, minimal, productonly; using original')
   return 'original'

@@ -1,6 +1,7 @@
 import { isOneHost, ONE_HOST } from '../cluster/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { inOneLine, isTruthy, parseBool, parseInteger, textForm, textItems } from '../cluster/values.ts'
+import { defaultOf } from './keys/all.ts'
 
 /** A finding at a place in the document; file and line are looked up when it is told. */
 export interface Finding {
@@ -54,6 +55,15 @@ export class Section {
     return null
   }
 
+  /** As `text`, with the default of the settings table. */
+  textOrDefault(key: string): string {
+    return this.text(key) ?? textForm(this.defaultOf(key))
+  }
+
+  defaultOf(key: string): Json {
+    return defaultOf(this.#at(key).join('.')) ?? null
+  }
+
   /** An address that others are told, `host:port`. */
   address(key: string): string | null {
     const value = this.text(key)
@@ -78,7 +88,8 @@ export class Section {
     return isTruthy(value)
   }
 
-  integer(key: string, fallback: number): number {
+  integer(key: string): number {
+    const fallback = Number(this.defaultOf(key))
     const value = this.get(key)
     const parsed = parseInteger(value)
     if (parsed === undefined && value !== undefined && value !== null)

@@ -1,3 +1,4 @@
+import type { Json } from '../../cluster/json.ts'
 import { CLUSTER_KEYS } from './cluster.ts'
 import type { Key } from './key.ts'
 import { MEMBER_KEYS } from './member.ts'
@@ -17,6 +18,12 @@ export const KEYS: readonly Key[] = [
 
 /** Where the dynamic configuration is described. */
 export const DYNAMIC = 'bootstrap.dcs'
+
+const DEFAULTS = new Map(KEYS.map((key) => [key.path, key.default]))
+
+export function defaultOf(path: string): Json | undefined {
+  return DEFAULTS.get(path)
+}
 
 /** Names directly below a section. `<name>` is not one of them. */
 export function keysBelow(section: string): ReadonlySet<string> {

@@ -1,37 +1,36 @@
 import { BACKUP_SETTINGS } from '../../cluster/backup-plan.ts'
-import type { JsonObject } from '../../cluster/json.ts'
-import type { Setting } from '../../cluster/setting.ts'
+import type { FileRule, Setting } from '../../cluster/setting.ts'
 import { POSTGRESQL_SETTINGS, ROUTING_SETTINGS, SETTINGS } from '../../cluster/setting-table.ts'
-import { ENFORCED_PARAMETERS, enforcedDefault } from '../enforced-parameters.ts'
+import { boolean, booleanLike, type Check, INT_MAX, port, text, whole } from '../validation/check.ts'
 import { type Key, section } from './key.ts'
+import { lines, toolOptions } from './postgresql.ts'
 
-const BOOLEAN = { type: 'boolean' } as const
-const PARAMETERS: Readonly<Record<string, readonly [meaning: string, schema: JsonObject]>> = {
-  wal_level: ['What is written to the WAL.', { examples: ['replica', 'logical'] }],
-  hot_standby: ['Standbys answer queries; always on.', BOOLEAN],
-  max_connections: ['Maximum concurrent connections.', {}],
-  max_wal_senders: ['Maximum WAL sender processes.', {}],
-  wal_keep_segments: ['WAL files that are kept, before PostgreSQL 13.', { type: 'integer', minimum: 1 }],
-  wal_keep_size: ['WAL that is kept, from PostgreSQL 13 on; at least 16MB.', { type: 'string' }],
-  max_prepared_transactions: ['Maximum prepared transactions.', {}],
-  max_locks_per_transaction: ['Lock table size per transaction.', {}],
-  track_commit_timestamp: ['Records commit timestamps.', BOOLEAN],
-  max_replication_slots: ['Maximum replication slots.', {}],
-  max_worker_processes: ['Maximum background workers.', {}],
-  wal_log_hints: ['Hint bits are written to the WAL, as pg_rewind needs it.', BOOLEAN],
-}
-
-const NOT_RESTARTED = ['wal_keep_segments', 'wal_keep_size']
+const backends = whole(0, 262143)
 
 function settingKeys(path: string, rows: Readonly<Record<string, Setting>>): readonly Key[] {
-  return Object.entries(rows).map(([name, { meaning, default: value, otherwise, schema }]) => ({
+  return Object.entries(rows).map(([name, row]) => ({
     path: `${path}.${name}`,
-    meaning,
+    meaning: row.meaning,
     change: 'reload',
-    default: value,
-    otherwise,
-    schema,
+    default: row.default,
+    otherwise: row.otherwise,
+    schema: row.schema,
+    rule: row.inFile ? { check: settingCheck(name, row, row.inFile) } : null,
+    env: null,
   }))
+}
+
+function settingCheck(key: string, { parse, expected }: Setting, rule: FileRule): Check {
+  switch (rule.kind) {
+    case 'whole':
+      return whole(rule.least, Number.POSITIVE_INFINITY, rule)
+    case 'boolean':
+      return boolean
+    case 'boolean-or':
+      return booleanLike(`invalid value for ${key}`, rule.word)
+    case 'text':
+      return text((value) => (parse(value) === undefined ? `expected ${expected}` : null))
+  }
 }
 
 /**
@@ -90,7 +89,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
   }),
   ...section('bootstrap.dcs.standby_cluster', 'reload', {
     host: 'Remote primary of a standby cluster; several hosts are separated by commas.',
-    port: 'Port of the remote primary.',
+    port: ['Port of the remote primary.', { check: port }],
     primary_slot_name: 'Replication slot on the remote primary.',
     create_replica_methods: ['Methods for cloning the standby leader.', { default: ['basebackup'] }],
     restore_command: 'Command that fetches WAL from the archive.',
@@ -100,25 +99,35 @@ export const CLUSTER_KEYS: readonly Key[] = [
   ...settingKeys('bootstrap.dcs.postgresql', POSTGRESQL_SETTINGS),
   ...section('bootstrap.dcs.postgresql', 'reload', {
     use_pg_rewind: ['As in the file, for all members.', { default: false }],
-    pg_hba: 'As in the file, for all members.',
-    pg_ident: 'As in the file, for all members.',
-    pg_hosts: 'As in the file, for all members.',
-    basebackup: 'As in the file, for all members.',
-    rewind: 'As in the file, for all members.',
-    pg_ctl_timeout: ['As in the file, for all members.', { default: 60 }],
+    pg_hba: ['As in the file, for all members.', { check: lines }],
+    pg_ident: ['As in the file, for all members.', { check: lines }],
+    pg_hosts: ['As in the file, for all members.', { check: lines }],
+    basebackup: ['As in the file, for all members.', { check: toolOptions }],
+    rewind: ['As in the file, for all members.', { check: toolOptions }],
+    pg_ctl_timeout: ['As in the file, for all members.', { default: 60, check: whole(0) }],
     parameters: 'Parameters of PostgreSQL, for all members.',
   }),
-  ...section(
-    'bootstrap.dcs.postgresql.parameters',
-    'PostgreSQL',
-    Object.fromEntries(
-      ENFORCED_PARAMETERS.flatMap((name) => {
-        const told = PARAMETERS[name]
-        if (!told) return []
-        const [meaning, schema] = told
-        const change = NOT_RESTARTED.includes(name) ? 'reload' : 'PostgreSQL'
-        return [[name, [meaning, { default: enforcedDefault(name), change, schema }]] as const]
-      }),
-    ),
-  ),
+  ...section('bootstrap.dcs.postgresql.parameters', 'PostgreSQL', {
+    wal_level: [
+      'What is written to the WAL.',
+      { default: 'hot_standby', schema: { examples: ['replica', 'logical'] } },
+    ],
+    hot_standby: ['Standbys answer queries; always on.', { default: 'on', type: 'boolean' }],
+    max_connections: ['Maximum concurrent connections.', { default: 100, check: whole(1, 262143) }],
+    max_wal_senders: ['Maximum WAL sender processes.', { default: 10, check: backends }],
+    wal_keep_segments: [
+      'WAL files that are kept, before PostgreSQL 13.',
+      { default: 8, change: 'reload', schema: { type: 'integer', minimum: 1 } },
+    ],
+    wal_keep_size: [
+      'WAL that is kept, from PostgreSQL 13 on; at least 16MB.',
+      { default: '128MB', change: 'reload', type: 'string' },
+    ],
+    max_prepared_transactions: ['Maximum prepared transactions.', { default: 0, check: backends }],
+    max_locks_per_transaction: ['Lock table size per transaction.', { default: 64, check: whole(10, INT_MAX) }],
+    track_commit_timestamp: ['Records commit timestamps.', { default: 'off', type: 'boolean' }],
+    max_replication_slots: ['Maximum replication slots.', { default: 10, check: backends }],
+    max_worker_processes: ['Maximum background workers.', { default: 8, check: backends }],
+    wal_log_hints: ['Hint bits are written to the WAL, as pg_rewind needs it.', { default: 'on', type: 'boolean' }],
+  }),
 ]

@@ -1,4 +1,5 @@
-import type { Json, JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { boolean, type Check, dictionary, integer, type Rule, schemaOf, string, strings } from '../validation/check.ts'
 
 /** What has to be done for a change to count. */
 export type Change =
@@ -10,7 +11,19 @@ export type Change =
   /** It is read only while a new cluster is made. */
   | 'new cluster'
 
-/** One key of the configuration as it is told to people: in the reference, in editors, by `config explain`. */
+/** How the text of a `PATRONI_*` variable is parsed. */
+export type VariableType =
+  | 'text'
+  | 'integer'
+  | 'real'
+  | 'boolean'
+  | 'list'
+  | 'dictionary'
+  | 'format'
+  | 'number or text'
+  | 'flag or text'
+
+/** One setting: its documentation, default, validation and environment variable. */
 export interface Key {
   /** Dotted; `<name>` stands for any name. Keys of the dynamic configuration are under `bootstrap.dcs`. */
   readonly path: string
@@ -23,6 +36,10 @@ export interface Key {
   readonly otherwise: string | undefined
   /** What may stand there; `null` where the check of the validation says it. */
   readonly schema: JsonObject | null
+  /** What `--validate-config` checks; `null`: nothing. */
+  readonly rule: Rule | null
+  /** `null`: it has no variable of its own. */
+  readonly env: VariableType | null
 }
 
 const TYPES = {
@@ -34,29 +51,62 @@ const TYPES = {
   any: {},
 } as const satisfies Record<string, JsonObject>
 
-export interface Note {
+/**
+ * With `type` or `schema` and no `check`, a key is only documented. With none of the three, its value must have the type of its
+ * default, or else be a string.
+ */
+interface Note extends Partial<Rule> {
   readonly default?: Json
   readonly otherwise?: string
   readonly change?: Change
   readonly type?: keyof typeof TYPES
   readonly schema?: JsonObject
+  readonly env?: VariableType | null
+}
+
+type Rows = Readonly<Record<string, string | readonly [meaning: string, note: Note]>>
+
+/** As `section`, where each key has an environment variable unless its note says otherwise. */
+export function sectionWithVariables(path: string, change: Change, keys: Rows): readonly Key[] {
+  return section(path, change, keys, true)
 }
 
 /** The keys below `path`; an empty path for the top of the file. */
-export function section(
-  path: string,
-  change: Change,
-  keys: Readonly<Record<string, string | readonly [meaning: string, note: Note]>>,
-): readonly Key[] {
+export function section(path: string, change: Change, keys: Rows, hasVariables = false): readonly Key[] {
   return Object.entries(keys).map(([name, entry]) => {
     const [meaning, note] = typeof entry === 'string' ? [entry, {}] : entry
+    const { mandatory = false, always = false } = note
+    const schema = note.schema ?? (note.type ? TYPES[note.type] : null)
+    const check = note.check ?? (schema ? null : checkOfType(note.default))
+    const env = hasVariables ? variableType(check) : null
     return {
       path: path === '' ? name : `${path}.${name}`,
       meaning,
       change: note.change ?? change,
       default: note.default,
       otherwise: note.otherwise,
-      schema: note.schema ?? (note.type ? TYPES[note.type] : null),
+      schema,
+      rule: check && { check, mandatory, always },
+      env: note.env === undefined ? env : note.env,
     }
   })
+}
+
+function checkOfType(example: Json | undefined): Check {
+  if (typeof example === 'boolean') return boolean
+  if (typeof example === 'number') return integer
+  return Array.isArray(example) ? strings : isObject(example) ? dictionary : string
+}
+
+const VARIABLE_TYPES: Readonly<Record<string, VariableType>> = {
+  boolean: 'boolean',
+  integer: 'integer',
+  number: 'real',
+  array: 'list',
+  object: 'dictionary',
+}
+
+function variableType(check: Check | null): VariableType {
+  const [type] = [check && schemaOf(check)['type']].flat()
+  return (typeof type === 'string' ? VARIABLE_TYPES[type] : undefined) ?? 'text'
 }

@@ -4,7 +4,7 @@ import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
 import { effectiveConfig } from '../effective.ts'
 import { readEnvironment, variableFor } from '../environment.ts'
-import { configurationSchema } from '../validation/schema.ts'
+import { configurationSchema } from '../schema.ts'
 import { parseYaml } from '../yaml.ts'
 import { DYNAMIC, KEYS } from './all.ts'
 

@@ -1,6 +1,19 @@
-import { type Key, section } from './key.ts'
+import { isObject } from '../../cluster/json.ts'
+import { described, dictionary, either, list, schemaOf, string, strings, whole } from '../validation/check.ts'
+import { address, listen } from '../validation/network.ts'
+import { binary, binDir, dataDir } from '../validation/server-files.ts'
+import { type Key, section, sectionWithVariables } from './key.ts'
 
 const OPTIONS = { type: ['array', 'object'], items: { type: ['string', 'object'] } } as const
+
+/** One text may hold several lines. */
+export const lines = described((value, context) => (typeof value === 'string' ? [] : strings(value, context)), {
+  anyOf: [schemaOf(strings), schemaOf(string)],
+})
+const optionList = list(either(string, dictionary))
+export const toolOptions = described((value, context) => (isObject(value) ? [] : optionList(value, context)), {
+  anyOf: [schemaOf(optionList), schemaOf(dictionary)],
+})
 
 const ROLES = { primary: 'a primary', replica: 'a replica', standby_leader: 'a standby leader' }
 const forRoles = (key: string, meaning: (role: string) => string, type: 'mapping' | 'strings'): readonly Key[] =>
@@ -11,8 +24,8 @@ const forRoles = (key: string, meaning: (role: string) => string, type: 'mapping
   )
 
 const user = (name: string, whose: string, fallback: string): readonly Key[] =>
-  section(`postgresql.authentication.${name}`, 'reload', {
-    username: [`User name ${whose}.`, fallback === '' ? {} : { otherwise: fallback }],
+  sectionWithVariables(`postgresql.authentication.${name}`, 'reload', {
+    username: [`User name ${whose}.`, { mandatory: true, ...(fallback !== '' && { otherwise: fallback }) }],
     password: ['Its password.', fallback === '' ? { otherwise: 'none is sent' } : { otherwise: fallback }],
     ...Object.fromEntries(LIBPQ.map(([key, meaning]) => [key, [meaning, { type: 'string' }]] as const)),
   })
@@ -35,17 +48,29 @@ const LIBPQ: readonly (readonly [string, string])[] = [
 /** The server beside the agent, and how a new cluster is made. */
 export const POSTGRESQL_KEYS: readonly Key[] = [
   ...section('postgresql', 'reload', {
-    listen: ['Addresses and port of PostgreSQL: `address[,address…]:port`.', { change: 'PostgreSQL' }],
-    connect_address: ['Advertised address and port.', { otherwise: 'the address of this host' }],
-    proxy_address: 'Address and port of a pooler before it, published as `proxy_url`.',
-    data_dir: ['The data directory.', { change: 'agent', type: 'string' }],
+    listen: [
+      'Addresses and port of PostgreSQL: `address[,address…]:port`.',
+      { change: 'PostgreSQL', check: listen({ defaultPort: 5432, severalHosts: true }), mandatory: true, env: 'text' },
+    ],
+    connect_address: [
+      'Advertised address and port.',
+      { otherwise: 'the address of this host', check: address, mandatory: true, env: 'text' },
+    ],
+    proxy_address: [
+      'Address and port of a pooler before it, published as `proxy_url`.',
+      { check: address, env: 'text' },
+    ],
+    data_dir: [
+      'The data directory.',
+      { change: 'agent', type: 'string', check: dataDir, mandatory: true, env: 'text' },
+    ],
     wal_dir: [
       'An existing directory on a [separate disk for the WAL](disk-space.md#a-separate-disk-for-the-wal). `pg_wal` moves there when PostgreSQL next starts.',
       { change: 'PostgreSQL' },
     ],
     config_dir: [
       'Directory of the PostgreSQL configuration.',
-      { otherwise: '`data_dir`', change: 'agent', type: 'string' },
+      { otherwise: '`data_dir`', change: 'agent', type: 'string', env: 'text' },
     ],
     config_base_name: [
       '`<name>.conf` is written, and includes `<name>.base.conf`.',
@@ -53,12 +78,19 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     bin_dir: [
       'Directory of the PostgreSQL binaries.',
-      { otherwise: 'looked up in `PATH`', change: 'agent', schema: { type: 'string' } },
+      {
+        otherwise: 'looked up in `PATH`',
+        change: 'agent',
+        schema: { type: 'string' },
+        check: binDir,
+        always: true,
+        env: 'text',
+      },
     ],
     database: ['Database that the agent connects to.', { default: 'postgres', change: 'agent', type: 'string' }],
     pgpass: [
       'File that the agent writes for programs that need a password.',
-      { otherwise: '`$HOME/pgpass`', change: 'agent', type: 'string' },
+      { otherwise: '`$HOME/pgpass`', change: 'agent', type: 'string', env: 'text' },
     ],
     use_unix_socket: [
       'The agent connects to its own server through a Unix socket.',
@@ -73,12 +105,12 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   }),
   ...forRoles('parameters', (role) => `Parameters over those, while this member is ${role}.`, 'mapping'),
   ...section('postgresql', 'reload', {
-    pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is' }],
+    pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is', check: lines }],
     pg_hosts: [
       'The lines of pg_hosts.conf, from PostgreSQL 19 on. PostgreSQL reports a wrong line only in its log.',
-      { otherwise: 'the file stays as it is' },
+      { otherwise: 'the file stays as it is', check: lines },
     ],
-    pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is' }],
+    pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is', check: lines }],
   }),
   ...forRoles('pg_hba', (role) => `The lines of pg_hba.conf while this member is ${role}.`, 'strings'),
   ...forRoles('pg_hosts', (role) => `The lines of pg_hosts.conf while this member is ${role}.`, 'strings'),
@@ -92,8 +124,8 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     krbsrvname: ['Name of the Kerberos service.', { type: 'string' }],
     create_replica_methods: ['Replica creation methods, tried in order.', { default: ['basebackup'], type: 'strings' }],
     create_replica_method: ['Older spelling of it.', { type: 'strings' }],
-    basebackup: 'Options of pg_basebackup: a list or a mapping.',
-    rewind: 'Options of pg_rewind: a list or a mapping.',
+    basebackup: ['Options of pg_basebackup: a list or a mapping.', { check: toolOptions }],
+    rewind: ['Options of pg_rewind: a list or a mapping.', { check: toolOptions }],
     use_pg_rewind: ['A diverged member is repaired with pg_rewind.', { default: false }],
     remove_data_directory_on_rewind_failure: [
       'Reinitializes the member if pg_rewind fails.',
@@ -103,7 +135,10 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
       'Reinitializes a diverged member that cannot be rewound.',
       { default: false, type: 'boolean' },
     ],
-    pg_ctl_timeout: ['Seconds that a start may take before the agent goes on with its cycle.', { default: 60 }],
+    pg_ctl_timeout: [
+      'Seconds that a start may take before the agent goes on with its cycle.',
+      { default: 60, check: whole(0) },
+    ],
     pre_promote: [
       'Command that runs before a promotion; if it fails, the member does not become primary.',
       { type: 'string' },
@@ -127,7 +162,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     Object.fromEntries(
       ['pg_ctl', 'initdb', 'pg_controldata', 'pg_basebackup', 'postgres', 'pg_isready', 'pg_rewind'].map((tool) => [
         tool,
-        [`Another name of the program ${tool}.`, { default: tool, schema: { type: 'string' } }],
+        [`Another name of the program ${tool}.`, { default: tool, type: 'string', check: binary, env: 'text' }],
       ]),
     ),
   ),
@@ -156,7 +191,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
 export const BOOTSTRAP_KEYS: readonly Key[] = section('bootstrap', 'new cluster', {
   dcs: 'The first dynamic configuration of a new cluster.',
   method: ['Bootstrap method: `initdb`, or the name of a section with a `command`.', { default: 'initdb' }],
-  initdb: ['Options of initdb: a list or a mapping.', { schema: OPTIONS }],
+  initdb: ['Options of initdb: a list or a mapping.', { schema: OPTIONS, check: toolOptions }],
   members: [
     'Members that must all be present and empty before a cluster is created, by name or by the host of their REST address. `matriarchctl bootstrap` creates it without the absent ones.',
     { default: [], type: 'strings' },

@@ -1,17 +1,22 @@
-import { section } from './key.ts'
+import { oneOf, strictInteger, strings } from '../validation/check.ts'
+import { address, listen } from '../validation/network.ts'
+import { sectionWithVariables } from './key.ts'
 
 const USER = { type: 'string' } as const
 
 /** The REST server of this member, and how this member and the command-line tool call those of others. */
 export const REST_KEYS = [
-  ...section('restapi', 'reload', {
-    listen: 'Address and port of the REST server; `*` stands for all addresses.',
-    connect_address: ['Advertised address and port.', { otherwise: 'as `listen`' }],
-    'authentication.username': 'Basic authentication user for write requests.',
-    'authentication.password': 'Their password.',
-    auth: ['Older spelling of both: `user:password`.', { type: 'string' }],
-    'routers.username': 'Restricted user for `matriarch router`.',
-    'routers.password': 'Its password.',
+  ...sectionWithVariables('restapi', 'reload', {
+    listen: [
+      'Address and port of the REST server; `*` stands for all addresses.',
+      { check: listen({}), mandatory: true },
+    ],
+    connect_address: ['Advertised address and port.', { otherwise: 'as `listen`', check: address, mandatory: true }],
+    'authentication.username': ['Basic authentication user for write requests.', { mandatory: true }],
+    'authentication.password': ['Their password.', { mandatory: true }],
+    auth: ['Older spelling of both: `user:password`.', { type: 'string', env: null }],
+    'routers.username': ['Restricted user for `matriarch router`.', { mandatory: true, env: null }],
+    'routers.password': ['Its password.', { mandatory: true, env: null }],
     certfile: 'Server certificate file; enables HTTPS.',
     keyfile: ['File with the key of the certificate.', { otherwise: 'in `certfile`' }],
     keyfile_password: 'Password of the key.',
@@ -19,23 +24,33 @@ export const REST_KEYS = [
     ciphers: ['TLS ciphers, in OpenSSL format.', { otherwise: 'those of Node.js' }],
     verify_client: [
       'Requires client certificates: never, for write requests (`optional`), or always.',
-      { default: 'none' },
+      { default: 'none', check: oneOf(['none', 'optional', 'required']) },
     ],
-    allowlist: ['Hosts, addresses and networks allowed to send write requests.', { otherwise: 'any client' }],
+    allowlist: [
+      'Hosts, addresses and networks allowed to send write requests.',
+      { otherwise: 'any client', check: strings },
+    ],
     allowlist_include_members: ['The addresses of members are allowed besides.', { default: false }],
     http_extra_headers: ['Extra response headers.', { default: {} }],
     https_extra_headers: ['Extra response headers over TLS.', { default: {} }],
-    request_queue_size: ['Listen backlog.', { default: 512, change: 'agent' }],
-    server_tokens: ['What the header `Server` says.', { default: 'original' }],
-    thread_pool_size: ['Accepted and without effect: there are no threads.', { default: 5, change: 'agent' }],
+    // With Patroni's 5, the kernel drops connections of load balancers that arrive together, and their health checks time out.
+    request_queue_size: ['Listen backlog.', { default: 512, change: 'agent', check: strictInteger(0, 4096) }],
+    server_tokens: [
+      'What the header `Server` says.',
+      { default: 'original', check: oneOf(['original', 'minimal', 'productonly'], { anyCase: true }) },
+    ],
+    thread_pool_size: [
+      'Accepted and without effect: there are no threads.',
+      { default: 5, change: 'agent', check: strictInteger(5) },
+    ],
   }),
-  ...section('ctl', 'reload', {
+  ...sectionWithVariables('ctl', 'reload', {
     'authentication.username': [
       'User name to call other members with.',
       { otherwise: 'that of `restapi`', schema: USER },
     ],
     'authentication.password': ['Its password.', { otherwise: 'that of `restapi`', schema: USER }],
-    auth: ['Older spelling of both: `user:password`.', { type: 'string' }],
+    auth: ['Older spelling of both: `user:password`.', { type: 'string', env: null }],
     insecure: ['The command-line tool does not verify certificates of members.', { default: false }],
     cacert: ['CA file for verifying members.', { otherwise: '`restapi.cafile`' }],
     certfile: 'File with the client certificate to call other members with.',

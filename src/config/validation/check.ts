@@ -1,6 +1,5 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
 import { parseBool, parseInteger, parseReal, textForm } from '../../cluster/values.ts'
-import { described, schemaOf } from './json-schema.ts'
 import type { World } from './world.ts'
 
 /** Everything a check may look at besides the value. */
@@ -25,6 +24,19 @@ export interface Issue {
 
 /** Answers with what is wrong with a value, nothing for a good one (spec configuration.md 9.2). */
 export type Check = (value: Json, context: Context) => readonly Issue[] | Promise<readonly Issue[]>
+
+/** What each check lets pass, as JSON Schema; said where the check is made, so that both come from one place. */
+const SCHEMAS = new WeakMap<Check, JsonObject>()
+
+export function described(check: Check, schema: JsonObject): Check {
+  SCHEMAS.set(check, schema)
+  return check
+}
+
+/** A check that says nothing of itself lets anything pass. */
+export function schemaOf(check: Check): JsonObject {
+  return SCHEMAS.get(check) ?? {}
+}
 
 export function issue(value: Json, message: string, kind: Issue['kind'] = 'value'): Issue {
   return { path: [], shown: textForm(value), message, kind }
@@ -116,6 +128,12 @@ export function list(item: Check, typeName = 'a list', emptyIsFine = false): Che
   }, schema)
 }
 
+export const strings = list(string)
+export const INT_MAX = 2147483647
+/** An integer, and no text that reads as one. */
+export const strictInteger = (least: number, most = INT_MAX): Check => whole(least, most, { strict: true })
+export const port = strictInteger(0, 65535)
+
 /** Any of the alternatives. Errors in a value say more than errors of type, so they hide the latter. */
 export function either(...alternatives: readonly Check[]): Check {
   return described(
@@ -147,7 +165,7 @@ export function both(...checks: readonly Check[]): Check {
   )
 }
 
-export interface Key {
+export interface Rule {
   readonly check: Check
   readonly mandatory?: boolean
   /** Runs even where the key is missing: then with an empty text. */
@@ -155,14 +173,13 @@ export interface Key {
 }
 
 /** A mapping with known keys; others pass. `anyOf`: at least one of these keys must be there. */
-export function mapping(keys: Readonly<Record<string, Key | Check>>, anyOf: readonly string[] = []): Check {
+export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly string[] = []): Check {
   return described(
     async (value, context) => {
       if (!isObject(value)) return [issue(value, 'is not a dictionary', 'type')]
       const noneOf = anyOf.length > 0 && !anyOf.some((key) => key in value)
       const found: Issue[] = []
-      for (const [name, entry] of Object.entries(keys)) {
-        const key: Key = typeof entry === 'function' ? { check: entry } : entry
+      for (const [name, key] of Object.entries(keys)) {
         const present = value[name]
         if (present !== undefined || key.always) {
           const answer = await key.check(present ?? '', context)
@@ -177,11 +194,8 @@ export function mapping(keys: Readonly<Record<string, Key | Check>>, anyOf: read
   )
 }
 
-function mappingSchema(keys: Readonly<Record<string, Key | Check>>, anyOf: readonly string[]): JsonObject {
-  const entries = Object.entries(keys).map(([name, entry]): [string, Key] => [
-    name,
-    typeof entry === 'function' ? { check: entry } : entry,
-  ])
+function mappingSchema(keys: Readonly<Record<string, Rule>>, anyOf: readonly string[]): JsonObject {
+  const entries = Object.entries(keys)
   const required = entries.filter(([, key]) => key.mandatory).map(([name]) => name)
   return {
     type: 'object',

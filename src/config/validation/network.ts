@@ -1,7 +1,7 @@
+import { isIPv4, isIPv6 } from 'node:net'
 import { isOneHost, ONE_HOST, splitHostPort } from '../../cluster/host-port.ts'
 import type { Json } from '../../cluster/json.ts'
-import { type Check, type Context, type Issue, issue, wrong } from './check.ts'
-import { described } from './json-schema.ts'
+import { type Check, type Context, described, type Issue, issue, text, wrong } from './check.ts'
 
 interface Address {
   readonly hosts: readonly string[]
@@ -107,3 +107,8 @@ async function portInUse(
   }
   return []
 }
+
+export const podIp = text((value) => {
+  if (isIPv4(value) || isIPv6(value)) return null
+  return `Is not a valid ${value.includes(':') ? 'ipv6' : 'ipv4'} address`
+})

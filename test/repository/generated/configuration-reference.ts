@@ -2,7 +2,7 @@ import { isObject, type Json, type JsonObject } from '../../../src/cluster/json.
 import { variableFor } from '../../../src/config/environment.ts'
 import { DYNAMIC, KEYS } from '../../../src/config/keys/all.ts'
 import type { Key } from '../../../src/config/keys/key.ts'
-import { configurationSchema } from '../../../src/config/validation/schema.ts'
+import { configurationSchema } from '../../../src/config/schema.ts'
 
 /** Title, the section whose keys it has, and what is to be said of them all. */
 const CHAPTERS: readonly (readonly [title: string, section: string, about: string])[] = [

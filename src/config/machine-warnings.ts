@@ -1,11 +1,11 @@
 import { dirname } from 'node:path'
-import { splitHostPort } from '../../cluster/host-port.ts'
-import type { Json, JsonObject } from '../../cluster/json.ts'
-import { isTruthy, textForm } from '../../cluster/values.ts'
-import { at, textAt } from '../document-path.ts'
-import { type LocalConfiguration, locate } from '../local.ts'
-import type { Problem } from '../types.ts'
-import type { World } from './world.ts'
+import { splitHostPort } from '../cluster/host-port.ts'
+import type { Json, JsonObject } from '../cluster/json.ts'
+import { isTruthy, textForm } from '../cluster/values.ts'
+import { at, textAt } from './document-path.ts'
+import { type LocalConfiguration, locate } from './local.ts'
+import type { Problem } from './types.ts'
+import type { World } from './validation/world.ts'
 
 /**
  * What this machine lacks for a configuration that is right in itself. Warnings only: the check may run as another user, or
