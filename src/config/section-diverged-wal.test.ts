@@ -15,7 +15,7 @@ test('diverged_wal takes sizes with units; a value that cannot be used is named 
   })
   assert.deepEqual(read({ dir: '/data/x', max_size: 'much', retention_days: 0 }), read({}))
   assert.deepEqual(
-    findings.map(({ path, message }) => `${path.join()} ${message}`),
+    findings.map(({ path, message }) => `${path.slice(1).join()} ${message}`),
     [
       'dir is inside the data directory, using /data.diverged',
       "max_size 'much' is not a size such as 512MB, using 1GB",
