@@ -2,18 +2,22 @@
  * The WAL that a primary had not archived when it stopped. pg_rewind deletes it, and a standby recycles it without archiving it.
  *
  * Invariant: a segment in `pg_wal` loses its `.ready` mark only when the archive has it, or when a copy has the mark instead.
+ *
+ * `wal_not_archived` is about WAL that this member can still deliver. WAL that it has lost is a gap. With a `backup` section gaps
+ * belong to the leader (`archive_gap`), which reads the archive and sees the backup that ends one. Only without it are they reported here.
  */
 import { readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { inheritedSegments, type WalBacklog } from '../../cluster/archiving.ts'
-import { later } from '../../cluster/time.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { isObject } from '../../cluster/json.ts'
+import { clusterSettings } from '../../cluster/settings.ts'
+import { pollUntil, withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { peekClusterState } from '../control-data.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import { archiveCommand, archiveReadySegments, markOf, rangeText, readySegments } from './archive.ts'
-import { type CopiesParts, WalCopies } from './wal-copies.ts'
+import { type CopiesParts, type Unarchived, WalCopies } from './wal-copies.ts'
 
 export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
@@ -27,8 +31,8 @@ const COPY_BEFORE_START_MS = 10_000
 const COPY_MS = 600_000
 /** For one file, while the server is down. */
 export const ARCHIVE_FILE_MS = 60_000
-const LOOK_MS = 1000
-/** The agent does not notice the backup that makes a gap harmless, so the report expires. */
+const POLL_MS = 1000
+/** A backup that the agents do not take goes unnoticed, so the report of a gap expires. */
 const GAP_REPORT_MS = 24 * 3_600_000
 /** They succeed for a file that the archive has with the same content. */
 const TAKES_REPEATS = /pgbackrest|wal-g/
@@ -44,14 +48,19 @@ export class ArchiveBacklog {
 
   constructor(parts: BacklogParts) {
     this.#parts = parts
-    this.copies = new WalCopies(parts, (text) => {
-      this.#ofCopies = text
+    this.copies = new WalCopies(parts, (left) => {
+      this.#ofCopies = unarchivedText(left, this.#reportsGaps)
       this.#report()
     })
   }
 
   get #wal(): string {
     return walDirectory(this.#parts.dataDirectory.path)
+  }
+
+  get #reportsGaps(): boolean {
+    const { dynamic, timing } = this.#parts.config()
+    return !isObject(dynamic['backup']) || Boolean(clusterSettings(dynamic, timing).standbyCluster)
   }
 
   /** Before the server starts as a standby. The marks in a copy of the primary, or after a rewind, are another server's. */
@@ -167,13 +176,14 @@ export class ArchiveBacklog {
     const report = { text }
     this.#unsaved = report
     this.#report()
-    const end = later(clock.now(), GAP_REPORT_MS)
-    while (this.#unsaved === report && clock.now() < end && !server.life.aborted) {
+    await pollUntil(clock, { everyMs: POLL_MS, limitMs: GAP_REPORT_MS, signal: server.life }, async () => {
+      if (this.#unsaved !== report) return true
+      if (oldest === undefined) return !this.#reportsGaps
       const isPrimary = server.state === 'running' && server.role === 'primary'
-      if (oldest && (await exists(markOf(this.#wal, oldest, 'done')))) break
-      if (oldest && isPrimary && (await exists(markOf(this.#wal, oldest, 'ready')))) break
-      await clock.sleep(LOOK_MS, server.life)
-    }
+      if (await exists(markOf(this.#wal, oldest, 'done'))) return true
+      if (isPrimary && (await exists(markOf(this.#wal, oldest, 'ready')))) return true
+      return !this.#reportsGaps && !(await exists(join(this.#wal, oldest)))
+    })
     if (this.#unsaved === report) this.#endUnsaved()
   }
 
@@ -186,4 +196,11 @@ export class ArchiveBacklog {
     const text = this.#unsaved?.text ?? this.#ofCopies
     if (this.#parts.problems.report('wal_not_archived', text)) this.#parts.log.error(String(text))
   }
+}
+
+function unarchivedText({ folder, copies, missing }: Unarchived, reportsGaps: boolean): string | null {
+  if (reportsGaps && missing.length > 0)
+    return `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap. Start the former primary, or take a new backup and then delete ${folder}`
+  if (copies.length === 0) return null
+  return `archive_command has not taken ${rangeText(copies)}, and PITR cannot pass such a gap. The agent keeps trying with the copies in ${folder}`
 }

@@ -37,14 +37,20 @@ const LONGEST_PAUSE_MS = 60_000
 /** An archive that works has a few segments sooner. */
 const REPORT_AFTER_MS = 10_000
 
+/** What the archive still lacks: segments with a copy in the folder, and those that this member does not have. */
+export interface Unarchived {
+  readonly folder: string
+  readonly copies: readonly string[]
+  readonly missing: readonly string[]
+}
+
 export class WalCopies {
   readonly #parts: CopiesParts
-  readonly #report: (text: string | null) => void
+  readonly #report: (left: Unarchived) => void
   #isArchiving = false
   #hasNews = false
 
-  /** @param report gets what the archive lacks */
-  constructor(parts: CopiesParts, report: (text: string | null) => void) {
+  constructor(parts: CopiesParts, report: (left: Unarchived) => void) {
     this.#parts = parts
     this.#report = report
   }
@@ -151,13 +157,7 @@ export class WalCopies {
   async #tell(folder: string): Promise<void> {
     const names = await readySegments(folder)
     const isCopy = await Promise.all(names.map((name) => exists(join(folder, name))))
-    const missing = names.filter((_, i) => !isCopy[i])
-    if (missing.length > 0)
-      return this.#report(
-        `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap. Start the former primary, or take a new backup and then delete ${folder}`,
-      )
-    const text = `archive_command has not taken ${rangeText(names)}, and PITR cannot pass such a gap. The agent keeps trying with the copies in ${folder}`
-    this.#report(names.length === 0 ? null : text)
+    this.#report({ folder, copies: names.filter((_, i) => isCopy[i]), missing: names.filter((_, i) => !isCopy[i]) })
   }
 
   /** @param command `null`: it is only looked for in the archive */

@@ -108,3 +108,25 @@ test('a rewind is postponed while it would destroy unarchived WAL, or restore_co
   assert.ok(await exists(join(archive, last)))
   assert.equal(await rewind(), '{"kind":"done"}')
 })
+
+test('with a backup section, WAL that this member no longer has is left to the leader to report', async () => {
+  const { old, wal, backlog } = await crashedWithBacklog()
+  const { dir } = old.config().divergedWal
+  const dynamic = { backup: { full: 'every 1 week' } }
+  const reports = (text: RegExp): Promise<unknown> => until(async () => text.test(problem(old)), String(text), LIMIT_MS)
+  old.change({ dynamic })
+  await writeFile(dir, 'no directory')
+  assert.match(String(await old.backlog.secure(never)), /neither archived nor saved/)
+  assert.match(problem(old), /neither archived nor saved/)
+  for (const name of backlog) await rm(join(wal, name))
+  await reports(/^$/)
+
+  await rm(dir)
+  old.change({ dynamic: { ...dynamic, standby_cluster: { restore_command: 'false' } } })
+  await old.backlog.copies.noteMissing(backlog)
+  void old.backlog.copies.archive()
+  // The leader of a standby cluster takes no backups, and does not read the archive.
+  await reports(/the archive may lack/)
+  old.change({ dynamic: { ...dynamic, standby_cluster: null } })
+  await reports(/^$/)
+})
