@@ -75,7 +75,7 @@ export class Controller {
     const { clock, log, reconciler, settings, vitals } = this.#deps
     const begun = clock.now()
     let hasFailed = false
-    const againMs = await reconciler.look(reference, signal).catch((error: unknown) => {
+    const againMs = await reconciler.reconcile(reference, signal).catch((error: unknown) => {
       hasFailed = true
       log.error(`${keyOf(reference)}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`)
       return durationMs(settings.repair_period) ?? 300_000

@@ -56,7 +56,7 @@ function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | nu
     call,
     writesWith: async (given: JsonObject) => {
       const { settings } = parseSettings({ docker_image: 'image', operator_namespace: 'ops', ...given })
-      await new Reconciler({ ...deps, settings }).look(referenceOf(object), signal)
+      await new Reconciler({ ...deps, settings }).reconcile(referenceOf(object), signal)
       return writes.join('\n')
     },
     manifest: () => {
@@ -65,7 +65,7 @@ function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | nu
       return parsed.manifest
     },
     writesOfLook: async () => {
-      await new Reconciler(deps).look(referenceOf(object), signal)
+      await new Reconciler(deps).reconcile(referenceOf(object), signal)
       return writes.join('\n')
     },
   }

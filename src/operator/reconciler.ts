@@ -57,13 +57,13 @@ const NO_IMAGE = 'no image is named: set docker_image in the settings of the ope
 /** For the objects of a cluster. Short, since a drain and the status wait behind a request that hangs. */
 const OBJECTS_MS = 30_000
 /** For SQL and volumes, and again for the step that follows, such as a switchover. */
-const LOOK_MS = 120_000
-/** Until the next look while something is under way. */
+const RECONCILE_MS = 120_000
+/** Until the next reconcile while something is under way. */
 const SOON_MS = 2000
-/** Until the next look after a failure. */
+/** Until the next reconcile after a failure. */
 const RETRY_MS = 9000
 
-/** Makes one cluster as its manifest says. Each call looks at everything anew and takes at most one step that members notice. */
+/** Makes one cluster as its manifest says. Each call reads everything anew and takes at most one step that members notice. */
 export class Reconciler {
   readonly #deps: Deps
   readonly #recent: RecentWork
@@ -83,10 +83,10 @@ export class Reconciler {
     for (const work of ['certificates', 'REST certificate']) this.#recent.forget(`${uid} ${work}`)
   }
 
-  /** @returns when to look again, in milliseconds; `null`: when something changes */
-  async look(reference: Reference, signal: AbortSignal): Promise<number | null> {
+  /** @returns when to reconcile again, in milliseconds; `null`: when something changes */
+  async reconcile(reference: Reference, signal: AbortSignal): Promise<number | null> {
     const { api, clock, log, settings } = this.#deps
-    const scope = { ...this.#deps, recent: this.#recent, budget: budgetOf(clock, LOOK_MS, signal) }
+    const scope = { ...this.#deps, recent: this.#recent, budget: budgetOf(clock, RECONCILE_MS, signal) }
     const found = await api.get(reference, scope.budget)
     if (found.kind === 'absent') return null
     if (found.kind !== 'done') {
@@ -95,7 +95,7 @@ export class Reconciler {
     }
     const { object } = found
     const report = new Report(scope, object)
-    // A manifest with a mistake can be deleted too. A protected cluster is looked after as before.
+    // A manifest with a mistake can be deleted too. A protected cluster is reconciled as before.
     if (textAt(object, 'metadata', 'deletionTimestamp') !== '' && deletionAwaits(object, settings).length === 0) {
       const obstacle = await remove(scope, object)
       if (obstacle === null) return null
@@ -117,7 +117,7 @@ export class Reconciler {
       }))
     if (typeof outcome !== 'string') return outcome
     await report.tell((previous, now) => failedStatus({ generation, previous }, outcome, now))
-    await serveRunningMembers(withTime(scope, LOOK_MS), object, report)
+    await serveRunningMembers(withTime(scope, RECONCILE_MS), object, report)
     return RETRY_MS
   }
 }
@@ -146,18 +146,18 @@ interface Foundation {
  * @returns why the pods cannot follow the manifest, as text
  */
 async function keepFoundation(
-  look: Look,
+  scope: Look,
   store: Store,
   lastVersion: string,
   report: Pick<Report, 'note'>,
 ): Promise<Foundation | string> {
-  const { api, manifest, settings, budget } = look
+  const { api, manifest, settings, budget } = scope
   const { namespace, name, spec } = manifest
-  const applied = await readApplied(look)
+  const applied = await readApplied(scope)
   const [known, agents, certificates, pods] = await Promise.all([
-    passwords(look, { applied, hasData: store.system !== '' }, report),
-    agentPassword(look, applied),
-    keepCertificates(look),
+    passwords(scope, { applied, hasData: store.system !== '' }, report),
+    agentPassword(scope, applied),
+    keepCertificates(scope),
     api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
   ])
   if (typeof known === 'string') return known
@@ -165,18 +165,18 @@ async function keepFoundation(
   if (typeof pods === 'string') return pods
   const obstacle = certificates ?? otherStore(pods.items, settings)
   if (obstacle !== null) return obstacle
-  const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(look) : 0
+  const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : 0
   if (typeof stoppedWith === 'string') return stoppedWith
   const size = Math.max(spec.instances, stoppedWith)
-  const [trouble] = await applyObjects(look, [
+  const [trouble] = await applyObjects(scope, [
     ...access(manifest, settings, Math.max(size, podCount(pods.items, name))),
     ...services(manifest, settings),
   ])
   if (trouble !== undefined) return trouble
-  const found = await findStatefulSet(look)
+  const found = await findStatefulSet(scope)
   if (typeof found === 'string') return found
   const before = templateOf(found, pods.items)
-  const connections = await keepConnections(look, { before, pods: pods.items, hasData: store.system !== '', applied })
+  const connections = await keepConnections(scope, { before, pods: pods.items, hasData: store.system !== '', applied })
   if (typeof connections === 'string') return connections
   const system = {
     ...agents,
@@ -185,10 +185,10 @@ async function keepFoundation(
     pooler: known.get(spec.pooler?.user ?? '') ?? '',
     exporter: (spec.monitoring.exporter && known.get(EXPORTER_USER)) ?? '',
   }
-  const unrecorded = applied === null ? await recordFirstPasswords(look, system) : null
+  const unrecorded = applied === null ? await recordFirstPasswords(scope, system) : null
   if (unrecorded !== null) return unrecorded
   const set = await keepStatefulSet(
-    { ...look, manifest: withVersionOfData(connections.manifest, store, lastVersion) },
+    { ...scope, manifest: withVersionOfData(connections.manifest, store, lastVersion) },
     found,
     pods.items,
     {
@@ -216,103 +216,57 @@ async function make(given: Look, report: Report, directory: TeamDirectory): Prom
   const lastVersion = textAt(report.status, 'majorVersion')
   const foundation = await keepFoundation(withTime({ ...given, manifest }, OBJECTS_MS), store, lastVersion, report)
   if (typeof foundation === 'string') return foundation
-  const look = withTime({ ...given, manifest: foundation.connections.manifest }, LOOK_MS)
+  const scope = withTime({ ...given, manifest: foundation.connections.manifest }, RECONCILE_MS)
   const { set, pods, system, applied } = foundation
   // A major upgrade needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
   const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
   const seen = await observeWithEither(
-    (password) => observe(look, { pods, revisions, password }),
+    (password) => observe(scope, { pods, revisions, password }),
     { password: system.agent, previous: applied?.previousAgent || applied?.agent || '' },
-    look.budget.signal,
+    scope.budget.signal,
   )
-  if (await answerSwitchover(look.api, manifest, seen, look.budget)) return SOON_MS
-  return advance(look, report, { ...foundation, seen, failures, directory })
+  if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return SOON_MS
+  return advance(scope, report, { ...foundation, seen, failures, directory })
+}
+
+/** The cluster as this reconcile has found it. */
+interface ClusterState extends Foundation {
+  readonly seen: Observation
+  readonly failures: readonly string[]
+  readonly directory: TeamDirectory
 }
 
 /** The parts that need the members, the status, and at most one step. No failure of a part stops another. */
-async function advance(
-  look: Look,
-  report: Report,
-  state: Foundation & {
-    readonly seen: Observation
-    readonly failures: readonly string[]
-    readonly directory: TeamDirectory
-  },
-): Promise<number | null | string> {
-  const { manifest, settings, clock } = look
-  const { spec, generation } = manifest
-  const { store, set, seen, known, applied, stoppedWith, connections } = state
+async function advance(scope: Look, report: Report, state: ClusterState): Promise<number | null | string> {
+  const { manifest, clock } = scope
+  const { seen } = state
   const members = {
     ...seen,
-    isSynchronous: spec.patroni.dynamic['synchronous_mode'] !== false,
-    isInWindow: isInWindow(spec.windows, clock.wallMs()),
+    isSynchronous: manifest.spec.patroni.dynamic['synchronous_mode'] !== false,
+    isInWindow: isInWindow(manifest.spec.windows, clock.wallMs()),
   }
-  const ofBudgets = await applyObjects(withTime(look, OBJECTS_MS), budgets(manifest, settings, isEvictable(members)))
-  const configured = await configure(withTime(look, OBJECTS_MS), seen)
-  const contents = (): Promise<string> => databaseSizes(look, seen.leader, known)
-  const volumes = await growVolumes(withTime(look, OBJECTS_MS), volumesOf(spec), { ...seen, contents }, report)
-  // SQL can hang for minutes, and a drain or a full disk waits.
-  const isDraining = drainStep(members).kind === 'switchover'
-  const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
-  const hasNewPassword = isDraining ? false : await applySystemPasswords(look, seen, applied, state.system, areCurrent)
-  if (hasNewPassword === true) return 0
-  const databases = isDraining || hasNewPassword ? null : await keepDatabases(look, seen, known)
-  // Without a leader it only says whether the cluster has team roles.
-  const forTeams = isDraining || hasNewPassword ? { leader: null, members: null } : seen
-  const teams = await keepTeamRoles(withTime(look, OBJECTS_MS), state.directory, forTeams, known)
-  const rest = withTime(look, OBJECTS_MS)
-  const [{ poolers, rollout: poolerRollout, failures: ofPoolers }, optional] = await Promise.all([
-    keepPoolers({ ...rest, manifest: connections.ofPoolers }, applied),
-    keepOptionalObjects(rest, connections.hasRestTls),
-  ])
-  const isSpreading = typeof configured === 'string' || configured.isSpreading
-  const refused = typeof configured === 'string' ? [] : refusedFields(manifest, configured.problems)
-  const judged = judgeRestarts(seen.restarts, report.status['restarts'], { generation, nowMs: clock.wallMs() })
-  const usual: RolloutStep =
-    set.revision === null
-      ? { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
-      : nextStep({
-          ...members,
-          wanted: spec.instances,
-          replicas: set.replicas,
-          stoppedWith,
-          // The new pod of an older template would start with the password that the server has not got.
-          hold: typeof hasNewPassword === 'string' ? { kind: 'wait', reason: hasNewPassword } : connections.hold,
-          restarts: judged.restarts,
-          isSpreading: isSpreading || judged.isSettling,
-        })
-  const last = withTime(look, LOOK_MS)
-  const upgrade = await keepVersion(last, { store, seen, step: usual, passwords: known })
+  const parts = await keepParts(scope, report, state, members)
+  if (parts === 'new password') return 0
+  const judged = judgeRestarts(seen.restarts, report.status['restarts'], {
+    generation: manifest.generation,
+    nowMs: clock.wallMs(),
+  })
+  const usual = rolloutStep(manifest.spec.instances, state, members, parts, judged)
+  const last = withTime(scope, RECONCILE_MS)
+  const upgrade = await keepVersion(last, { store: state.store, seen, step: usual, passwords: state.known })
   const { step, majorVersion, previousMajorVersion } = upgrade
   const failures = [
     seen.distrust,
-    configured,
-    hasNewPassword,
-    ...volumes.failures,
-    databases,
-    ...ofPoolers,
-    // Without a primary no pooler gets ready, and the status has to name that cause.
-    poolerRollout?.isOverdue && seen.leader?.isReady ? poolerRollout.reason : null,
+    ...parts.failures,
     upgrade.failure,
     step.kind === 'wait' && step.isOverdue ? step.reason : null,
-    ...refused,
+    ...parts.refusedFields,
     judged.failure,
-    ...ofBudgets,
-    ...optional,
+    ...parts.failedObjects,
     ...state.failures,
   ].filter((one) => typeof one === 'string')
-  const facts = {
-    ...seen,
-    majorVersion,
-    manifest,
-    step,
-    failures,
-    poolers,
-    poolerRollout,
-    teams,
-    volumeSize: volumes.size,
-  }
+  const facts = { ...seen, ...parts.status, majorVersion, manifest, step, failures }
   // Without an answer from the agents, nothing is known about pending restarts.
   const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
   // Before the step: a switchover is answered when it is over.
@@ -320,21 +274,109 @@ async function advance(
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
     stepEvent(step),
   )
+  const isTaken = await takeStep(last, report, state, step, judged)
+  if (!isTaken || failures.length > 0) return RETRY_MS
+  if (waitsFor(facts) !== null) return SOON_MS
+  // Only in a cluster that is well, so that a new password works at once.
+  const rotated = await rotatePasswords(last)
+  if (rotated) return typeof rotated === 'string' ? rotated : 0
+  return parts.againMs
+}
+
+type Members = Observation & { readonly isSynchronous: boolean; readonly isInWindow: boolean }
+type JudgedRestarts = ReturnType<typeof judgeRestarts>
+
+interface Parts {
+  readonly status: Pick<Parameters<typeof clusterStatus>[0], 'poolers' | 'poolerRollout' | 'teams' | 'volumeSize'>
+  readonly failures: readonly string[]
+  readonly refusedFields: readonly string[]
+  readonly failedObjects: readonly string[]
+  /** Why no pod may be replaced now. */
+  readonly hold: Connections['hold']
+  /** A change of the dynamic configuration may not have reached every member yet. */
+  readonly isSpreading: boolean
+  readonly againMs: number | null
+}
+
+/** Disruption budgets, dynamic configuration, volumes, passwords, databases, team roles, poolers and optional objects. */
+async function keepParts(
+  scope: Look,
+  report: Report,
+  state: ClusterState,
+  members: Members,
+): Promise<Parts | 'new password'> {
+  const { manifest, settings } = scope
+  const { set, seen, known, applied, connections } = state
+  const ofBudgets = await applyObjects(withTime(scope, OBJECTS_MS), budgets(manifest, settings, isEvictable(members)))
+  const configured = await configure(withTime(scope, OBJECTS_MS), seen)
+  const contents = (): Promise<string> => databaseSizes(scope, seen.leader, known)
+  const volumes = await growVolumes(
+    withTime(scope, OBJECTS_MS),
+    volumesOf(manifest.spec),
+    { ...seen, contents },
+    report,
+  )
+  // SQL can hang for minutes, and a drain or a full disk waits.
+  const isDraining = drainStep(members).kind === 'switchover'
+  const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
+  const hasNewPassword = isDraining ? false : await applySystemPasswords(scope, seen, applied, state.system, areCurrent)
+  if (hasNewPassword === true) return 'new password'
+  const databases = isDraining || hasNewPassword ? null : await keepDatabases(scope, seen, known)
+  // Without a leader it only says whether the cluster has team roles.
+  const forTeams = isDraining || hasNewPassword ? { leader: null, members: null } : seen
+  const teams = await keepTeamRoles(withTime(scope, OBJECTS_MS), state.directory, forTeams, known)
+  const rest = withTime(scope, OBJECTS_MS)
+  const [{ poolers, rollout: poolerRollout, failures: ofPoolers }, optional] = await Promise.all([
+    keepPoolers({ ...rest, manifest: connections.ofPoolers }, applied),
+    keepOptionalObjects(rest, connections.hasRestTls),
+  ])
+  // Without a primary no pooler gets ready, and the status has to name that cause.
+  const overdue = poolerRollout?.isOverdue && seen.leader?.isReady ? poolerRollout.reason : null
+  const ofTeams = teams && teams !== 'unknown' && !teams.isSynced ? 2 * TEAMS_VALID_MS : null
+  return {
+    status: { poolers, poolerRollout, teams, volumeSize: volumes.size },
+    failures: [configured, hasNewPassword, ...volumes.failures, databases, ...ofPoolers, overdue].filter(
+      (one) => typeof one === 'string',
+    ),
+    refusedFields: typeof configured === 'string' ? [] : refusedFields(manifest, configured.problems),
+    failedObjects: [...ofBudgets, ...optional],
+    // The new pod of an older template would start with the password that the server has not got.
+    hold: typeof hasNewPassword === 'string' ? { kind: 'wait', reason: hasNewPassword } : connections.hold,
+    isSpreading: typeof configured === 'string' || configured.isSpreading,
+    againMs: ofTeams === null ? volumes.againMs : Math.min(ofTeams, volumes.againMs ?? ofTeams),
+  }
+}
+
+function rolloutStep(
+  wanted: number,
+  { set, stoppedWith }: Foundation,
+  members: Members,
+  { hold, isSpreading }: Parts,
+  { restarts, isSettling }: JudgedRestarts,
+): RolloutStep {
+  if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
+  const { replicas } = set
+  return nextStep({ ...members, wanted, replicas, stoppedWith, hold, restarts, isSpreading: isSpreading || isSettling })
+}
+
+/** Performs the step, and records a restart or a failure in the status. @returns whether it succeeded */
+async function takeStep(
+  scope: Look,
+  report: Report,
+  { set, seen }: ClusterState,
+  step: RolloutStep,
+  { records }: JudgedRestarts,
+): Promise<boolean> {
+  const { generation } = scope.manifest
   const restarted: WaitingMember[] = []
   const onRestart = (): void =>
     void restarted.push(...seen.restarts.filter(({ name }) => step.kind === 'restart' && name === step.member))
   const isStop = step.kind === 'scale' && step.to === 0
   const failure =
-    (isStop ? await noteStoppedSize(last, set.replicas) : null) ??
-    (await perform(withTime(look, LOOK_MS), step, seen, onRestart))
+    (isStop ? await noteStoppedSize(scope, set.replicas) : null) ??
+    (await perform(withTime(scope, RECONCILE_MS), step, seen, onRestart))
   for (const member of restarted)
-    await report.tell(() => ({ restarts: withRestart(judged.records, member, { generation, nowMs: clock.wallMs() }) }))
+    await report.tell(() => ({ restarts: withRestart(records, member, { generation, nowMs: scope.clock.wallMs() }) }))
   if (failure !== null) await report.tell((previous, now) => failedStatus({ generation, previous }, failure, now))
-  if (failure !== null || failures.length > 0) return RETRY_MS
-  if (waitsFor(facts) !== null) return SOON_MS
-  // Only in a cluster that is well, so that a new password works at once.
-  const rotated = await rotatePasswords(last)
-  if (rotated) return typeof rotated === 'string' ? rotated : 0
-  const ofTeams = teams && teams !== 'unknown' && !teams.isSynced ? 2 * TEAMS_VALID_MS : null
-  return ofTeams === null ? volumes.againMs : Math.min(ofTeams, volumes.againMs ?? ofTeams)
+  return failure === null
 }
