@@ -1,3 +1,5 @@
+import { errorText } from '../cluster/error-text.ts'
+
 /** What the operator did, asked for or configured cannot work. Printed as `Error: <message>`; exit code 1 (spec ctl.md 1.2). */
 export class CtlError extends Error {}
 
@@ -8,7 +10,8 @@ export class Aborted extends Error {}
 export class UsageError extends Error {}
 
 export function messageOf(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error)
-  const lines = text.split('\n').map((line) => line.trim())
+  const lines = errorText(error)
+    .split('\n')
+    .map((line) => line.trim())
   return lines.filter((line) => line !== '').join(' ')
 }

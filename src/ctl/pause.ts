@@ -1,7 +1,7 @@
-import { later } from '../cluster/time.ts'
 import { memberNamed } from '../cluster/view.ts'
 import { answerText, callMember, QUICK_MS } from './calls.ts'
 import { CtlError } from './errors.ts'
+import { poll } from './poll.ts'
 import { groupOrConfigured, readSnapshot } from './reading.ts'
 import { makeSureOfPrimary } from './resume-check.ts'
 import { leaderFirst } from './roles.ts'
@@ -62,30 +62,27 @@ async function waitForAll(
   paused: boolean,
   { cluster, group }: { readonly cluster: string; readonly group: number | null },
 ): Promise<boolean> {
-  const { terminal, clock, log } = session
+  const { terminal, log } = session
   const action = paused ? 'pause' : 'resume'
   terminal.write(`'${action}' request sent, waiting until it is recognized by all nodes\n`)
   const seconds = loopWaitSeconds(before)
-  const deadline = later(clock.now(), (seconds + 1) * 1000)
   const asked = leaderFirst(before)
-  for (;;) {
-    const now = (await readSnapshot(session, cluster, group)).groups[0]
-    const open = asked.filter(({ name }) => memberNamed(now.view, name)?.data.paused === !paused)
-    if (open.length === 0) return true
-    if (clock.now() >= deadline) {
-      const touched = open.filter((target) => isTouched(target, now))
-      if (touched.length > 0) {
-        const names = touched.map(({ name }) => name).join(', ')
-        terminal.write(`${names} members didn't recognized pause state after ${seconds} seconds\n`)
-        session.noteFailure()
-        return false
-      }
-      log.warning(`No word yet from ${open.map(({ name }) => name).join(', ')}`)
-      return true
-    }
-    await clock.sleep(Math.min(POLL_MS, Math.max(0, deadline - clock.now())), session.signal)
-    session.signal.throwIfAborted()
+  let [now, open] = [before, asked]
+  const isKnown = await poll(session, { everyMs: POLL_MS, limitMs: (seconds + 1) * 1000 }, async () => {
+    now = (await readSnapshot(session, cluster, group)).groups[0]
+    open = asked.filter(({ name }) => memberNamed(now.view, name)?.data.paused === !paused)
+    return open.length === 0
+  })
+  if (isKnown) return true
+  const touched = open.filter((target) => isTouched(target, now))
+  if (touched.length === 0) {
+    log.warning(`No word yet from ${open.map(({ name }) => name).join(', ')}`)
+    return true
   }
+  const names = touched.map(({ name }) => name).join(', ')
+  terminal.write(`${names} members didn't recognized pause state after ${seconds} seconds\n`)
+  session.noteFailure()
+  return false
 }
 
 /** Whether the member has written its key since the request: then it does know, or should. */

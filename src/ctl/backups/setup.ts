@@ -11,11 +11,11 @@ import {
 import { storageId } from '../../backup/storage/file.ts'
 import { hostOf, isLoopback } from '../../cluster/host-port.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { elapsedMs } from '../../cluster/time.ts'
 import { textForm } from '../../cluster/values.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { answerText, callMember, isAnswer, QUICK_MS } from '../calls.ts'
 import { CtlError, UsageError } from '../errors.ts'
+import { poll } from '../poll.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { readSnapshot } from '../reading.ts'
 import { COME_BACK_MS } from '../rolling-restart.ts'
@@ -46,7 +46,7 @@ interface Seen extends Target {
   readonly state: JsonObject
 }
 
-interface Look {
+interface ClusterState {
   readonly snapshot: Snapshot
   readonly members: readonly Seen[]
   readonly leader: Seen
@@ -109,25 +109,22 @@ async function groupToSetUp(session: Session, cluster: string): Promise<Group> {
 }
 
 /** Waits until there is a leader, each PostgreSQL answers, and each member has that storage. */
-async function settled(session: Session, cluster: string, id: string | null): Promise<Look> {
-  const { clock, signal } = session
+async function settled(session: Session, cluster: string, id: string | null): Promise<ClusterState> {
   const display = new ProgressDisplay(session)
-  const began = clock.now()
-  try {
-    for (; ; await clock.sleep(POLL_MS, signal)) {
-      signal.throwIfAborted()
-      const found = await look(session, cluster, id)
-      if (typeof found !== 'string') return found
-      if (elapsedMs(began, clock.now()) > SETTLE_MS) throw new CtlError(`after ${SETTLE_MS / 1000} s ${found}`)
-      display.show([`Waiting for at most ${SETTLE_MS / 1000} s: ${found}`])
-    }
-  } finally {
-    display.clear()
-  }
+  let reason = ''
+  const members = await poll(session, { everyMs: POLL_MS, limitMs: SETTLE_MS }, async () => {
+    const found = await readMembers(session, cluster, id)
+    if (typeof found !== 'string') return found
+    reason = found
+    display.show([`Waiting for at most ${SETTLE_MS / 1000} s: ${reason}`])
+    return null
+  }).finally(() => display.clear())
+  if (!members) throw new CtlError(`after ${SETTLE_MS / 1000} s ${reason}`)
+  return members
 }
 
 /** @returns a text: what to wait for */
-async function look(session: Session, cluster: string, id: string | null): Promise<Look | string> {
+async function readMembers(session: Session, cluster: string, id: string | null): Promise<ClusterState | string> {
   const snapshot = await readSnapshot(session, cluster, null)
   const members: Seen[] = []
   for (const target of allTargets(snapshot)) {
@@ -195,11 +192,11 @@ function toRestart(members: readonly Seen[]): readonly Seen[] {
   return members.filter(({ state }) => state['archive_mode'] === 'off')
 }
 
-function needsRestartInPlace({ members, leader }: Look): boolean {
+function needsRestartInPlace({ members, leader }: ClusterState): boolean {
   return toRestart(members).includes(leader) && promotionCandidates(leader.group).length === 0
 }
 
-function consequences(found: Look, storage: Storage): readonly string[] {
+function consequences(found: ClusterState, storage: Storage): readonly string[] {
   const due = toRestart(found.members)
   const former = found.leader.state['location']
   const how = needsRestartInPlace(found)
@@ -217,7 +214,7 @@ function consequences(found: Look, storage: Storage): readonly string[] {
   ]
 }
 
-async function restartWhereNeeded(session: Session, found: Look): Promise<void> {
+async function restartWhereNeeded(session: Session, found: ClusterState): Promise<void> {
   const { snapshot, members, leader } = found
   const restart = (target: Target, body: JsonObject): Promise<MemberAnswer> =>
     callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs: COME_BACK_MS })

@@ -1,8 +1,8 @@
 import { rm } from 'node:fs/promises'
 import { copyPlaceObstacle, makeCopy, removeCopy } from '../../backup/make-copy.ts'
 import { replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from '../../backup/swap.ts'
+import { errorText } from '../../cluster/error-text.ts'
 import type { RestartPurpose } from '../../cluster/journal-event.ts'
-import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
@@ -11,6 +11,7 @@ import { flag, required, text } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import { follow, isInService } from '../follow.ts'
 import { setPause } from '../pause.ts'
+import { poll } from '../poll.ts'
 import { ProgressDisplay } from '../progress-display.ts'
 import { readSnapshot } from '../reading.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
@@ -149,7 +150,7 @@ async function exchange(
     await awaitLock(session, cluster, target)
     terminal.write(`${target.name} runs with the restored data\n`)
   } catch (error) {
-    log.warning(`The data of before are put back: ${error instanceof Error ? error.message : String(error)}`)
+    log.warning(`The data of before are put back: ${errorText(error)}`)
     await stopCopy(server, 'fast')
     await swapBack(own.dataDir)
     await start(session, target, 'failed-restore')
@@ -170,16 +171,12 @@ async function start(session: Session, target: Target, purpose: RestartPurpose):
 }
 
 async function awaitLock(session: Session, cluster: string, { name, group }: Target): Promise<void> {
-  const { clock, signal } = session
-  const end = later(clock.now(), LOCK_LIMIT_MS)
-  while (clock.now() < end) {
+  const isLeader = await poll(session, { everyMs: POLL_MS, limitMs: LOCK_LIMIT_MS }, async () => {
     const { view } = (await readSnapshot(session, cluster, group.number)).groups[0]
     const member = view.members.find((one) => one.name === name)
-    if (lockOwner(view) === name && member?.data.role === 'primary' && member.data.state === 'running') return
-    await clock.sleep(POLL_MS, signal)
-    signal.throwIfAborted()
-  }
-  throw new CtlError(`${name} did not become the leader again`)
+    return lockOwner(view) === name && member?.data.role === 'primary' && member.data.state === 'running'
+  })
+  if (!isLeader) throw new CtlError(`${name} did not become the leader again`)
 }
 
 /** Backups that were finished after the moment lead to data that the cluster no longer has. */

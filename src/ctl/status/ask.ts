@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { parseJson } from '../../cluster/json.ts'
 import { later } from '../../cluster/time.ts'
 import { readState } from '../../diagnostics/status/read-state.ts'
@@ -87,7 +88,7 @@ async function storedUrls(
     if (outcome.kind === 'done') return outcome.value.members.flatMap(({ data }) => data.apiUrl ?? [])
     failed.push(`${stores.description}: ${outcome.reason}`)
   } catch (error) {
-    failed.push(error instanceof Error ? error.message : String(error))
+    failed.push(errorText(error))
   } finally {
     time.done()
   }

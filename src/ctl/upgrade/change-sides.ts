@@ -1,4 +1,3 @@
-import { later } from '../../cluster/time.ts'
 import { otherSide, type Side } from '../../upgrade/core/record.ts'
 import { lastVerificationText } from '../../upgrade/core/verification.ts'
 import { unfollowedTables } from '../../upgrade/following/compare.ts'
@@ -7,6 +6,7 @@ import { acceptLeader, carryRights } from '../../upgrade/following/side.ts'
 import { moveClients } from '../../upgrade/moving/move.ts'
 import { lastVerification } from '../../upgrade/verify/result.ts'
 import { CtlError } from '../errors.ts'
+import { poll } from '../poll.ts'
 import { withProgress } from '../progress.ts'
 import type { Session } from '../session.ts'
 import { openTree, recordOf, withSides } from './sides.ts'
@@ -41,18 +41,17 @@ export async function changeSides(
   }
   await withSides(session, scope, record, async (sides) => {
     terminal.write(`${lastVerificationText(scope, await lastVerification([sides.old.server, sides.new.server]))}\n`)
-    await withProgress(session, 'Waiting for the other cluster', READY_MS, async () => {
-      const deadline = later(clock.now(), READY_MS)
-      for (;;) {
-        const obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), waivers)
-        if (obstacles.length === 0) return
-        if (clock.now() > deadline || obstacles.some(({ passes }) => !passes))
-          throw new CtlError(
-            `Clients stay where they are. ${obstacles.map(({ text }) => text).join('; ')}. See matriarchctl upgrade status ${scope}`,
-          )
-        await clock.sleep(POLL_MS, signal)
-      }
-    })
+    let obstacles: ReturnType<typeof obstaclesOf> = []
+    await withProgress(session, 'Waiting for the other cluster', READY_MS, () =>
+      poll(session, { everyMs: POLL_MS, limitMs: READY_MS }, async () => {
+        obstacles = obstaclesOf(await upgradeStatus(record, sides, agentRoles(session)), waivers)
+        return obstacles.length === 0 || obstacles.some(({ passes }) => !passes)
+      }),
+    )
+    if (obstacles.length > 0)
+      throw new CtlError(
+        `Clients stay where they are. ${obstacles.map(({ text }) => text).join('; ')}. See matriarchctl upgrade status ${scope}`,
+      )
     if (waivers.isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
     // The side that clients leave follows next: it has to know the tables that were made meanwhile.
     const { server: left } = sides[record.clients]

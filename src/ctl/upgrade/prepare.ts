@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto'
 import { agentKind } from '../../cluster/agent-kind.ts'
-import { later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { capacityOf } from '../../upgrade/check/inspect.ts'
@@ -21,6 +20,7 @@ import {
 } from '../../upgrade/following/following.ts'
 import { acceptLeader, attemptOf, notedPosition } from '../../upgrade/following/side.ts'
 import { CtlError } from '../errors.ts'
+import { poll } from '../poll.ts'
 import { withProgress } from '../progress.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../reading.ts'
 import type { Session } from '../session.ts'
@@ -54,13 +54,11 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   const server = leaderServer(session, scope, group)
   try {
     await prepareSource(server, Object.keys(record.slots))
-    await withProgress(session, 'Waiting for the slots', SLOTS_LIMIT_MS, async () => {
-      const deadline = later(session.clock.now(), SLOTS_LIMIT_MS)
-      while ((await missingSlots(server, record.slots)).length > 0) {
-        if (session.clock.now() > deadline) throw new CtlError('The leader does not make the slots: see its log')
-        await session.clock.sleep(POLL_MS, session.signal)
-      }
-    })
+    const hasSlots = async (): Promise<boolean> => (await missingSlots(server, record.slots)).length === 0
+    const areMade = await withProgress(session, 'Waiting for the slots', SLOTS_LIMIT_MS, () =>
+      poll(session, { everyMs: POLL_MS, limitMs: SLOTS_LIMIT_MS }, hasSlots),
+    )
+    if (!areMade) throw new CtlError('The leader does not make the slots: see its log')
   } finally {
     server.close()
   }

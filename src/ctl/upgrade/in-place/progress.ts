@@ -7,6 +7,7 @@ import { withBudget } from '../../../ports/clock.ts'
 import { type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from '../../../upgrade/core/in-place/record.ts'
 import { callAt } from '../../calls.ts'
 import { CtlError } from '../../errors.ts'
+import { poll } from '../../poll.ts'
 import { ProgressDisplay } from '../../progress-display.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../../reading.ts'
 import type { Session } from '../../session.ts'
@@ -46,28 +47,23 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
 
 /** Tells each phase, until the agents have done their work and a primary runs. They do not need this tool for it. */
 export async function awaitPrimary(session: Session, scope: string): Promise<InPlace> {
-  const { clock, signal, terminal } = session
-  const deadline = later(clock.now(), LIMIT_MS)
   const display = new ProgressDisplay(session)
   const showWork = workWatch(session, display)
-  const change = async (told: string): Promise<InPlace> => {
-    while (clock.now() < deadline && !signal.aborted) {
-      const found = await readInPlace(session, scope)
-      if (!found) throw new CtlError(`The record of the upgrade is gone from the configuration of ${scope}`)
-      if (isSettled(found) || inPlaceText(found) !== told) return found
-      showWork(found)
-      await clock.sleep(POLL_MS, signal)
-    }
-    throw new CtlError(`The agents are still at work: matriarchctl upgrade status ${scope}`)
-  }
-  let told = ''
-  for (;;) {
-    const before = told
-    const found = await change(before).finally(() => display.clear())
+  let shown = ''
+  const settled = await poll(session, { everyMs: POLL_MS, limitMs: LIMIT_MS }, async () => {
+    const found = await readInPlace(session, scope)
+    if (!found) throw new CtlError(`The record of the upgrade is gone from the configuration of ${scope}`)
     if (isSettled(found)) return found
-    told = inPlaceText(found)
-    terminal.write(told)
-  }
+    if (inPlaceText(found) !== shown) {
+      shown = inPlaceText(found)
+      display.clear()
+      session.terminal.write(shown)
+    }
+    showWork(found)
+    return null
+  }).finally(() => display.clear())
+  if (!settled) throw new CtlError(`The agents are still at work: matriarchctl upgrade status ${scope}`)
+  return settled
 }
 
 /** Shows what the leader is working on. It is asked beside the poll: a slow answer must not delay the next phase. */
