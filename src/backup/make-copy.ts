@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { chmod, readdir, rmdir } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import type { Timeline } from '../cluster/timeline.ts'
 import type { ReportProgress } from '../cluster/work-progress.ts'
 import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy } from '../pg-tools/copy.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
@@ -101,9 +102,14 @@ export async function removeCopy({ dataDir, logFile }: CopyPlace): Promise<void>
   await rmdir(dataDir).catch(() => undefined)
 }
 
-function explained(failure: string, { timeline, backup }: CopyRequest, signal: AbortSignal): string {
+/** The timeline along which a restore recovers; `null`: PostgreSQL chooses. */
+export function followedTimeline({ timeline, backup }: Pick<CopyRequest, 'timeline' | 'backup'>): Timeline | null {
+  return timeline === 'current' ? backup.timeline : (timeline ?? null)
+}
+
+function explained(failure: string, request: CopyRequest, signal: AbortSignal): string {
   if (signal.aborted) return 'cancelled'
-  const followed = timeline === 'current' ? backup.timeline : timeline
+  const followed = followedTimeline(request)
   const whole = followed ? `With --timeline ${followed} and without --at` : 'Without --at'
   return failure.includes('before configured recovery target')
     ? `the archive ends before that moment, or nothing was committed after it. ${whole} the copy is as new as the archive`

@@ -2,9 +2,9 @@ import { existsSync } from 'node:fs'
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type CopyPlace, removeTree, signalCopy, stopCopy } from '../pg-tools/copy.ts'
+import { walFolder } from '../pg-tools/history-files.ts'
 import { removeCopy } from './make-copy.ts'
 import { archiveTimeline } from './swap.ts'
-import { walFolder } from './timeline-files.ts'
 
 /** The data are restored beside the data directory and renamed last, so that an agent never finds half of them. */
 export function recoveredBeside(dataDir: string): string {

@@ -3,9 +3,9 @@ import { copyFile, readFile, rename, rm, stat, writeFile } from 'node:fs/promise
 import { dirname, join } from 'node:path'
 import { syncDirectory } from '../files/sync.ts'
 import { removeTree } from '../pg-tools/copy.ts'
+import { newestHistoryFile, walFolder } from '../pg-tools/history-files.ts'
 import { withInService } from './core/timelines.ts'
 import { tablespacesOf } from './make-copy.ts'
-import { newestHistoryFile, walFolder } from './timeline-files.ts'
 
 /** Where the data lie that a restore has replaced: the way back. */
 export function replacedBy(dataDir: string): string {

@@ -53,3 +53,9 @@ function depthOf(text: string): number {
 export function printJson(value: Json): string {
   return JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
+
+/** The mapping at a key; an empty one where there is none. */
+export function sectionOf(document: JsonObject, key: string): JsonObject {
+  const section = document[key]
+  return isObject(section) ? section : {}
+}

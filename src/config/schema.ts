@@ -1,5 +1,5 @@
 /** Builds the checks of `--validate-config` and the JSON Schema from the settings table. */
-import { isObject, type JsonObject } from '../cluster/json.ts'
+import { isObject, type JsonObject, sectionOf } from '../cluster/json.ts'
 import { KEYS } from './keys/all.ts'
 import type { Key } from './keys/key.ts'
 import { isWitness, STORE_KINDS } from './section-store.ts'
@@ -100,13 +100,8 @@ function changedAt(
   [key = '', ...rest]: readonly string[],
   change: (schema: JsonObject) => JsonObject,
 ): JsonObject {
-  const properties = objectAt(schema, 'properties')
-  const inner = objectAt(properties, key)
+  const properties = sectionOf(schema, 'properties')
+  const inner = sectionOf(properties, key)
   const changed = rest.length === 0 ? change(inner) : changedAt({ type: 'object', ...inner }, rest, change)
   return { ...schema, properties: { ...properties, [key]: changed } }
-}
-
-function objectAt(schema: JsonObject, key: string): JsonObject {
-  const value = schema[key]
-  return isObject(value) ? value : {}
 }

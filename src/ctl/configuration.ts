@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
+import { type Json, type JsonObject, sectionOf } from '../cluster/json.ts'
 import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { type ConfigFiles, realFiles } from '../config/files.ts'
@@ -107,11 +107,6 @@ function understood(document: JsonObject, insecure: boolean): Omit<CtlConfigurat
     },
     store: storeOf(document),
   }
-}
-
-function sectionOf(document: JsonObject, key: string): JsonObject {
-  const section = document[key]
-  return isObject(section) ? section : {}
 }
 
 function textOf(value: Json | undefined): string | null {

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { type Backup, backupBefore, type Repository } from '../backup/core/repository.ts'
 import { backupFor, parseMoment } from '../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../backup/core/timelines.ts'
+import { followedTimeline } from '../backup/make-copy.ts'
 import { backupTool } from '../backup/tools/choose.ts'
 import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RestoreRequest } from '../backup/tools/port.ts'
 import type { BackupToolName } from '../cluster/backup-plan.ts'
@@ -144,16 +145,12 @@ function chooseTimeline(facts: TimelineFacts, atMs: number | null, given: number
   return chosen
 }
 
-function followedBy({ timeline, backup }: Origin): Timeline | null {
-  return timeline === 'current' ? backup.timeline : (timeline ?? null)
-}
-
 /**
  * For restored data that will archive, before their start. PostgreSQL takes the first number that the archive lacks, and that may be
  * below one that is in use.
  */
 export async function passUsedTimelines(origin: Origin, dataDir: string): Promise<void> {
-  const followed = followedBy(origin)
+  const followed = followedTimeline(origin)
   const passed = followed === null ? null : await passTimelines(dataDir, followed, timelineOf(origin.lastTimeline + 1))
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
 }
@@ -165,7 +162,7 @@ export function shortfallText({ shortfall }: Origin): string {
 
 /** For the line that announces a restore. */
 export function sourceText(origin: Origin): string {
-  const followed = followedBy(origin)
+  const followed = followedTimeline(origin)
   return `from the backup ${origin.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
 }
 

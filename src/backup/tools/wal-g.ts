@@ -6,6 +6,7 @@ import { printLsn } from '../../cluster/lsn.ts'
 import { type Timeline, timelineHex, timeline as timelineOf } from '../../cluster/timeline.ts'
 import type { Amount } from '../../cluster/work-progress.ts'
 import { whileCountingReads } from '../../pg-tools/bytes-read.ts'
+import { newestHistoryFile, walFolder } from '../../pg-tools/history-files.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { printSettings, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
 import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
@@ -19,7 +20,6 @@ import {
   parseWalGRepository,
   type WalGRepository,
 } from '../core/wal-g-repository.ts'
-import { newestHistoryFile, walFolder } from '../timeline-files.ts'
 import { type ArchiveFiles, walGFiles } from './archive-files.ts'
 import {
   type BackupSource,

@@ -1,7 +1,8 @@
 import type { Json, JsonObject } from '../../cluster/json.ts'
+import { sectionOf } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { ORIGINS, ORIGINS_FROM, originsFor } from './capacity.ts'
-import { sectionOf, slotSection } from './settings.ts'
+import { slotSection } from './settings.ts'
 
 export interface NewMember {
   readonly from: number

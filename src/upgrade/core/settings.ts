@@ -1,4 +1,4 @@
-import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { type JsonObject, sectionOf } from '../../cluster/json.ts'
 import { printUpgradeRecord, type UpgradeRecord } from './record.ts'
 
 /** The apply workers of PostgreSQL wait for the WAL writer: it makes the difference of 0.4 s to a switch. */
@@ -32,11 +32,6 @@ export function slotSection(slots: UpgradeRecord['slots']): JsonObject {
   return Object.fromEntries(
     Object.entries(slots).map(([database, slot]) => [slot, { type: 'logical', database, plugin: 'pgoutput' }]),
   )
-}
-
-export function sectionOf(document: JsonObject, key: string): JsonObject {
-  const section = document[key]
-  return isObject(section) ? section : {}
 }
 
 /** An empty section is left out. */
