@@ -116,7 +116,7 @@ async function checkLeader(session: Session, group: Group, options: ManualOption
   if (named !== leader) throw new CtlError(`Member ${named} is not the leader of cluster ${options.cluster}`)
   // A leader that knows no routers, such as a Patroni, would not mind the wish.
   if (options.gentle && !leaderMember(group.view)?.data.routers.length)
-    throw new CtlError(`No router lets clients of ${leader} wait: see "Clients that do not notice a switchover"`)
+    throw new CtlError(`No router lets clients of ${leader} wait: see docs/routing.md`)
 }
 
 async function chooseCandidate(session: Session, group: Group, options: ManualOptions): Promise<string | null> {
