@@ -1,5 +1,6 @@
 import type { RestServer } from '../api/rest-server.ts'
-import type { BackupKeeper } from '../backup/keeper.ts'
+import type { BackupScheduler } from '../backup/keeper.ts'
+import { type TaskName } from '../cluster/background-tasks.ts'
 import { roleClass } from '../cluster/instance.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { standbyStall } from '../cluster/progress.ts'
@@ -18,14 +19,15 @@ import { isDiskStalled, progressVerdict } from '../ha/progress/watch.ts'
 import { shutdown, successorsMayAsk } from '../ha/shutdown.ts'
 import { letClientsWaitForShutdown } from '../ha/waiting-clients.ts'
 import type { Ha, Identity } from '../ha/world.ts'
-import type { Clock } from '../ports/clock.ts'
+import { pollUntil, withBudget } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
+import { type Job, type RunTask, Scheduler } from '../ports/scheduler.ts'
 import type { AgentHooks } from '../postgres/context.ts'
 import { lockDataDirectory } from '../postgres/data-lock.ts'
-import type { WalLook } from '../postgres/wal-space/keeper.ts'
+import type { WalSample } from '../postgres/wal-space/keeper.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
-import { backupKeeper } from './backups.ts'
+import { backupScheduler } from './backups.ts'
 import { CertificateKeeper } from './certificates.ts'
 import { Checkups } from './checkup.ts'
 import { CommitWaits } from './commit-waits.ts'
@@ -58,7 +60,7 @@ const API_GRACE_MS = 1000
 const FIRST_READ_PAUSE_MS = 5000
 
 /**
- * One running agent: reads the cluster, looks whether its name is free, then runs cycles until it is told to end
+ * One running agent: reads the cluster, checks that its name is free, then runs cycles until it is told to end
  * (spec ha.md 2.1, 2.2).
  */
 export class Agent {
@@ -74,12 +76,13 @@ export class Agent {
   readonly #tornRecords = new TornRecords()
   readonly #formerPrimaries = new FormerPrimaries()
   readonly #history = new WalHistory()
-  readonly #backups: BackupKeeper
+  readonly #backups: BackupScheduler
   readonly #certificates: CertificateKeeper
   readonly #checkups: Checkups
   readonly #warming: Warming
   readonly #upgrade: UpgradeKeeper
   readonly #inPlace: InPlaceUpgrade
+  readonly #tasks: Scheduler
   readonly #end = new AbortController()
   #api: RestServer | null = null
   #reloadAsked = false
@@ -132,7 +135,14 @@ export class Agent {
     const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
     this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress))
     this.#ha = this.#fastFailover.ha
-    this.#backups = backupKeeper({ ha: this.#ha, config: () => settings.config, server, log: log.log('backup') })
+    const runTask: RunTask = (name) => this.#tasks.run(name)
+    this.#backups = backupScheduler({
+      ha: this.#ha,
+      config: () => settings.config,
+      server,
+      log: log.log('backup'),
+      runTask,
+    })
     this.#certificates = new CertificateKeeper({
       document: () => settings.config.document,
       requestReload: this.requestReload,
@@ -145,6 +155,7 @@ export class Agent {
       config: () => settings.config,
       server,
       wake: this.#loop.wake,
+      runTask,
       signal: this.#end.signal,
     })
     this.#warming = new Warming({
@@ -171,6 +182,7 @@ export class Agent {
       log: log.log('upgrade'),
       onChange: this.#routing.noticeCluster,
     })
+    this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal: this.#end.signal })
     server.ports.lifecycle.promotionCheck = this.serverHooks.promotionCheck
   }
 
@@ -180,7 +192,7 @@ export class Agent {
       applies: () => this.#upgrade.hasOtherSide,
       passes: (signal) => this.#upgrade.allowsPromotion(signal),
     },
-    prepareReplicaMethods: async () => this.#backups.storage?.look(),
+    prepareReplicaMethods: () => this.#tasks.run('backupStorage'),
   }
 
   /** SIGHUP, POST /reload. */
@@ -284,7 +296,7 @@ export class Agent {
       backups: this.#backups,
       certificates: this.#certificates,
       warming: this.#warming,
-      coordinator: this.#formation.desk,
+      coordinator: this.#formation.api,
       receivePeerLease: (request) => this.#fastFailover.receive(request),
       followUpgrade: (budget) => this.#upgrade.follow(budget.signal),
       journal: (sinceMs) => this.#parts.journal.cycles.records(sinceMs),
@@ -340,16 +352,14 @@ export class Agent {
   async #firstView(): Promise<ClusterView | null> {
     const { store, clock, log, settings } = this.#parts
     const { signal } = this.#end
-    while (!signal.aborted) {
-      const deadline = (clock.now() + settings.config.timing.retryTimeout * 1000) as ReturnType<Clock['now']>
-      const limited = clock.deadline(deadline, signal)
-      const outcome = await store.load({ deadline, signal: limited.signal })
-      limited.done()
+    if (signal.aborted) return null
+    return pollUntil(clock, { everyMs: FIRST_READ_PAUSE_MS, signal }, async () => {
+      const limitMs = settings.config.timing.retryTimeout * 1000
+      const outcome = await withBudget(clock, limitMs, signal, (budget) => store.load(budget))
       if (outcome.kind === 'done') return outcome.value
       log.log('agent').warning('Can not get cluster from dcs')
-      await clock.sleep(FIRST_READ_PAUSE_MS, signal)
-    }
-    return null
+      return null
+    })
   }
 
   async #beforeCycle(): Promise<void> {
@@ -391,33 +401,59 @@ export class Agent {
     journal.cycles.record({ kind: 'saw', what: 'lease guard struck', detail: { at: atMs, pid } })
   }
 
-  async #afterCycle(): Promise<void> {
+  #afterCycle(): Promise<void> {
     this.#hasRun = true
-    this.#fastFailover.afterCycle()
-    this.#routing.noticeCluster()
-    const tell = (wal: WalLook | null): void => void this.#disks.look(this.#parts.clock.now(), wal)
-    const watch = walWatch(this.#ha, { wake: this.#loop.wake, tell, signal: this.#end.signal })
-    void this.#parts.server.ports.walKeeper.notice(watch)
-    void this.#parts.server.ports.recovery.divergedWal.saved.refresh()
-    const { copies, sql } = this.#parts.server.ports
-    void copies.replacement.notice(sql.lastObserved, !isNostream(this.#ha.identity().tags))
-    void this.#commitWaits.look(this.#ha, sql.lastObserved, this.#end.signal)
-    const members = isLeader(this.#ha) ? (this.#ha.memory.store.view?.members ?? []) : []
-    void this.#tornRecords.pass(sql, { members, seen: sql.lastObserved, log: this.#ha.log }, this.#end.signal)
-    this.#backups.notice()
-    this.#certificates.notice()
-    this.#checkups.notice()
-    this.#warming.notice()
-    this.#formation.notice()
-    this.#upgrade.notice()
-    this.#parts.problems.report('upgrade_unfollowed', this.#upgrade.problem)
-    this.#parts.problems.report('router_fails', this.#routing.watchRouters())
-    const { memory } = this.#ha
-    this.#lost.note(memory.store.view, this.#parts.clock.now())
-    this.#formerPrimaries.note(memory.store.view, this.#parts.clock.now())
-    this.#noteHistory()
-    await this.#withDisk(() => this.#followConfiguration())
-    await this.#inPlace.notice()
+    return this.#tasks.afterCycle()
+  }
+
+  /** What each background task does. `TASKS` says when. */
+  #jobs(): Record<TaskName, Job> {
+    const { clock, settings, server } = this.#parts
+    const { walKeeper, recovery, copies, sql } = server.ports
+    const ha = this.#ha
+    let walSample: WalSample | null = null
+    const onSample = (sample: WalSample | null): void => {
+      walSample = sample
+      void this.#tasks.run('disks')
+    }
+    const watch = walWatch(ha, { wake: this.#loop.wake, onSample, signal: this.#end.signal })
+    return {
+      fastFailover: { run: () => this.#fastFailover.afterCycle() },
+      routing: { run: () => this.#routing.noticeCluster() },
+      walSpace: { run: () => walKeeper.run(watch) },
+      disks: { run: () => this.#disks.measure(clock.now(), walSample) },
+      divergedWalExpiry: { run: () => recovery.divergedWal.saved.refresh() },
+      oldDataDeletion: { run: () => copies.replacement.notice(sql.lastObserved, !isNostream(ha.identity().tags)) },
+      commitWaits: { run: (signal) => this.#commitWaits.note(ha, sql.lastObserved, signal) },
+      tornRecords: {
+        run: (signal) => {
+          const members = isLeader(ha) ? (ha.memory.store.view?.members ?? []) : []
+          return this.#tornRecords.pass(sql, { members, seen: sql.lastObserved, log: ha.log }, signal)
+        },
+      },
+      backupStorage: {
+        key: () => JSON.stringify(settings.config.dynamic['backup'] ?? null),
+        run: () => this.#backups.storage?.run(),
+      },
+      backups: this.#backups.job,
+      certificates: { run: () => this.#certificates.judge() },
+      checkup: this.#checkups.serverJob,
+      accessFiles: this.#checkups.accessFilesJob,
+      warming: this.#warming.job,
+      citusNodes: { run: () => this.#formation.notice() },
+      logicalUpgrade: {
+        run: () => {
+          this.#upgrade.notice()
+          return { problem: this.#upgrade.problem }
+        },
+      },
+      routers: { run: () => ({ problem: this.#routing.watchRouters() }) },
+      lostMembers: { run: () => this.#lost.note(ha.memory.store.view, clock.now()) },
+      formerPrimaries: { run: () => this.#formerPrimaries.note(ha.memory.store.view, clock.now()) },
+      walHistory: { run: () => this.#noteHistory() },
+      configuration: { run: () => this.#withDisk(() => this.#followConfiguration()) },
+      inPlaceUpgrade: { run: () => this.#inPlace.notice() },
+    }
   }
 
   #noteHistory(): void {

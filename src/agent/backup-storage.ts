@@ -1,5 +1,5 @@
 import { StorageKeeper } from '../backup/storage/keeper.ts'
-import { type BackupPlan, parseBackupPlan } from '../cluster/backup-plan.ts'
+import { parseBackupPlan } from '../cluster/backup-plan.ts'
 import { hostOf, isLoopback } from '../cluster/host-port.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
@@ -13,7 +13,7 @@ import type { LocalPostgres } from '../postgres/postgres.ts'
 import { connectPeers } from './member-peers.ts'
 
 interface Parts {
-  readonly ha: Pick<Ha, 'clock' | 'problems' | 'memory'>
+  readonly ha: Pick<Ha, 'clock' | 'memory'>
   readonly config: () => Config
   readonly server: LocalPostgres
   readonly log: Log
@@ -25,14 +25,11 @@ FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'a
 /** What keeps `archive_mode` on without an archive. */
 const DOES_NOTHING = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
 
-/** What keeps pgBackRest's file, with the eyes of this agent. */
+/** Connects the keeper of pgBackRest's configuration file to this agent. */
 export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper {
   const { sql } = server.ports
-  const plan = (): BackupPlan | null => parseBackupPlan(config().dynamic['backup'])
   return new StorageKeeper({
-    plan,
     clock: ha.clock,
-    problems: ha.problems,
     log,
     ask: (apiUrl, request, budget) => {
       // Seldom needed, and no connection that has carried secrets stays open.
@@ -48,7 +45,7 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
       return {
         name,
         scope,
-        plan: plan(),
+        plan: parseBackupPlan(config().dynamic['backup']),
         source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: isSystemIdentifier(initialize) ? initialize : null,
         peers: (view?.members ?? [])

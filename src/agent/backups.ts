@@ -1,5 +1,5 @@
 import { ArchiveReader } from '../backup/archive-reader.ts'
-import { BackupKeeper } from '../backup/keeper.ts'
+import { BackupScheduler } from '../backup/keeper.ts'
 import { testRestore } from '../backup/test-restore.ts'
 import { backupTool } from '../backup/tools/choose.ts'
 import { leaderMember, lockOwner } from '../cluster/view.ts'
@@ -8,6 +8,7 @@ import type { Config } from '../config/types.ts'
 import { isLeader } from '../ha/lease.ts'
 import type { Ha } from '../ha/world.ts'
 import type { Log } from '../ports/log.ts'
+import { type RunTask } from '../ports/scheduler.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 import { inPlaceRecordOf, otherSystem } from '../upgrade/core/in-place/record.ts'
 import { storageKeeper } from './backup-storage.ts'
@@ -17,15 +18,17 @@ interface Parts {
   readonly config: () => Config
   readonly server: LocalPostgres
   readonly log: Log
+  readonly runTask: RunTask
 }
 
-/** What looks after the backups of the cluster, with the eyes of this agent. */
-export function backupKeeper({ ha, config, server, log }: Parts): BackupKeeper {
+/** Connects the backup scheduler to this agent. */
+export function backupScheduler({ ha, config, server, log, runTask }: Parts): BackupScheduler {
   const { memory, clock, problems, postgres, sql } = ha
   const storage = storageKeeper({ ha, config, server, log })
-  server.ports.copies.prepareMethods = () => storage.look()
-  return new BackupKeeper({
+  server.ports.copies.prepareMethods = () => runTask('backupStorage')
+  return new BackupScheduler({
     storage,
+    runTask,
     clock,
     log,
     problems,

@@ -1,6 +1,5 @@
 import type { JsonObject } from '../cluster/json.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
-import { elapsedMs, LONG_AGO } from '../cluster/time.ts'
 import { unfinishedRotation } from '../config/ca-rotation.ts'
 import {
   changeHostCertificates,
@@ -17,8 +16,8 @@ import {
   readCertificateFiles,
 } from '../config/certificates.ts'
 import { Mutex } from '../ha/mutex.ts'
-import type { CertificateChange, CertificateDesk, HostCertificates } from '../ports/certificates.ts'
-import type { Clock } from '../ports/clock.ts'
+import type { CertificateApi, CertificateChange, HostCertificates } from '../ports/certificates.ts'
+import { type Clock, pollUntil } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { errorText } from '../postgres/files.ts'
 
@@ -30,15 +29,13 @@ interface Parts {
   readonly log: Log
 }
 
-const JUDGE_EVERY_MS = 600_000
 const POLL_MS = 50
 
 /** Judges the certificates as they were at the last reload: a renewed file that no server has loaded yet is no remedy. */
-export class CertificateKeeper implements CertificateDesk {
+export class CertificateKeeper implements CertificateApi {
   expiries: ReadonlyMap<string, number> = new Map()
   readonly #parts: Parts
   #loaded: { readonly uses: readonly CertificateUse[]; readonly texts: FileTexts } = { uses: [], texts: new Map() }
-  #judgedAt = LONG_AGO
   readonly #changes = new Mutex()
 
   constructor(parts: Parts) {
@@ -51,15 +48,11 @@ export class CertificateKeeper implements CertificateDesk {
     const texts = await readCertificateFiles(uses, readOrNull)
     await reloadServers()
     this.#loaded = { uses, texts }
-    this.#judgedAt = LONG_AGO
-    this.notice()
+    this.judge()
   }
 
-  /** After each cycle. */
-  notice(): void {
+  judge(): void {
     const { clock, problems, log } = this.#parts
-    if (elapsedMs(this.#judgedAt, clock.now()) < JUDGE_EVERY_MS) return
-    this.#judgedAt = clock.now()
     const { findings, expiries } = judgeCertificates(this.#loaded.uses, this.#loaded.texts, clock.wallMs())
     this.expiries = expiries
     problems.report('ca_rotation_unfinished', unfinishedRotation(this.#parts.document(), this.#loaded.texts))
@@ -89,10 +82,11 @@ export class CertificateKeeper implements CertificateDesk {
     log.info(`Replaced ${path} on request`)
     const written = await readOrNull(path)
     requestReload()
-    while (this.#loaded.texts.get(path) !== written) {
-      if (signal.aborted) return `${path} is replaced, but the agent has not reloaded it yet; see its log`
-      await clock.sleep(POLL_MS, signal)
-    }
-    return null
+    const isLoaded = await pollUntil(
+      clock,
+      { everyMs: POLL_MS, signal },
+      () => this.#loaded.texts.get(path) === written,
+    )
+    return isLoaded ? null : `${path} is replaced, but the agent has not reloaded it yet; see its log`
   }
 }

@@ -7,6 +7,7 @@ import { until } from '../../test/support/real.ts'
 import { serverOf, type TestServer } from '../../test/support/server.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings.ts'
+import { Scheduler } from '../ports/scheduler.ts'
 import { Checkups } from './checkup.ts'
 
 const signal = new AbortController().signal
@@ -24,11 +25,14 @@ after(() => {
   return cluster.remove()
 })
 
-function checkups(dynamic: JsonObject = {}): Checkups {
+function checkups(dynamic: JsonObject = {}): Pick<Checkups, 'checkup'> & Pick<Scheduler, 'afterCycle'> {
   const memory = { settings: clusterSettings(dynamic, DEFAULT_TIMING) }
   const config = { ...agent.config(), fence: { mode: 'off' }, watchdog: { mode: 'off' } }
-  const parts = { ha: { ...agent, memory }, config: () => config, server: { ports: agent }, wake() {}, signal }
-  return new Checkups(parts as unknown as ConstructorParameters<typeof Checkups>[0])
+  const runTask: Scheduler['run'] = (name) => tasks.run(name)
+  const parts = { ha: { ...agent, memory }, config: () => config, server: { ports: agent }, wake() {}, runTask, signal }
+  const made = new Checkups(parts as unknown as ConstructorParameters<typeof Checkups>[0])
+  const tasks = new Scheduler({ checkup: made.serverJob, accessFiles: made.accessFilesJob }, { ...agent, signal })
+  return { checkup: () => made.checkup(), afterCycle: () => tasks.afterCycle() }
 }
 
 const reported = (): string => agent.problems.list.map(({ code, text }) => `${code}: ${text}`).join('\n')
@@ -71,7 +75,7 @@ test('rules that a reload has refused are reported without a checkup, until the 
     until(String(expected), 30_000, async () => {
       agent.sql.forgetObservation()
       await agent.sql.observe(signal)
-      watch.notice()
+      await watch.afterCycle()
       return expected.test(reported())
     })
   await cyclesUntil(/^$/)

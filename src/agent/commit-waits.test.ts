@@ -9,21 +9,21 @@ import { CommitWaits } from './commit-waits.ts'
 
 test('each change of whether commits wait is journalled once, and nothing in an asynchronous cluster', async () => {
   const waits = new CommitWaits()
-  const look = async (mode: boolean, changes: Partial<CommitSettings> = {}): Promise<unknown> => {
+  const journalled = async (mode: boolean, changes: Partial<CommitSettings> = {}): Promise<unknown> => {
     const noted: JournalEvent[] = []
     const ha = {
       memory: { settings: clusterSettings({ synchronous_mode: mode }, DEFAULT_TIMING), store: { view: EMPTY_VIEW } },
       sql: { commitSettings: async () => ({ fsync: true, standbyNames: 'n2', localCommitSources: [], ...changes }) },
       journal: { record: (event: JournalEvent) => noted.push(event) },
-    } as unknown as Parameters<CommitWaits['look']>[0]
-    await waits.look(ha, { inRecovery: false, timeline: timeline(3) }, new AbortController().signal)
+    } as unknown as Parameters<CommitWaits['note']>[0]
+    await waits.note(ha, { inRecovery: false, timeline: timeline(3) }, new AbortController().signal)
     return noted[0]?.detail
   }
-  assert.equal(await look(false), undefined)
+  assert.equal(await journalled(false), undefined)
   for (const unsafe of [{ standbyNames: '' }, { localCommitSources: ['ALTER ROLE app'] }, { fsync: false }]) {
-    assert.deepEqual([await look(true), await look(true)], [{ timeline: 3, doWait: true }, undefined])
-    assert.deepEqual(await look(true, unsafe), { timeline: 3, doWait: false })
+    assert.deepEqual([await journalled(true), await journalled(true)], [{ timeline: 3, doWait: true }, undefined])
+    assert.deepEqual(await journalled(true, unsafe), { timeline: 3, doWait: false })
   }
-  await look(true)
-  assert.deepEqual(await look(false), { timeline: 3, doWait: false })
+  await journalled(true)
+  assert.deepEqual(await journalled(false), { timeline: 3, doWait: false })
 })

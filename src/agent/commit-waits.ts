@@ -11,17 +11,12 @@ type Scope = Pick<Ha, 'memory' | 'sql' | 'journal'>
  */
 export class CommitWaits {
   #noted: { readonly timeline: number; readonly doWait: boolean } | null = null
-  #isLooking = false
 
-  /** Never waited for: a server that hangs holds up this look alone. */
-  async look(ha: Scope, seen: Pick<Observation, 'inRecovery' | 'timeline'> | null, signal: AbortSignal): Promise<void> {
+  async note(ha: Scope, seen: Pick<Observation, 'inRecovery' | 'timeline'> | null, signal: AbortSignal): Promise<void> {
     const { settings, store } = ha.memory
     const isOff = syncMode(settings) === 'off'
-    if (this.#isLooking || !seen || seen.inRecovery || !store.view || (isOff && !this.#noted?.doWait)) return
-    this.#isLooking = true
-    const found = await ha.sql.commitSettings?.(signal).finally(() => {
-      this.#isLooking = false
-    })
+    if (!seen || seen.inRecovery || !store.view || (isOff && !this.#noted?.doWait)) return
+    const found = await ha.sql.commitSettings?.(signal)
     if (!found) return
     const now = { timeline: seen.timeline, doWait: !isOff && doCommitsWait(found, { view: store.view, settings }) }
     if (now.timeline === this.#noted?.timeline && now.doWait === this.#noted.doWait) return

@@ -16,7 +16,7 @@ import { beginRestart, restartObstacle } from '../ha/restart.ts'
 import { planRestart } from '../ha/scheduled-restart.ts'
 import { loadView } from '../ha/view-loading.ts'
 import { decided, type Ha, saw } from '../ha/world.ts'
-import type { CoordinatorDesk } from '../ports/citus.ts'
+import type { CoordinatorApi } from '../ports/citus.ts'
 import { aborted, withBudget } from '../ports/clock.ts'
 import type { AgentControl, CloneProgress, MemberStatus, RestartAnswer, RestartRequest } from '../ports/control.ts'
 import type { Observer } from './observer.ts'
@@ -40,7 +40,7 @@ export interface ControlParts {
   readonly backups: NonNullable<AgentControl['backups']>
   readonly certificates?: AgentControl['certificates']
   readonly warming?: AgentControl['warming']
-  readonly coordinator: CoordinatorDesk | null
+  readonly coordinator: CoordinatorApi | null
   readonly followUpgrade: NonNullable<AgentControl['followUpgrade']>
   readonly receivePeerLease: NonNullable<AgentControl['receivePeerLease']>
   readonly journal: NonNullable<AgentControl['journal']>

@@ -6,7 +6,8 @@ import { parseInteger } from '../cluster/values.ts'
 import type { Config } from '../config/types.ts'
 import { raftDataDir } from '../dcs/raft/index.ts'
 import type { DiskSpace } from '../ports/insight.ts'
-import type { WalLook } from '../postgres/wal-space/keeper.ts'
+import { type TaskOutcome } from '../ports/scheduler.ts'
+import type { WalSample } from '../postgres/wal-space/keeper.ts'
 import { readSpace } from '../postgres/wal-space/wal-disk.ts'
 import { DiskTrend, RETAINED } from './disk-trend.ts'
 
@@ -20,11 +21,10 @@ const DEFAULT_MAX_WAL_MB = 1024
 
 type Space = Pick<DiskSpace, 'of' | 'freeBytes' | 'totalBytes'>
 
-/** How full the disks of the data directory, the WAL and the Raft log are. Looked at after the keeper of the WAL, and never waited for. */
+/** How full the disks of the data directory, the WAL and the Raft log are. */
 export class Disks {
   readonly #config: () => Config
   readonly #problems: MemberProblems
-  #isLooking = false
   #found: readonly DiskSpace[] = []
   readonly #trends = { data: new DiskTrend(), wal: new DiskTrend(), raft: new DiskTrend() }
   #retained: { readonly by: string; readonly trend: DiskTrend } | null = null
@@ -38,10 +38,7 @@ export class Disks {
     return this.#found
   }
 
-  /** A disk that hangs holds up this look alone, and no second one begins. */
-  async look(now: Instant, wal: WalLook | null): Promise<void> {
-    if (this.#isLooking) return
-    this.#isLooking = true
+  async measure(now: Instant, wal: WalSample | null): Promise<TaskOutcome> {
     const { postgresql, store } = this.#config()
     const paths = {
       data: postgresql.dataDir,
@@ -50,7 +47,6 @@ export class Disks {
     }
     const disks = await spacesOf(paths, wal)
     const inodes = await inodeProblem(paths)
-    this.#isLooking = false
     // The pg_wal of a new server grows to its usual size and no further: that is no trend.
     const usualBytes = (parseInteger(postgresql.parameters['max_wal_size'], 'MB') ?? DEFAULT_MAX_WAL_MB) * MB
     const boundedBytes = wal ? Math.min(wal.walBytes, usualBytes) + wal.reserveBytes : 0
@@ -63,13 +59,10 @@ export class Disks {
       return { ...disk, fullInMs: leftMs ?? trend.fullInMs(), retained: { by: retention.by, bytes: retention.bytes } }
     })
     const isRaftTold = this.#problems.list.some(({ code }) => code === 'raft_storage')
-    this.#problems.report(
-      'disk_full',
-      diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftTold)) ?? inodes,
-    )
+    return { problem: diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftTold)) ?? inodes }
   }
 
-  #timeLeft(now: Instant, retention: WalLook['retention']): number | null {
+  #timeLeft(now: Instant, retention: WalSample['retention']): number | null {
     if (retention === null || retention.roomBytes === null) {
       this.#retained = null
       return null
@@ -80,10 +73,10 @@ export class Disks {
   }
 }
 
-/** Each file system once, named after the first path on it. The keeper has just measured that of the WAL. */
+/** Each file system once, named after the first path on it. That of the WAL is taken from the sample. */
 async function spacesOf(
   paths: Readonly<Record<Space['of'], string | null>>,
-  wal: WalLook | null,
+  wal: WalSample | null,
 ): Promise<readonly (Space & { readonly hasWal: boolean })[]> {
   const kinds = ['data', 'wal', 'raft'] as const
   const devices = await Promise.all(kinds.map((of) => deviceOf(paths[of])))

@@ -6,7 +6,7 @@ import type { Config } from '../config/types.ts'
 import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
 import { isLeader } from '../ha/lease.ts'
 import type { Ha } from '../ha/world.ts'
-import { type Coordinator, type CoordinatorDesk, NO_COORDINATOR } from '../ports/citus.ts'
+import { type Coordinator, type CoordinatorApi, NO_COORDINATOR } from '../ports/citus.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Insight } from '../ports/insight.ts'
@@ -18,7 +18,7 @@ export interface Formation {
   /** As a worker. */
   readonly coordinator: Coordinator
   /** As a member of the coordinator. */
-  readonly desk: CoordinatorDesk | null
+  readonly api: CoordinatorApi | null
   /** To be called after each cycle. */
   notice(): void
   /** The local configuration was read again. */
@@ -28,7 +28,7 @@ export interface Formation {
 
 export const NO_FORMATION: Formation = {
   coordinator: NO_COORDINATOR,
-  desk: null,
+  api: null,
   notice: () => {},
   reload: () => {},
   end: async () => {},
@@ -68,7 +68,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
   })
   return {
     coordinator: NO_COORDINATOR,
-    desk: keeper,
+    api: keeper,
     notice: () => keeper.notice(),
     reload: (section) => store.reload(section),
     end: async () => {
@@ -91,7 +91,7 @@ function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): 
   })
   return {
     coordinator: news,
-    desk: null,
+    api: null,
     notice: () => {},
     reload: (section) => store.reload(section),
     end: () => store.close(),

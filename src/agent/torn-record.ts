@@ -39,7 +39,7 @@ export class TornRecords {
   /** WAL senders for which a segment was ended. A standby with paused replay looks the same for as long as it is paused. */
   #served: readonly number[] = []
 
-  /** After each cycle of the leader, which does not wait for it. Each call passes one segment. */
+  /** Each call passes one segment. */
   async pass(
     sql: Pick<SqlSessions, 'query' | 'nudgeWal'>,
     { members, seen, log }: { members: readonly Member[]; seen: Observation | null; log: Log },
@@ -56,7 +56,7 @@ export class TornRecords {
     await sql.nudgeWal(signal)
   }
 
-  /** PostgreSQL 12 looks at the next segment only when it has a whole page of it. */
+  /** PostgreSQL 12 reads the next segment only when it has a whole page of it. */
   #waitsForPage({ walSenders, primaryLsn }: Observation): Waiting | null {
     const withGap = walSenders.filter(({ mayLackFork }) => mayLackFork)
     const sender = withGap.find(({ pid }) => !this.#served.includes(pid))

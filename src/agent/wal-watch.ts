@@ -8,7 +8,7 @@ const STARTS: readonly LongActionKind[] = ['start-primary', 'start-replica', 'st
 /** What the keeper of the WAL disk sees of the agent. */
 export function walWatch(
   { memory, actions }: Pick<Ha, 'memory' | 'actions'>,
-  given: Pick<WalWatch, 'wake' | 'tell' | 'signal'>,
+  given: Pick<WalWatch, 'wake' | 'onSample' | 'signal'>,
 ): WalWatch {
   return {
     cluster: () => ({ view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }),

@@ -2,13 +2,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../api/testing/clocks.ts'
 import { HEALTHY_KEYS, viewOf } from '../api/testing/fake-agent.ts'
+import { MemberProblems } from '../cluster/member-problem.ts'
 import type { MemberReply } from '../ports/insight.ts'
+import { Scheduler } from '../ports/scheduler.ts'
 import { Warming, type WarmingFacts, warmingFacts } from './warming.ts'
 
 const EMPTY: MemberReply = { kind: 'answered', status: 200, body: '{"block_size": 8192, "blocks": 0, "files": []}' }
 
 function standby() {
   const clock = new ManualClock()
+  const { signal } = new AbortController()
   const facts: WarmingFacts = {
     name: 'n2',
     dataDir: '/nonexistent',
@@ -28,12 +31,14 @@ function standby() {
       return world.reply
     },
     clock,
-    signal: new AbortController().signal,
+    signal,
     room: ({ hasReaders }) => world.readers.push(hasReaders),
   })
+  const log = { warning: assert.fail, error: (text: string) => assert.fail(text) }
+  const tasks = new Scheduler({ warming: warming.job }, { clock, log, problems: new MemberProblems(), signal })
   const cycles = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i += 1) {
-      warming.notice()
+      await tasks.afterCycle()
       await clock.advance(10_000)
     }
   }

@@ -1,14 +1,16 @@
+import { TASKS } from '../cluster/background-tasks.ts'
 import { pending } from '../cluster/failover-request.ts'
 import type { ClusterSettings } from '../cluster/settings.ts'
 import { isNofailover } from '../cluster/tags.ts'
-import { elapsedMs, type Instant, later } from '../cluster/time.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
 import { type ClusterView, leaderMember } from '../cluster/view.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
 import { type Clock, withBudget } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
-import { type HotList, TOP_UP_MS, type WarmingDesk, type Warmth } from '../ports/warming.ts'
+import { type Job } from '../ports/scheduler.ts'
+import { type HotList, TOP_UP_MS, type WarmingApi, type Warmth } from '../ports/warming.ts'
 import { errorText } from '../postgres/files.ts'
 import type { SqlSessions } from '../postgres/sql-sessions.ts'
 import { BufferList } from '../postgres/warm/buffer-list.ts'
@@ -17,9 +19,6 @@ import { HURRIED, PageCache, STEADY } from '../postgres/warm/page-cache.ts'
 import { type CacheUse, cacheRoom } from './cache-room.ts'
 import { readKernelFile } from './host.ts'
 
-/** A new primary has better things to do in its first seconds, and little in its buffers. */
-const FIRST_ROUND_MS = 10_000
-const ROUND_MS = 60_000
 /** A round is followed by a pause of so many times its CPU time. */
 const COST_FACTOR = 20
 const LIST_LIMIT_MS = 65_000
@@ -62,17 +61,17 @@ interface Parts {
 interface Round {
   readonly isTopUp: boolean
   readonly stop: AbortController
-  readonly ended: Promise<void>
+  /** `false`: it was stopped. */
+  readonly ended: Promise<boolean>
 }
 
 /** `warm_standbys`. It runs beside the HA cycle, and neither the cycle nor a shutdown ever waits for it. */
-export class Warming implements WarmingDesk {
+export class Warming implements WarmingApi {
   readonly #parts: Parts
   readonly #buffers: BufferList
   #cache: PageCache
   /** Whose blocks the rounds load. */
   #leader: string | null = null
-  #dueAt: Instant
   #round: Round | null = null
   #failure: string | null = null
   #reads: { readonly blocks: number; readonly manyAt: Instant | null } | null = null
@@ -81,7 +80,6 @@ export class Warming implements WarmingDesk {
     this.#parts = parts
     this.#buffers = new BufferList(parts.sql, parts.clock)
     this.#cache = new PageCache(parts.clock)
-    this.#dueAt = parts.clock.now()
   }
 
   get warmth(): Warmth | null {
@@ -106,13 +104,18 @@ export class Warming implements WarmingDesk {
     stop.abort()
   }
 
-  /** After each cycle. */
-  notice(): void {
-    const { clock, facts } = this.#parts
-    this.#follow()
-    if (this.#leader === null) return
-    if (isSwitchoverNear(facts(), clock.wallMs())) void this.topUp()
-    else if (!this.#round && clock.now() >= this.#dueAt) this.#begin(false)
+  /** The regular rounds. One that meets a top-up is made up for after the next cycle. */
+  readonly job: Job = {
+    key: () => {
+      const { clock, facts } = this.#parts
+      this.#follow()
+      if (this.#leader !== null && isSwitchoverNear(facts(), clock.wallMs())) void this.topUp()
+      return this.#leader
+    },
+    run: async () => {
+      const isComplete = !this.#round && (await this.#begin(false).ended)
+      return { nextMs: isComplete ? Math.max(TASKS.warming.everyMs, COST_FACTOR * this.#cache.spentMs) : 0 }
+    },
   }
 
   #follow(): void {
@@ -125,7 +128,6 @@ export class Warming implements WarmingDesk {
     this.#failure = null
     // A rewind or a new copy may replace the files before the next round.
     this.#cache = new PageCache(this.#parts.clock)
-    this.#dueAt = later(this.#parts.clock.now(), FIRST_ROUND_MS)
   }
 
   /** It starts when the round before it has ended, so that a disk that hangs holds one thread at most. */
@@ -133,15 +135,15 @@ export class Warming implements WarmingDesk {
     const before = this.#round
     before?.stop.abort()
     const stop = new AbortController()
-    const run = async (): Promise<void> => {
+    const run = async (): Promise<boolean> => {
       await before?.ended
       await this.#load(isTopUp, stop.signal).catch((error: unknown) => {
         if (!stop.signal.aborted) this.#failure = errorText(error)
       })
-      if (!isTopUp && !stop.signal.aborted)
-        this.#dueAt = later(this.#parts.clock.now(), Math.max(ROUND_MS, COST_FACTOR * this.#cache.spentMs))
+      const isComplete = !stop.signal.aborted
       if (this.#round?.stop === stop) this.#round = null
       stop.abort()
+      return isComplete
     }
     this.#round = { isTopUp, stop, ended: run() }
     return this.#round

@@ -13,17 +13,19 @@ function answer(found: JsonObject | string = NONE): ApiResponse {
 
 /** `GET /backup-storage`: what `backups --setup` has installed here. With `id`: all of it, for a new member. */
 export const backupStorage: Handler = async ({ query }, call) => {
-  const desk = call.control.backups?.storage
+  const storage = call.control.backups?.storage
   const id = query.get('id')
-  if (id !== undefined) return answer(desk?.share(id, call.access === 'guarded'))
-  return answer(desk && (await within(call, STATE_LIMIT_MS, ({ signal }) => desk.state(signal))))
+  if (id !== undefined) return answer(storage?.share(id, call.access === 'guarded'))
+  return answer(storage && (await within(call, STATE_LIMIT_MS, ({ signal }) => storage.state(signal))))
 }
 
 /** `POST /backup-storage`: one step of the check that `backups --setup` makes on each member. */
 export const tryBackupStorage: Handler = async (request, call) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return errorPage(body.status)
-  const desk = call.control.backups?.storage
+  const storage = call.control.backups?.storage
   const isGuarded = call.access === 'guarded'
-  return answer(desk && (await within(call, STEP_LIMIT_MS, ({ signal }) => desk.step(body.object, isGuarded, signal))))
+  return answer(
+    storage && (await within(call, STEP_LIMIT_MS, ({ signal }) => storage.step(body.object, isGuarded, signal))),
+  )
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { BackupDesk } from '../ports/backups.ts'
+import type { BackupApi } from '../ports/backups.ts'
 import { ask, shown } from './testing/ask.ts'
 import { fakeAgent } from './testing/fake-agent.ts'
 
@@ -8,13 +8,13 @@ test('/backups shows the report, begins what it is told, and refuses the rest', 
   const agent = fakeAgent()
   assert.equal((await ask('GET /backups', undefined, { agent })).status, 404)
   const begun: string[] = []
-  const desk: BackupDesk = {
+  const backups: BackupApi = {
     report: async () => ({ stanza: 'orders' }),
     begin: (work) => ({ ok: begun.push(work) === 1, text: 'one at a time' }),
     archive: async () => ({ ok: false, text: 'archive_command fails' }),
     figures: () => null,
   }
-  Object.assign(agent, { backups: desk })
+  Object.assign(agent, { backups: backups })
   const post = async (body: unknown): Promise<string> => shown(await ask('POST /backups', body as never, { agent }))
   assert.equal(shown(await ask('GET /backups', undefined, { agent })), '200 {"stanza": "orders"}')
   assert.equal(await post({ work: 'full' }), '202 one at a time')

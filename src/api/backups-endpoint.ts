@@ -11,8 +11,8 @@ const NONE = 'the dynamic configuration of this cluster has no section backup'
 
 /** `GET /backups`: what the repository has, what is due, and how the last attempt went. */
 export const backups: Handler = async (_request, call) => {
-  const { backups: desk } = call.control
-  const report = desk ? await within(call, REPORT_LIMIT_MS, (budget) => desk.report(budget)) : null
+  const { backups } = call.control
+  const report = backups ? await within(call, REPORT_LIMIT_MS, (budget) => backups.report(budget)) : null
   return report ? json(200, report) : text(404, NONE)
 }
 
@@ -21,13 +21,13 @@ export const beginBackup: Handler = async (request, call) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return errorPage(body.status)
   const { work } = body.object
-  const desk = call.control.backups
-  if (!desk) return text(404, NONE)
+  const { backups } = call.control
+  if (!backups) return text(404, NONE)
   if (work === 'archive') {
-    const answer = await onItsOwn(call, ARCHIVE_LIMIT_MS, (budget) => desk.archive(budget))
+    const answer = await onItsOwn(call, ARCHIVE_LIMIT_MS, (budget) => backups.archive(budget))
     return text(answer.ok ? 200 : 503, answer.text)
   }
   if (typeof work !== 'string' || !WORK.includes(work)) return text(400, `work: expected ${WORK.join(', ')} or archive`)
-  const answer = desk.begin(work as BackupWork)
+  const answer = backups.begin(work as BackupWork)
   return text(answer.ok ? 202 : 503, answer.text)
 }

@@ -18,9 +18,9 @@ export const changeCertificates: Handler = async (request, call) => {
   const [[part, pem] = [], ...others] = Object.entries(body.object)
   if ((part !== 'certificate' && part !== 'authorities') || typeof pem !== 'string' || others.length > 0)
     return text(400, 'expected either certificate or authorities, as a text in PEM format')
-  const desk = call.control.certificates
-  if (!desk) return text(409, NONE)
+  const { certificates } = call.control
+  if (!certificates) return text(409, NONE)
   if (call.access === 'open') return text(409, 'certificates are replaced only where restapi has authentication')
-  const refusal = await onItsOwn(call, RELOAD_LIMIT_MS, ({ signal }) => desk.change({ part, pem }, signal))
+  const refusal = await onItsOwn(call, RELOAD_LIMIT_MS, ({ signal }) => certificates.change({ part, pem }, signal))
   return refusal === null ? text(200, `${part} replaced`) : text(409, refusal)
 }

@@ -8,9 +8,10 @@ import type { Instant } from '../cluster/time.ts'
 import { timeline } from '../cluster/timeline.ts'
 import { segmentName } from '../cluster/wal-segment.ts'
 import type { Clock } from '../ports/clock.ts'
+import { Scheduler } from '../ports/scheduler.ts'
 import { ArchiveReader } from './archive-reader.ts'
 import type { Backup, Repository } from './core/repository.ts'
-import { type BackupFacts, BackupKeeper } from './keeper.ts'
+import { type BackupFacts, BackupScheduler } from './keeper.ts'
 import type { BackupTool } from './tools/port.ts'
 
 const quiet = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
@@ -134,11 +135,12 @@ class Site {
       ...more,
     }
     const problems = new MemberProblems()
-    const keeper = new BackupKeeper({
+    const keeper = new BackupScheduler({
       clock: this.clock,
       log: quiet,
       problems,
       facts: () => facts,
+      runTask: (name) => tasks.run(name),
       tool: () => this.#tool,
       reader: { read: (...args) => new ArchiveReader().read(...args), lastCommit: async () => null },
       archiveWal: async () => null,
@@ -149,12 +151,14 @@ class Site {
         return this.bad.has(label) ? { kind: 'bad', reason: 'invalid page' } : { kind: 'good' }
       },
     })
-    return { facts, problems, keeper }
+    const { signal } = new AbortController()
+    const tasks: Scheduler = new Scheduler({ backups: keeper.job }, { clock: this.clock, log: quiet, problems, signal })
+    return { facts, problems, keeper, tasks }
   }
 
-  async cycle({ keeper }: ReturnType<Site['member']>, laterMs = 0): Promise<void> {
+  async cycle({ tasks }: ReturnType<Site['member']>, laterMs = 0): Promise<void> {
     this.nowMs += laterMs
-    keeper.notice()
+    await tasks.afterCycle()
     await settled()
   }
 

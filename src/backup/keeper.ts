@@ -1,16 +1,19 @@
 import type { Archiving } from '../cluster/archiving.ts'
+import { TASKS } from '../cluster/background-tasks.ts'
 import type { BackupPlan } from '../cluster/backup-plan.ts'
+import { errorText } from '../cluster/error-text.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import type { Lsn } from '../cluster/lsn.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
-import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
+import { type Instant, later } from '../cluster/time.ts'
 import type { Timeline } from '../cluster/timeline.ts'
 import { printUtcSeconds } from '../cluster/timestamp.ts'
 import { ProgressMeter, type ReportProgress, type RunningWork } from '../cluster/work-progress.ts'
-import type { BackupDesk, BackupFigures, BackupWork } from '../ports/backups.ts'
+import type { BackupApi, BackupFigures, BackupWork } from '../ports/backups.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { RequestAnswer } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
+import { type Job, type RunTask, type TaskOutcome } from '../ports/scheduler.ts'
 import type { ArchiveReader } from './archive-reader.ts'
 import { dueBackup, dueTest, mismatch } from './core/due.ts'
 import { backupReport, type RequestedWork } from './core/report.ts'
@@ -50,6 +53,7 @@ export interface KeeperParts {
   readonly log: Log
   readonly problems: MemberProblems
   readonly facts: () => BackupFacts
+  readonly runTask: RunTask
   /** Keeps the tool's configuration file, on every member. */
   readonly storage?: StorageKeeper
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
@@ -68,13 +72,12 @@ export interface KeeperParts {
   ) => Promise<TestOutcome>
 }
 
-/** The repository is asked at least so often; and when something comes due. */
-const LOOK_EVERY_MS = 300_000
-const RETRY_MS = 60_000
-/** Who asks what there is gets no older answer, unless the repository takes longer than this. */
+/** The maximum age of the cached backup list in a report, unless listing takes longer than `REPORT_WAIT_MS`. */
 const FRESH_MS = 10_000
 const REPORT_WAIT_MS = 3000
-const RETRY_MAX_MS = 3_600_000
+/** The pauses after a test restore that could not read its WAL, and after one that could not be made. */
+const UNREADABLE_PAUSE_MS = 60_000
+const NOT_MADE_PAUSE_MS = 3_600_000
 /** pgBackRest before 2.41 cannot keep what came of a test: it is not to be made again and again. */
 const UNNOTED_PAUSE_MS = 7 * 86_400_000
 
@@ -90,6 +93,7 @@ interface TestTrouble {
   readonly retryAt: Instant
 }
 
+/** `look` is the name that the REST API has for listing the repository. */
 interface Task {
   readonly work: BackupWork | 'look'
   readonly sinceMs: number
@@ -97,26 +101,24 @@ interface Task {
 }
 
 /**
- * Makes the backups of the cluster. Each member has one, and that of the leader is at work: what is due is decided anew at each look by what
+ * Makes the backups of the cluster. Each member has one, and that of the leader is at work: what is due is decided in each run by what
  * the repository has, so a new leader needs nothing from the old one.
  */
-export class BackupKeeper implements BackupDesk {
+export class BackupScheduler implements BackupApi {
   readonly #parts: KeeperParts
   readonly #meter: ProgressMeter
   readonly #watch: WindowWatch
   #task: Task | null = null
   #requested: RequestedWork | null = null
   #wasAtWork = false
-  #duty = ''
-  #lookAt: Instant = LONG_AGO
   #ordered: BackupWork | null = null
   #repository: Repository | null = null
   #askedMs: number | null = null
   #failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null = null
-  #failuresInARow = 0
+  #hasRunFailed = false
   #testTrouble: TestTrouble | null = null
   #expiryTrouble: string | null = null
-  /** The host of the repository makes the backups; here they are only looked after. */
+  /** The host of the repository makes the backups; this member only monitors them. */
   #isMadeElsewhere = false
   #failures = 0
 
@@ -136,29 +138,19 @@ export class BackupKeeper implements BackupDesk {
     return { operation: work === 'test' ? 'test restore' : `${work} backup`, ...progress }
   }
 
-  /** To be called in each cycle: begins what is due, and ends what is not this member's business any more. Never waits. */
-  notice(): void {
-    this.storage?.notice()
-    const { clock } = this.#parts
-    const facts = this.#parts.facts()
-    const isAtWork = facts.plan !== null && (facts.leads || facts.tests)
-    if (!isAtWork) {
-      this.#task?.abort.abort()
-      if (this.#wasAtWork) this.#forget()
-      this.#wasAtWork = false
-      return
-    }
-    if (!facts.leads && this.#watch.window) this.#forgetWindow(null)
-    if (this.#task) {
-      if (this.#task.work !== 'test' && this.#task.work !== 'look' && !facts.leads) this.#task.abort.abort()
-      return
-    }
-    // A corrected section, a promotion or the restart that turns archiving on does not wait for the pause after a failure.
-    const duty = JSON.stringify([facts.plan, facts.leads, facts.leads && [facts.timeline, facts.archiving === null]])
-    if (!this.#wasAtWork || duty !== this.#duty) this.#lookAt = clock.now()
-    this.#duty = duty
-    this.#wasAtWork = true
-    if (clock.now() >= this.#lookAt || this.#ordered !== null) void this.#run(facts, facts.plan)
+  readonly job: Job = { key: () => this.#followRole(), run: () => this.#run() }
+
+  /** Cancels work that this member may no longer do. @returns its duty; `null`: it has none */
+  #followRole(): string | null {
+    const { plan, leads, tests, timeline, archiving } = this.#parts.facts()
+    const isAtWork = plan !== null && (leads || tests)
+    if (!isAtWork && this.#wasAtWork) this.#forget()
+    this.#wasAtWork = isAtWork
+    if (!leads && this.#watch.window) this.#forgetWindow(null)
+    const work = this.#task?.work
+    if (!isAtWork || (!leads && work !== 'test' && work !== 'look')) this.#task?.abort.abort()
+    // A corrected section, a promotion or the restart that turns archiving on does not wait for the backoff.
+    return isAtWork ? JSON.stringify([plan, leads, leads && [timeline, archiving === null]]) : null
   }
 
   end(): void {
@@ -174,7 +166,7 @@ export class BackupKeeper implements BackupDesk {
     this.#ordered = work
     this.#requested = { work, state: 'running', reason: null }
     this.#wasAtWork = true
-    if (!this.#task) void this.#run(this.#parts.facts(), plan)
+    void this.#parts.runTask('backups')
     return { ok: true, text: `${WORDS[work]} has begun` }
   }
 
@@ -192,7 +184,7 @@ export class BackupKeeper implements BackupDesk {
     // Others change the repository too: a replica that has tested a backup, or a person.
     const isOld = this.#askedMs === null || clock.wallMs() - this.#askedMs > FRESH_MS
     if (isOld && !this.#task && (leads || facts.tests))
-      await Promise.race([this.#run(facts, plan), clock.sleep(REPORT_WAIT_MS, signal)])
+      await Promise.race([this.#parts.runTask('backups'), clock.sleep(REPORT_WAIT_MS, signal)])
     return backupReport({
       stanza: plan.stanza ?? scope,
       plan,
@@ -231,7 +223,6 @@ export class BackupKeeper implements BackupDesk {
     this.#repository = null
     this.#askedMs = null
     this.#failure = null
-    this.#failuresInARow = 0
     this.#testTrouble = null
     this.#expiryTrouble = null
     this.#isMadeElsewhere = false
@@ -247,8 +238,11 @@ export class BackupKeeper implements BackupDesk {
     if (reason === null) this.#parts.problems.report('archive_gap', null)
   }
 
-  async #run(facts: BackupFacts, plan: BackupPlan): Promise<void> {
+  async #run(): Promise<TaskOutcome> {
     const { clock } = this.#parts
+    const facts = this.#parts.facts()
+    const { plan } = facts
+    if (!plan) return {}
     const abort = new AbortController()
     const begin = (work: Task['work']): void => {
       this.#task = { work, sinceMs: clock.wallMs(), abort }
@@ -256,19 +250,34 @@ export class BackupKeeper implements BackupDesk {
     const ordered = this.#ordered
     begin(ordered ?? 'look')
     this.#ordered = null
+    this.#hasRunFailed = false
     const failures = this.#failures
     try {
       await this.#step(facts, plan, ordered, begin, abort.signal)
     } catch (error) {
-      this.#failed(this.#task?.work ?? 'look', error instanceof Error ? error.message : String(error))
+      this.#failed(this.#task?.work ?? 'look', errorText(error))
     } finally {
       this.#task = null
       this.#meter.end()
     }
-    if (ordered === null) return
-    const failure = this.#failures > failures ? (this.#failure?.reason ?? null) : null
-    const reason = abort.signal.aborted ? CANCELLED : (failure ?? (ordered === 'test' ? this.#testFailure() : null))
-    this.#requested = { work: ordered, state: reason === null ? 'done' : 'failed', reason }
+    if (ordered !== null) {
+      const failure = this.#failures > failures ? (this.#failure?.reason ?? null) : null
+      const reason = abort.signal.aborted ? CANCELLED : (failure ?? (ordered === 'test' ? this.#testFailure() : null))
+      this.#requested = { work: ordered, state: reason === null ? 'done' : 'failed', reason }
+    }
+    return this.#outcome(plan, abort.signal.aborted)
+  }
+
+  /** The repository is listed again when a backup comes due, and at the task's interval at the latest. */
+  #outcome(plan: BackupPlan, wasCancelled: boolean): TaskOutcome {
+    const failed = this.#hasRunFailed
+    if (this.#ordered !== null || (wasCancelled && !failed)) return { failed, nextMs: 0 }
+    if (failed) return { failed }
+    const { everyMs } = TASKS.backups
+    const nowMs = this.#parts.clock.wallMs()
+    const due = this.#repository ? dueBackup(plan, this.#repository, nowMs, this.#watch.verdict) : null
+    const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : this.#isExternal(plan) ? everyMs : 0
+    return { nextMs: Math.min(waitMs, this.#watch.isUnsettled ? GAP_PATIENCE_MS : everyMs) }
   }
 
   #testFailure(): string | null {
@@ -285,7 +294,7 @@ export class BackupKeeper implements BackupDesk {
   ): Promise<void> {
     const { clock, log } = this.#parts
     const tool = this.#parts.tool(plan, facts.scope)
-    const repository = await this.#look(tool, facts, signal, ordered === null)
+    const repository = await this.#list(tool, facts, signal, ordered === null)
     if (!repository || signal.aborted) return
     const due = dueBackup(plan, repository, clock.wallMs(), this.#watch.verdict)
     const type: BackupType | null =
@@ -306,9 +315,8 @@ export class BackupKeeper implements BackupDesk {
       if (outcome.kind === 'done') {
         log.info(`${WORDS[type]} is done`)
         await this.#expire(tool, plan, signal)
-        if (!(await this.#look(tool, facts, signal))) return
-        this.#succeeded()
-        return this.#lookWhenDue(plan)
+        if (!(await this.#list(tool, facts, signal))) return
+        return this.#succeeded()
       }
       log.info('Only the host of the repository makes backups')
       if (ordered !== null) return this.#failed(type, 'only the host of the repository makes backups: begin it there')
@@ -326,10 +334,9 @@ export class BackupKeeper implements BackupDesk {
     if (candidate) {
       begin('test')
       this.#testTrouble = await this.#test(tool, repository, candidate, ordered !== null, signal)
-      if (signal.aborted || !(await this.#look(tool, facts, signal))) return
+      if (signal.aborted || !(await this.#list(tool, facts, signal))) return
     }
     this.#succeeded()
-    this.#lookWhenDue(plan)
   }
 
   #isExternal(plan: BackupPlan): boolean {
@@ -359,14 +366,14 @@ export class BackupKeeper implements BackupDesk {
     }
     const { source, timeline, replayedLsn } = this.#parts.facts()
     const archive = await reader.read(tool, repository, timeline, signal)
-    if (typeof archive === 'string') return trouble(`no test restore was made: ${archive}`, RETRY_MS)
+    if (typeof archive === 'string') return trouble(`no test restore was made: ${archive}`, UNREADABLE_PAUSE_MS)
     const goal = replayGoal(archive, backup, { timeline, replayedLsn })
     if ('obstacle' in goal) {
       // The leader reports a gap that lasts, and takes the backup that is tested instead.
-      return isOrdered ? trouble(`no test restore was made: ${goal.obstacle}`, RETRY_MS) : null
+      return isOrdered ? trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS) : null
     }
     const outcome = await this.#parts.test(tool, backup, goal, source, signal, this.#meter.report)
-    if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, RETRY_MAX_MS)
+    if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, NOT_MADE_PAUSE_MS)
     const problem = outcome.kind === 'bad' ? outcome.reason : null
     log.info(`${backup.label} was restored: ${problem ?? 'it is good'}`)
     const noted = await tool.noteTest(backup, { atMs: clock.wallMs(), problem }, signal)
@@ -382,7 +389,7 @@ export class BackupKeeper implements BackupDesk {
    * @param withWal ordered work does not wait for the listing of a large archive
    * @returns `null`: nothing can be decided; it has been told why
    */
-  async #look(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
+  async #list(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
     const { clock, log, problems } = this.#parts
     const found = await this.#readRepository(tool, facts, signal)
     if (!found && !signal.aborted && facts.leads) this.#forgetWindow(this.#failure?.reason ?? null)
@@ -441,7 +448,6 @@ export class BackupKeeper implements BackupDesk {
   }
 
   #succeeded(): void {
-    this.#failuresInARow = 0
     if (this.#testTrouble === null) this.#failure = null
     const { log, problems } = this.#parts
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
@@ -456,18 +462,9 @@ export class BackupKeeper implements BackupDesk {
     const { clock, log, problems } = this.#parts
     this.#failures += 1
     this.#failure = { work, atMs: clock.wallMs(), reason }
-    this.#lookAt = later(clock.now(), Math.min(RETRY_MS * 2 ** this.#failuresInARow, RETRY_MAX_MS))
-    this.#failuresInARow = Math.min(this.#failuresInARow + 1, 10)
+    this.#hasRunFailed = true
     const text = `${work === 'look' ? 'no backup can be made' : `${WORDS[work]} has failed`}: ${reason}`
     if (problems.report('backup_fails', text)) log.error(text)
-  }
-
-  #lookWhenDue(plan: BackupPlan): void {
-    const { clock } = this.#parts
-    const nowMs = clock.wallMs()
-    const due = this.#repository ? dueBackup(plan, this.#repository, nowMs, this.#watch.verdict) : null
-    const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : this.#isExternal(plan) ? LOOK_EVERY_MS : 0
-    this.#lookAt = later(clock.now(), Math.min(waitMs, this.#watch.isUnsettled ? GAP_PATIENCE_MS : LOOK_EVERY_MS))
   }
 }
 

@@ -1,7 +1,7 @@
 import { adjustedTiming } from '../cluster/settings.ts'
 import { isLocked, leaderMember, lockOwner } from '../cluster/view.ts'
 import type { WorkerEvent } from '../cluster/worker-event.ts'
-import type { CoordinatorDesk, NodeTable } from '../ports/citus.ts'
+import type { CoordinatorApi, NodeTable } from '../ports/citus.ts'
 import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Log } from '../ports/log.ts'
@@ -27,7 +27,7 @@ export interface KeeperParts {
  * Keeps `pg_dist_node` true while the servers of a Citus formation change their roles. Each member of the coordinator has one, and
  * that of the leader is at work. The leaders of the workers tell it what happens; what they could not tell is seen in the store.
  */
-export class NodeKeeper implements CoordinatorDesk {
+export class NodeKeeper implements CoordinatorApi {
   readonly #parts: KeeperParts
   /** Of the time for which this member leads. */
   #work: NodeWork | null = null

@@ -1,7 +1,7 @@
 import type { JsonObject } from '../cluster/json.ts'
 
 /** The member's part in `matriarchctl backups --setup`. Each method returns a text for a refusal. */
-export interface StorageDesk {
+export interface BackupStorageApi {
   /** What this member has installed. No secret is in it. */
   state(signal: AbortSignal): Promise<JsonObject | string>
   /** The storage with that ID, secrets included, for a member that lacks it. */

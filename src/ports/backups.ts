@@ -1,21 +1,21 @@
 import type { JsonObject } from '../cluster/json.ts'
 import type { RecoveryWindow } from '../cluster/recovery-window.ts'
-import type { StorageDesk } from './backup-storage.ts'
+import type { BackupStorageApi } from './backup-storage.ts'
 import type { Budget } from './clock.ts'
 import type { RequestAnswer } from './control.ts'
 
 export type BackupWork = 'full' | 'incremental' | 'test'
 
 /** What the REST server tells of backups, and may ask for. */
-export interface BackupDesk {
-  readonly storage?: StorageDesk | undefined
+export interface BackupApi {
+  readonly storage?: BackupStorageApi | undefined
   /** The document of `GET /backups`, as fresh as can be had within seconds; `null`: the cluster has no section `backup`. */
   report(budget: Budget): Promise<JsonObject | null>
   /** Begins it at once, beside everything else. */
   begin(work: BackupWork): RequestAnswer
   /** Has all that was written until now put into the archive, and waits for it: a restore to this moment needs it. */
   archive(budget: Budget): Promise<RequestAnswer>
-  /** For the metrics of the member that looks after backups; `null`: another one does. */
+  /** For the metrics of the member that makes the backups; `null`: another one does. */
   figures(): BackupFigures | null
 }
 

@@ -11,7 +11,7 @@ export interface CertificateChange {
 }
 
 /** The TLS certificates of this member. */
-export interface CertificateDesk {
+export interface CertificateApi {
   /** By file, as the agent last loaded it: when it expires, in milliseconds since 1970. */
   readonly expiries: ReadonlyMap<string, number>
   /** @returns a text where they cannot be managed: the reason */

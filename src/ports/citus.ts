@@ -25,7 +25,7 @@ export const NO_COORDINATOR: Coordinator = {
 }
 
 /** What the REST server of a coordinator hands over. */
-export interface CoordinatorDesk {
+export interface CoordinatorApi {
   /** Returns when the event is known; for `before_demote` when the queries wait. */
   receive(event: WorkerEvent, budget: Budget): Promise<void>
 }

@@ -15,17 +15,17 @@ import type { Timeline } from '../cluster/timeline.ts'
 import type { ClusterView } from '../cluster/view.ts'
 import type { Voter } from '../cluster/vote.ts'
 import type { Amount } from '../cluster/work-progress.ts'
-import type { BackupDesk, BackupFigures } from './backups.ts'
-import type { CertificateDesk } from './certificates.ts'
-import type { CoordinatorDesk } from './citus.ts'
+import type { BackupApi, BackupFigures } from './backups.ts'
+import type { CertificateApi } from './certificates.ts'
+import type { CoordinatorApi } from './citus.ts'
 import type { Budget } from './clock.ts'
 import type { Dcs } from './dcs.ts'
 import type { Insight } from './insight.ts'
 import type { CycleRecord } from './journal.ts'
 import type { ProbeAnswer, ProbeQuestion } from './peers.ts'
 import type { ObservationOutcome } from './postgres-sql.ts'
-import type { RoutingDesk } from './routers.ts'
-import type { WarmingDesk } from './warming.ts'
+import type { RoutingApi } from './routers.ts'
+import type { WarmingApi } from './warming.ts'
 
 /** How far a base backup is. */
 export type CloneProgress = Amount
@@ -132,13 +132,13 @@ export interface AgentControl {
   /** A fresh read of the store. */
   loadView(budget: Budget): Promise<ClusterView | null>
   readonly dcs: Dcs
-  readonly routing: RoutingDesk
+  readonly routing: RoutingApi
   readonly insight: Insight
-  readonly backups?: BackupDesk
-  readonly certificates?: CertificateDesk | undefined
-  readonly warming?: WarmingDesk | undefined
+  readonly backups?: BackupApi
+  readonly certificates?: CertificateApi | undefined
+  readonly warming?: WarmingApi | undefined
   /** Of a member of the coordinator of a Citus formation. */
-  readonly coordinator?: CoordinatorDesk
+  readonly coordinator?: CoordinatorApi
   /** One message of fast failover from another member. */
   receivePeerLease?(request: PeerLeaseRequest): PeerLeaseAnswer
   /** Makes this side of an upgrade what the record in the store says now, and answers when it is so. */

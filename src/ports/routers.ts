@@ -30,7 +30,7 @@ export const NO_ROUTERS: Routers = {
 }
 
 /** What the REST server asks on behalf of routers. */
-export interface RoutingDesk {
+export interface RoutingApi {
   /**
    * The picture as soon as it is another one than `since`, at the latest after `waitMs`. As long as it waits, the router counts
    * as present.

@@ -14,7 +14,7 @@ export type HotList =
   { readonly kind: 'listed'; readonly document: string } | { readonly kind: 'failed'; readonly reason: string }
 
 /** `warm_standbys`, as the REST server sees it. */
-export interface WarmingDesk {
+export interface WarmingApi {
   /** `null`: this member is not to be warmed. */
   readonly warmth: Warmth | null
   /** What this primary has in shared_buffers. @param isUrgent a switchover waits for it */

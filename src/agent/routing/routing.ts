@@ -2,7 +2,7 @@ import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } fr
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
 import { News } from '../../ports/news.ts'
-import type { HoldReport, Routers, RoutingDesk } from '../../ports/routers.ts'
+import type { HoldReport, Routers, RoutingApi } from '../../ports/routers.ts'
 import { RouterRoster } from './roster.ts'
 import { RouterWatch } from './router-watch.ts'
 import { type SeenServer, ServerWatch, type ServerWatchParts } from './server-watch.ts'
@@ -35,7 +35,7 @@ const STRANGER_MS = 1000
 const POLLED_MS = 5000
 
 /** Tells routers where clients can write, and asks them to hold clients before this primary stops. */
-export class Routing implements Routers, RoutingDesk {
+export class Routing implements Routers, RoutingApi {
   readonly #parts: RoutingParts
   readonly #roster: RouterRoster
   readonly #server: ServerWatch
@@ -81,7 +81,7 @@ export class Routing implements Routers, RoutingDesk {
   }
 
   async picture(
-    { router, scope, since, waitMs, isPoolerFailing }: Parameters<RoutingDesk['picture']>[0],
+    { router, scope, since, waitMs, isPoolerFailing }: Parameters<RoutingApi['picture']>[0],
     signal: AbortSignal,
   ): Promise<RoutingPicture> {
     const { clock, facts } = this.#parts

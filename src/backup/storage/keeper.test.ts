@@ -7,6 +7,7 @@ import { parseBackupPlan } from '../../cluster/backup-plan.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { MemberProblems } from '../../cluster/member-problem.ts'
 import type { Log } from '../../ports/log.ts'
+import { Scheduler } from '../../ports/scheduler.ts'
 import { systemClock } from '../../system/clock.ts'
 import { parseStorage, type Storage } from '../core/storage.ts'
 import { storageId } from './file.ts'
@@ -41,16 +42,19 @@ function member(t: TestContext, script: string | null, shared: JsonObject = STOR
     isPrivate: true,
   }
   const problems = new MemberProblems()
+  const log = { info() {}, error() {} } as unknown as Log
   const keeper = new StorageKeeper({
     clock: systemClock,
-    log: { info() {}, error() {} } as unknown as Log,
-    problems,
+    log,
     facts: () => facts,
-    plan: () => facts.plan,
     ask: async () => ({ kind: 'answered', status: 200, body: JSON.stringify(shared) }),
     archiveMode: async () => 'off',
     conflict: async () => null,
   })
+  const tasks = new Scheduler(
+    { backupStorage: { run: () => keeper.run() } },
+    { clock: systemClock, log, problems, signal: t.signal },
+  )
   return {
     keeper,
     facts,
@@ -60,7 +64,7 @@ function member(t: TestContext, script: string | null, shared: JsonObject = STOR
       keeper.step({ step, storage: STORAGE, config_dir: folder }, isGuarded, t.signal),
     configured: async (more: JsonObject = {}): Promise<string | undefined> => {
       Object.assign(facts, { plan: parseBackupPlan({ ...section, ...more }) })
-      await keeper.look()
+      await tasks.run('backupStorage')
       return problems.list[0]?.text
     },
   }
@@ -83,7 +87,7 @@ test("the tool's error is passed on without the secrets, and no file stays", asy
 test('what was offered is written only once the DCS names it, with the retention of the DCS', async (t) => {
   const { keeper, facts, step, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), {})
   assert.deepEqual(await step('offer'), {})
-  await keeper.look()
+  await keeper.run()
   assert.ok(!existsSync(file))
   const retention = async (section: JsonObject): Promise<unknown> => {
     assert.equal(await configured(section), undefined)

@@ -1,12 +1,13 @@
+import { NEVER_MS } from '../../cluster/background-tasks.ts'
 import { type BackupPlan, isStanza } from '../../cluster/backup-plan.ts'
+import { errorText } from '../../cluster/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/json.ts'
-import type { MemberProblems } from '../../cluster/member-problem.ts'
-import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { inOneLine, textForm, textItems } from '../../cluster/values.ts'
-import type { StorageDesk } from '../../ports/backup-storage.ts'
+import type { BackupStorageApi } from '../../ports/backup-storage.ts'
 import { type Clock, withBudget } from '../../ports/clock.ts'
 import type { Insight } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
+import { type TaskOutcome } from '../../ports/scheduler.ts'
 import {
   configFileIn,
   isPlainPath,
@@ -41,10 +42,7 @@ export interface StorageFacts {
 export interface StorageParts {
   readonly clock: Clock
   readonly log: Log
-  readonly problems: MemberProblems
   readonly facts: () => StorageFacts
-  /** That of `facts`, which cost too much for each cycle. */
-  readonly plan: () => BackupPlan | null
   readonly ask: Insight['ask']
   /** @returns `archive_mode` of the running server; `null`: it does not answer */
   readonly archiveMode: (signal: AbortSignal) => Promise<string | null>
@@ -52,23 +50,17 @@ export interface StorageParts {
   readonly conflict: (file: string, signal: AbortSignal) => Promise<string | null>
 }
 
-const LOOK_EVERY_MS = 60_000
-const RETRY_MS = 2000
 const ASK_LIMIT_MS = 10_000
 const EXPOSED = 'secrets are handed over only where restapi has authentication and TLS'
 
 /** Keeps pgBackRest's configuration file on this member, for a cluster that `matriarchctl backups --setup` has configured. */
-export class StorageKeeper implements StorageDesk {
+export class StorageKeeper implements BackupStorageApi {
   readonly #parts: StorageParts
   readonly #end = new AbortController()
   #installed: Storage | null = null
   #installedId: string | null = null
   #offered: Storage | null = null
-  #duty = ''
-  #lookAt: Instant = LONG_AGO
-  #failures = 0
   #failure: string | null = null
-  #looking: Promise<void> | null = null
   /** Trials share one file. */
   #trials: Promise<unknown> = Promise.resolve()
 
@@ -81,32 +73,16 @@ export class StorageKeeper implements StorageDesk {
     return managedFile(plan) === null || plan?.storageId === this.#installedId
   }
 
-  /** After each cycle. Never waits. */
-  notice(): void {
-    const plan = this.#parts.plan()
-    const isDue = managedFile(plan) !== null && this.#parts.clock.now() >= this.#lookAt
-    if (isDue || JSON.stringify(plan) !== this.#duty) void this.look()
-  }
-
   end(): void {
     this.#end.abort()
   }
 
-  /** Resolves when the file is in place, or one attempt has failed. */
-  look(): Promise<void> {
-    this.#looking ??= this.#lookNow().finally(() => (this.#looking = null))
-    return this.#looking
-  }
-
-  async #lookNow(): Promise<void> {
-    const { clock, log, problems } = this.#parts
+  /** One attempt to put the file in place. */
+  async run(): Promise<TaskOutcome> {
     const facts = this.#parts.facts()
-    this.#duty = JSON.stringify(facts.plan)
-    this.#failure = await this.#install(facts).catch((error: Error) => error.message)
-    this.#failures = this.#failure === null ? 0 : Math.min(this.#failures + 1, 5)
-    this.#lookAt = later(clock.now(), this.#failure === null ? LOOK_EVERY_MS : RETRY_MS * 2 ** this.#failures)
-    const text = this.#failure && `pgBackRest is not configured, so this member cannot archive WAL: ${this.#failure}`
-    if (problems.report('backup_unconfigured', text)) log.error(String(text))
+    this.#failure = await this.#install(facts).catch(errorText)
+    const problem = this.#failure && `pgBackRest is not configured, so this member cannot archive WAL: ${this.#failure}`
+    return managedFile(facts.plan) === null ? { problem, nextMs: NEVER_MS } : { problem, failed: problem !== null }
   }
 
   async #install(facts: StorageFacts): Promise<string | null> {
@@ -182,7 +158,7 @@ export class StorageKeeper implements StorageDesk {
     if (!isStanza(stanza))
       return `pgBackRest needs a name of letters, digits and . _ -, not ${stanza}: set backup.stanza`
     const trial = { storage, file: configFileIn(folder, stanza), stanza, source, systemIdentifier }
-    const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch((error: Error) => error.message)
+    const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch(errorText)
     // The caller has shown that it knows every secret. With the same salt a repeated run keeps the ID, and cancels no backup.
     const salt = this.#installed?.salt ?? ''
     return refusal ?? (storageId({ ...storage, salt }) === this.#installedId ? { salt } : {})

@@ -1,9 +1,10 @@
 import { ofSlot } from '../../cluster/logical-slots.ts'
 import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { bytesText, spanText } from '../../cluster/quantities.ts'
-import { type Instant, later } from '../../cluster/time.ts'
+import { backoff, type Instant, later } from '../../cluster/time.ts'
 import { lockOwner } from '../../cluster/view.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
+import { type TaskOutcome } from '../../ports/scheduler.ts'
 import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
@@ -36,8 +37,8 @@ export interface WalWatch {
   readonly isRepairing: () => boolean
   /** Runs a cycle, which publishes gaps. */
   readonly wake: () => void
-  /** After each look. `null`: there is no WAL. */
-  readonly tell: (look: WalLook | null) => void
+  /** `null`: there is no WAL. */
+  readonly onSample: (sample: WalSample | null) => void
   readonly signal: AbortSignal
 }
 
@@ -48,7 +49,7 @@ interface WalRetention {
   readonly roomBytes: number | null
 }
 
-export interface WalLook extends Pick<WalDisk, 'freeBytes' | 'totalBytes'> {
+export interface WalSample extends Pick<WalDisk, 'freeBytes' | 'totalBytes'> {
   /** The size of `pg_wal`, and of the reserve in it. */
   readonly walBytes: number
   readonly reserveBytes: number
@@ -61,9 +62,9 @@ type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'>
   readonly sql: Pick<SqlSessions, 'connector' | 'superuserKeywords' | 'checkpoint'>
 }
 
-/** The next look comes before WAL at this rate could use up the free space. */
+/** The next check comes before WAL at this rate could use up the free space. */
 const FASTEST_BYTES_PER_MS = 500_000
-const LOOK_LEAST_MS = 250
+const MIN_PAUSE_MS = 250
 const STATEMENT_LIMIT_MS = 5000
 const REPAIR_LIMIT_MS = 600_000
 const PAUSES_MS = { first: 1000, most: 30_000 }
@@ -87,11 +88,10 @@ export class WalKeeper implements GivenUpSlots {
   readonly #standstills = new Standstills()
   /** Physical slots that were given up, and how far, until their users are beyond that. */
   readonly #advanced = new Map<string, Lsn>()
-  /** Repairs that run, or that changed nothing and rest. */
-  readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly pauseMs: number }>()
+  /** Repairs that run, or that changed nothing and back off. */
+  readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
   #last: WalFacts | null = null
-  #isLooking = false
-  /** Since the last look the agent has archived all that it can. With `archive_library` that is nothing. */
+  /** Since the last check the agent has archived all that it can. With `archive_library` that is nothing. */
   #isHandedOver = false
 
   constructor(parts: Parts) {
@@ -104,21 +104,10 @@ export class WalKeeper implements GivenUpSlots {
     }))
   }
 
-  /** Called after each cycle. On a disk with little room it goes on looking by itself. */
-  async notice(watch: WalWatch): Promise<void> {
-    if (this.#isLooking) return
-    this.#isLooking = true
-    const { clock, log } = this.#parts
-    try {
-      while (!watch.signal.aborted) {
-        const pauseMs = Math.max(LOOK_LEAST_MS, (await this.#look(watch)) / FASTEST_BYTES_PER_MS)
-        if (pauseMs >= watch.cluster().settings.loopWaitMs) break
-        await clock.sleep(pauseMs, watch.signal)
-      }
-    } catch (error) {
-      log.error('The disk of the WAL cannot be watched', error)
-    }
-    this.#isLooking = false
+  /** On a disk with little room it asks to be repeated before the next cycle. */
+  async run(watch: WalWatch): Promise<TaskOutcome> {
+    const repeatMs = Math.max(MIN_PAUSE_MS, (await this.#check(watch)) / FASTEST_BYTES_PER_MS)
+    return repeatMs < watch.cluster().settings.loopWaitMs ? { repeatMs } : {}
   }
 
   close(): void {
@@ -130,12 +119,12 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   /** @returns the free bytes */
-  async #look(watch: WalWatch): Promise<number> {
+  async #check(watch: WalWatch): Promise<number> {
     const { problems, log, server } = this.#parts
     const disk = await readWalDisk(this.#directory)
     if (!disk) {
-      this.#rest()
-      watch.tell(null)
+      this.#reset()
+      watch.onSample(null)
       return Number.POSITIVE_INFINITY
     }
     const walBytes = disk.segments.length * disk.segmentBytes
@@ -144,10 +133,10 @@ export class WalKeeper implements GivenUpSlots {
     if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
     // Where all of the WAL is small beside the free space, no part of it can matter.
     const mayMatter = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
-    if (!mayMatter) this.#rest()
+    if (!mayMatter) this.#reset()
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
-    const verdict = mayMatter && server.state === 'running' ? await this.#oppose(disk, watch) : null
-    watch.tell({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
+    const verdict = mayMatter && server.state === 'running' ? await this.#reclaimSpace(disk, watch) : null
+    watch.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
     const isHandedOver = this.#isHandedOver
     this.#isHandedOver = false
     if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch, isHandedOver)
@@ -156,7 +145,7 @@ export class WalKeeper implements GivenUpSlots {
     return disk.freeBytes
   }
 
-  #rest(): void {
+  #reset(): void {
     this.#connection.close()
     this.#standstills.clear()
     this.#last = null
@@ -165,7 +154,7 @@ export class WalKeeper implements GivenUpSlots {
     for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
   }
 
-  async #oppose(disk: WalDisk, watch: WalWatch): Promise<WalVerdict | null> {
+  async #reclaimSpace(disk: WalDisk, watch: WalWatch): Promise<WalVerdict | null> {
     const outcome = await this.#query(WAL_USERS, [], watch.signal)
     // The cycle reports a server that does not answer.
     if (outcome.kind !== 'rows' || !outcome.rows[0]) return null
@@ -245,7 +234,7 @@ export class WalKeeper implements GivenUpSlots {
     const unarchived = await firstUnarchived(this.#directory, disk)
     if (unarchived !== null && !this.#hasArchiver && !isHandedOver) {
       if (cluster.settings.paused || watch.isRepairing()) return
-      // The looks go on while archive_command takes its time.
+      // The checks go on while archive_command takes its time.
       return void this.#repair('Archiving the WAL of the stopped primary', () => this.#archive(watch))
     }
     const facts = this.#last && { ...this.#last, ...cluster, disk, unarchived: isHandedOver ? null : unarchived }
@@ -278,18 +267,19 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   /**
-   * Runs a repair unless it runs already or rests.
+   * Runs a repair unless it runs already or backs off.
    * @param attempt returns why it changed nothing
    */
   async #repair(what: string, attempt: () => Promise<string | null>): Promise<void> {
     const { clock, log } = this.#parts
     const before = this.#repairs.get(what)
     if (before && (before.againAt === null || clock.now() < before.againAt)) return
-    const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSES_MS.most) : PAUSES_MS.first
-    this.#repairs.set(what, { againAt: null, pauseMs })
+    const failures = before?.failures ?? 0
+    const pauseMs = backoff(PAUSES_MS.first, PAUSES_MS.most, failures)
+    this.#repairs.set(what, { againAt: null, failures })
     const failure = await attempt().catch(errorText)
     if (failure === null) return void this.#repairs.delete(what)
-    this.#repairs.set(what, { againAt: later(clock.now(), pauseMs), pauseMs })
+    this.#repairs.set(what, { againAt: later(clock.now(), pauseMs), failures: failures + 1 })
     log.warning(`${what} changed nothing: ${failure}. The next attempt waits for ${spanText(pauseMs)}`)
   }
 

@@ -1,0 +1,69 @@
+import type { ProblemCode } from './member-problem.ts'
+
+/** Without any of these fields a task runs after every HA cycle. */
+export interface TaskSchedule {
+  /** The pause after a run. */
+  readonly everyMs?: number
+  /** The pause before the first run, and after the key of the task's job has changed. */
+  readonly delayMs?: number
+  /** The pause after a failed run. It doubles with each failure in a row. */
+  readonly backoff?: { readonly firstMs: number; readonly maxMs: number }
+  /** A run that takes longer is logged, and its signal aborts. A file operation that hangs cannot be interrupted. */
+  readonly deadlineMs?: number
+  /** The code for the problem that a run returns. A task with several codes reports them itself. */
+  readonly problem?: ProblemCode
+  readonly logsProblem?: true
+  /** The next task and the next cycle wait for it. Such tasks stand last, so that they delay no background work. */
+  readonly blocksCycle?: true
+}
+
+export const NEVER_MS = Number.POSITIVE_INFINITY
+const MINUTE = 60_000
+
+/** What the agent runs after its HA cycle, in this order. `Agent` gives each task its job, and `Scheduler` runs them. */
+export const TASKS = {
+  fastFailover: {},
+  routing: {},
+  walSpace: { deadlineMs: MINUTE },
+  /** `walSpace` starts it with each of its samples. */
+  disks: { delayMs: NEVER_MS, everyMs: NEVER_MS, deadlineMs: MINUTE, problem: 'disk_full' },
+  divergedWalExpiry: {},
+  oldDataDeletion: {},
+  commitWaits: {},
+  tornRecords: {},
+  backupStorage: {
+    everyMs: MINUTE,
+    backoff: { firstMs: 4000, maxMs: 64_000 },
+    problem: 'backup_unconfigured',
+    logsProblem: true,
+  },
+  backups: { everyMs: 5 * MINUTE, backoff: { firstMs: MINUTE, maxMs: 60 * MINUTE } },
+  certificates: { delayMs: 10 * MINUTE, everyMs: 10 * MINUTE },
+  /** The delay spares a server that has just started. */
+  checkup: {
+    delayMs: MINUTE,
+    everyMs: 10 * MINUTE,
+    backoff: { firstMs: MINUTE, maxMs: MINUTE },
+    deadlineMs: 2 * MINUTE,
+  },
+  /** The delay keeps it out of a failover, which is a series of reloads and short cycles. */
+  accessFiles: {
+    delayMs: 3000,
+    everyMs: 3000,
+    backoff: { firstMs: MINUTE, maxMs: MINUTE },
+    problem: 'file_unloadable',
+    logsProblem: true,
+  },
+  /** The delay spares a new primary, which has little in its buffers anyway. */
+  warming: { delayMs: 10_000, everyMs: MINUTE },
+  citusNodes: {},
+  logicalUpgrade: { problem: 'upgrade_unfollowed' },
+  routers: { problem: 'router_fails' },
+  lostMembers: {},
+  formerPrimaries: {},
+  walHistory: {},
+  configuration: { blocksCycle: true },
+  inPlaceUpgrade: { blocksCycle: true },
+} as const satisfies Readonly<Record<string, TaskSchedule>>
+
+export type TaskName = keyof typeof TASKS

@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '../../test/support/clocks.ts'
+import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
+import { MemberProblems } from '../cluster/member-problem.ts'
+import { aborted } from './clock.ts'
+import { type Job, Scheduler, type TaskOutcome } from './scheduler.ts'
+
+const NAMES = Object.keys(TASKS) as TaskName[]
+const blocksCycle = (name: TaskName): boolean => (TASKS[name] as TaskSchedule).blocksCycle === true
+
+function agent(jobs: Partial<Record<TaskName, Job>>) {
+  const [clock, problems, end] = [new ManualClock(), new MemberProblems(), new AbortController()]
+  const lines: string[] = []
+  const log = { warning: (text: string) => void lines.push(text), error: (text: string) => void lines.push(text) }
+  const scheduler = new Scheduler(jobs, { clock, log, problems, signal: end.signal })
+  /** One cycle each second. */
+  const cycles = async (count: number): Promise<void> => {
+    for (let i = 0; i < count; i += 1) {
+      await scheduler.afterCycle()
+      await clock.advance(1000)
+    }
+  }
+  return { clock, problems, end, lines, scheduler, cycles }
+}
+
+const broken = (): never => {
+  throw new Error('broken')
+}
+const FAULTS: Readonly<Record<string, Job>> = {
+  throws: { run: broken },
+  rejects: { run: async () => broken() },
+  'throws in its key': { key: broken, run: () => {} },
+  hangs: { run: () => new Promise<void>(() => {}) },
+}
+
+for (const [fault, job] of Object.entries(FAULTS))
+  test(`a task that ${fault} skips no other`, async () => {
+    for (const faulty of NAMES.filter((name) => fault !== 'hangs' || !blocksCycle(name))) {
+      const ran: TaskName[] = []
+      const jobs = Object.fromEntries(NAMES.map((name) => [name, { run: () => void ran.push(name) }]))
+      const { scheduler, clock } = agent({ ...jobs, [faulty]: job })
+      for (const _ of [1, 2]) {
+        ran.length = 0
+        await clock.advance(600_000)
+        await scheduler.afterCycle()
+        await clock.advance(0)
+        assert.deepEqual(
+          ran,
+          NAMES.filter((name) => name !== faulty && name !== 'disks'),
+          faulty,
+        )
+      }
+    }
+  })
+
+test('the tasks that the cycle waits for stand last, and run one after the other', async () => {
+  assert.deepEqual(NAMES.slice(-2), NAMES.filter(blocksCycle))
+  const { scheduler, clock, lines, end } = agent({
+    configuration: { run: async () => void (await clock.sleep(500, end.signal), lines.push('configuration')) },
+    inPlaceUpgrade: { run: async () => void lines.push('upgrade') },
+  })
+  const ended = scheduler.afterCycle().then(() => lines.push('next cycle'))
+  await clock.advance(500)
+  await ended
+  assert.deepEqual(lines, ['configuration', 'upgrade', 'next cycle'])
+})
+
+test('a task that keeps throwing is retried, and its exception is logged once', async () => {
+  let runs = 0
+  const { cycles, lines } = agent({ routing: { run: () => (runs++, broken()) } })
+  await cycles(3)
+  assert.deepEqual([runs, lines], [3, ['Unexpected exception in the background task routing']])
+})
+
+test('failures back off up to the maximum, and a success returns to the interval', async () => {
+  const seconds: number[] = []
+  const { cycles, clock } = agent({
+    backupStorage: { run: () => ({ failed: seconds.push(clock.now() / 1000) !== 7 }) },
+  })
+  await cycles(253)
+  const pauses = seconds.slice(1).map((at, i) => at - (seconds[i] ?? 0))
+  assert.deepEqual(pauses, [4, 8, 16, 32, 64, 64, 60, 4])
+})
+
+test('a new key restarts the schedule, also during a run, and without a key the task rests', async () => {
+  const seconds: number[] = []
+  let key: string | null = 'n1'
+  const run = async (signal: AbortSignal): Promise<void> => {
+    seconds.push(clock.now() / 1000)
+    await clock.sleep(5000, signal)
+  }
+  const { cycles, clock } = agent({ warming: { key: () => key, run } })
+  await cycles(12)
+  key = 'n2'
+  await cycles(12)
+  key = null
+  await cycles(100)
+  assert.deepEqual(seconds, [10, 22])
+})
+
+test('a request joins the run under way, and a run past its deadline is aborted and logged', async () => {
+  let runs = 0
+  const { scheduler, cycles, clock, lines } = agent({
+    checkup: { run: async (signal) => void (runs++, await aborted(signal)) },
+  })
+  const ended = Promise.all([scheduler.run('checkup'), scheduler.run('checkup')]).then(() => clock.now())
+  await cycles(130)
+  assert.deepEqual([runs, await ended], [1, 120_000])
+  assert.deepEqual(lines, ['The background task checkup has not ended within 120 s'])
+})
+
+test('a task repeats between cycles at its own pace, until the agent ends', async () => {
+  const moments: number[] = []
+  const run = (): TaskOutcome => (moments.push(clock.now()), { repeatMs: 500 })
+  const { cycles, clock, end } = agent({ walSpace: { run } })
+  await cycles(2)
+  end.abort()
+  await clock.advance(5000)
+  assert.deepEqual(moments, [0, 500, 1000, 1500, 2000])
+})
+
+test('a problem is reported before the next cycle, stays over a run without a verdict, and is logged once', async () => {
+  const outcomes: TaskOutcome[] = [{ problem: 'no file' }, { problem: 'no file' }, {}, { problem: null }]
+  const { scheduler, problems, lines } = agent({ backupStorage: { run: () => outcomes.shift() ?? {} } })
+  void scheduler.afterCycle()
+  for (const _ of [1, 2, 3]) {
+    assert.deepEqual(problems.list, [{ code: 'backup_unconfigured', text: 'no file' }])
+    await scheduler.run('backupStorage')
+  }
+  assert.deepEqual([problems.list, lines], [[], ['no file']])
+})

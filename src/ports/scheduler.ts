@@ -1,0 +1,152 @@
+import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
+import { errorText } from '../cluster/error-text.ts'
+import type { MemberProblems } from '../cluster/member-problem.ts'
+import { backoff, type Instant, later } from '../cluster/time.ts'
+import { type Clock, withBudget } from './clock.ts'
+import type { Log } from './log.ts'
+
+export interface TaskOutcome {
+  /** The next run waits for the task's backoff. */
+  readonly failed?: boolean
+  /** Replaces the pause that the table gives. */
+  readonly nextMs?: number
+  /** Runs again after this time, without waiting for a cycle. */
+  readonly repeatMs?: number
+  /** The text for the task's problem code; `null` clears it. */
+  readonly problem?: string | null
+}
+
+export interface Job {
+  /**
+   * What the task works on, read after each cycle, also during a run. With a new key the schedule starts again; with `null` the
+   * task rests, and its backoff is reset.
+   */
+  readonly key?: () => string | null
+  readonly run: (signal: AbortSignal) => TaskOutcome | Promise<TaskOutcome> | Promise<void> | void
+}
+
+/** Runs a task now, or joins its run. It resolves when that run has ended, and never rejects. */
+export type RunTask = (name: TaskName) => Promise<void>
+
+interface Parts {
+  readonly clock: Clock
+  readonly log: Pick<Log, 'warning' | 'error'>
+  readonly problems: MemberProblems
+  readonly signal: AbortSignal
+}
+
+interface Task {
+  readonly name: TaskName
+  readonly schedule: TaskSchedule
+  readonly job: Job
+  key: string | null
+  /** `null`: the end of the current run, or a timer, decides. */
+  dueAt: Instant | null
+  running: Promise<void> | null
+  failures: number
+  lastException: string | null
+}
+
+/**
+ * Runs the tasks of `TASKS`. Invariant: a task has at most one run at a time, and its exception or hang affects no other task (but see
+ * `blocksCycle`). The HA cycle drives it, so a task starts after the first cycle at which it is due, and an idle agent has no more timers.
+ */
+export class Scheduler {
+  readonly #parts: Parts
+  readonly #tasks = new Map<TaskName, Task>()
+
+  constructor(jobs: Partial<Record<TaskName, Job>>, parts: Parts) {
+    this.#parts = parts
+    for (const [name, schedule] of Object.entries(TASKS) as [TaskName, TaskSchedule][]) {
+      const [job, dueAt] = [jobs[name], later(parts.clock.now(), schedule.delayMs ?? 0)]
+      if (job)
+        this.#tasks.set(name, {
+          name,
+          schedule,
+          job,
+          key: null,
+          dueAt,
+          running: null,
+          failures: 0,
+          lastException: null,
+        })
+    }
+  }
+
+  async afterCycle(): Promise<void> {
+    for (const task of this.#tasks.values()) {
+      if (this.#isDue(task)) this.#start(task)
+      if (task.schedule.blocksCycle) await task.running
+    }
+  }
+
+  readonly run: RunTask = async (name) => {
+    const task = this.#tasks.get(name)
+    if (task) this.#start(task)
+    await task?.running
+  }
+
+  #isDue(task: Task): boolean {
+    const now = this.#parts.clock.now()
+    try {
+      const key = task.job.key ? task.job.key() : ''
+      if (task.job.key && key !== task.key) task.dueAt = later(now, task.schedule.delayMs ?? 0)
+      if (key === null) task.failures = 0
+      task.key = key
+      return key !== null && task.dueAt !== null && now >= task.dueAt
+    } catch (error) {
+      this.#logException(task, error)
+      return false
+    }
+  }
+
+  /** A synchronous job ends here, so that the loop sees its problem and publishes it at once. */
+  #start(task: Task): void {
+    if (task.running) return
+    task.dueAt = null
+    const succeed = (outcome: Awaited<ReturnType<Job['run']>>): void => {
+      task.lastException = null
+      this.#end(task, outcome ?? {})
+    }
+    const fail = (error: unknown): void => {
+      this.#logException(task, error)
+      this.#end(task, { failed: true })
+    }
+    try {
+      const outcome = this.#call(task)
+      if (outcome instanceof Promise) task.running = outcome.then(succeed, fail)
+      else succeed(outcome)
+    } catch (error) {
+      fail(error)
+    }
+  }
+
+  #call({ name, job, schedule: { deadlineMs } }: Task): ReturnType<Job['run']> {
+    const { clock, log, signal } = this.#parts
+    if (deadlineMs === undefined) return job.run(signal)
+    return withBudget(clock, deadlineMs, signal, async (budget) => {
+      budget.signal.addEventListener('abort', () => {
+        if (!signal.aborted) log.warning(`The background task ${name} has not ended within ${deadlineMs / 1000} s`)
+      })
+      return (await job.run(budget.signal)) ?? {}
+    })
+  }
+
+  #end(task: Task, { failed, nextMs, repeatMs, problem }: TaskOutcome): void {
+    const { clock, log, problems, signal } = this.#parts
+    const { everyMs = 0, backoff: retry, problem: code, logsProblem } = task.schedule
+    const pauseMs = nextMs ?? (failed && retry ? backoff(retry.firstMs, retry.maxMs, task.failures) : everyMs)
+    task.running = null
+    task.failures = failed ? task.failures + 1 : 0
+    // A key that changed during the run has set the time already.
+    if (repeatMs === undefined) task.dueAt ??= later(clock.now(), pauseMs)
+    else void clock.sleep(repeatMs, signal).then(() => signal.aborted || this.#start(task))
+    if (code && problem !== undefined && problems.report(code, problem) && logsProblem) log.error(String(problem))
+  }
+
+  #logException(task: Task, error: unknown): void {
+    if (errorText(error) !== task.lastException)
+      this.#parts.log.error(`Unexpected exception in the background task ${task.name}`, error)
+    task.lastException = errorText(error)
+  }
+}
