@@ -183,7 +183,6 @@ export class Agent {
       onChange: this.#routing.noticeCluster,
     })
     this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal: this.#end.signal })
-    server.ports.lifecycle.promotionCheck = this.serverHooks.promotionCheck
   }
 
   readonly serverHooks: AgentHooks = {

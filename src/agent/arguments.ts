@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { errorText } from '../cluster/error-text.ts'
 
 export type Mode =
   | 'run'
@@ -100,7 +101,7 @@ export function readArguments(argv: readonly string[]): Arguments | string {
       dsn: values.dsn ?? null,
     }
   } catch (error) {
-    return error instanceof Error ? error.message : String(error)
+    return errorText(error)
   }
 }
 

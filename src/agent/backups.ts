@@ -25,7 +25,6 @@ interface Parts {
 export function backupScheduler({ ha, config, server, log, runTask }: Parts): BackupScheduler {
   const { memory, clock, problems, postgres, sql } = ha
   const storage = storageKeeper({ ha, config, server, log })
-  server.ports.copies.prepareMethods = () => runTask('backupStorage')
   return new BackupScheduler({
     storage,
     runTask,

@@ -1,3 +1,4 @@
+import { errorText } from '../cluster/error-text.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import { unfinishedRotation } from '../config/ca-rotation.ts'
@@ -19,7 +20,6 @@ import { Mutex } from '../ha/mutex.ts'
 import type { CertificateApi, CertificateChange, HostCertificates } from '../ports/certificates.ts'
 import { type Clock, pollUntil } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { errorText } from '../postgres/files.ts'
 
 interface Parts {
   readonly document: () => JsonObject

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { promisify } from 'node:util'
+import { errorText } from '../cluster/error-text.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { SURVEY_OPTIONS } from '../cluster/session-settings.ts'
 import { later } from '../cluster/time.ts'
@@ -62,7 +63,7 @@ export async function generateConfiguration(args: Arguments): Promise<number> {
     await write(args.configPath, printGenerated(document))
     return 0
   } catch (error) {
-    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`${errorText(error)}\n`)
     return 1
   }
 }
@@ -89,7 +90,7 @@ async function thisHost(): Promise<Host> {
     if (!chosen) throw new Error('no address')
     return { name, address: chosen.family === 6 ? `[${chosen.address}]` : chosen.address }
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = errorText(error)
     process.stderr.write(`warning: Failed to define the address of ${name}: ${reason}\n`)
     return { name: FIXME, address: FIXME }
   }
@@ -119,9 +120,7 @@ async function installedVersion(base: JsonObject): Promise<number> {
       ? Number(major) * 10_000 + Number(minor)
       : Number(major) * 10_000 + Number(minor) * 100 + Number(patch)
   } catch (error) {
-    throw new GenerationError(
-      `Failed to get postgres version: ${error instanceof Error ? error.message : String(error)}`,
-    )
+    throw new GenerationError(`Failed to get postgres version: ${errorText(error)}`)
   }
 }
 

@@ -1,5 +1,6 @@
 import { mkdir, rename, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { errorText } from '../cluster/error-text.ts'
 import { openOwn, readOwn } from '../files/own-file.ts'
 import type { CycleRecord } from '../ports/journal.ts'
 import { parseRecords } from '../ports/journal-records.ts'
@@ -99,7 +100,6 @@ export class JournalFiles implements JournalKeeper {
     this.#isReady = false
     if (this.#complained) return
     this.#complained = true
-    const reason = error instanceof Error ? error.message : String(error)
-    this.#log.warning(`The journal is kept in memory only: ${reason}`)
+    this.#log.warning(`The journal is kept in memory only: ${errorText(error)}`)
   }
 }

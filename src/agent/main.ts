@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { errorText } from '../cluster/error-text.ts'
 import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings.ts'
 import { VERSION } from '../cluster/version.ts'
 import { loadCache } from '../config/cache.ts'
@@ -151,7 +152,7 @@ async function start(
   process.on('uncaughtException', survive)
   process.on('unhandledRejection', survive)
   const exit = await agent.run().catch((error: unknown) => {
-    log.log('agent').critical(`The agent ends: ${error instanceof Error ? error.message : String(error)}`)
+    log.log('agent').critical(`The agent ends: ${errorText(error)}`)
     return 1
   })
   return (await log.flush()) === 'full' && exit === 0 ? LOG_IS_STUCK : exit
@@ -163,6 +164,6 @@ function complain(problems: readonly Problem[], exitCode: number): number {
 }
 
 main(process.argv.slice(2)).catch((error: unknown) => {
-  process.stderr.write(`matriarch: ${error instanceof Error ? error.message : String(error)}\n`)
+  process.stderr.write(`matriarch: ${errorText(error)}\n`)
   exitAfterOutput(1, SERVICE_END_MS)
 })

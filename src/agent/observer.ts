@@ -1,13 +1,15 @@
+import { errorText } from '../cluster/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
+import { aborted } from '../ports/clock.ts'
 import type { ObservationOutcome, ServerSql } from '../ports/postgres-sql.ts'
 
-/** How long one look may take, however short the patience of those who asked for it. */
-const LOOK_MS = 2000
+/** How long the status query may take, whatever the deadlines of its callers. */
+const QUERY_LIMIT_MS = 2000
 
 /**
- * Looks into PostgreSQL for the REST server: one look at a time, shared by all who ask meanwhile. Whoever asks waits
- * no longer than his own budget; a server that hangs costs one connection, not one per request.
+ * Runs the status query for the REST server, one at a time, and shares its result. Each caller waits no longer than its own budget,
+ * and a server that hangs costs one connection, not one per request.
  */
 export class Observer {
   #last: ObservationOutcome = { kind: 'unreachable', reason: 'not asked yet' }
@@ -23,22 +25,18 @@ export class Observer {
 
   async observe(maxAgeMs: number, budget: Budget): Promise<ObservationOutcome> {
     if (elapsedMs(this.#lastAt, this.#clock.now()) <= maxAgeMs) return this.#last
-    this.#running ??= this.#look()
-    return Promise.race([this.#running, impatience(budget.signal)])
+    this.#running ??= this.#query()
+    const outcome = await Promise.race([this.#running, aborted(budget.signal)])
+    return outcome ?? { kind: 'unreachable', reason: 'no answer in time' }
   }
 
-  /** What is known is out of date: the server was started, stopped or promoted. */
-  forget(): void {
-    this.#lastAt = LONG_AGO
-  }
-
-  async #look(): Promise<ObservationOutcome> {
+  async #query(): Promise<ObservationOutcome> {
     const startedAt = this.#clock.now()
-    const { signal, done } = this.#clock.deadline((startedAt + LOOK_MS) as Instant)
+    const { signal, done } = this.#clock.deadline((startedAt + QUERY_LIMIT_MS) as Instant)
     try {
       this.#last = await this.#sql.look(signal)
     } catch (error) {
-      this.#last = { kind: 'unreachable', reason: error instanceof Error ? error.message : String(error) }
+      this.#last = { kind: 'unreachable', reason: errorText(error) }
     } finally {
       done()
       this.#lastAt = startedAt
@@ -46,10 +44,4 @@ export class Observer {
     }
     return this.#last
   }
-}
-
-function impatience(signal: AbortSignal): Promise<ObservationOutcome> {
-  const late: ObservationOutcome = { kind: 'unreachable', reason: 'no answer in time' }
-  if (signal.aborted) return Promise.resolve(late)
-  return new Promise((resolve) => signal.addEventListener('abort', () => resolve(late), { once: true }))
 }

@@ -1,3 +1,4 @@
+import { errorText } from '../cluster/error-text.ts'
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../ports/control.ts'
@@ -100,7 +101,7 @@ export class Observer {
     try {
       return await Promise.race([this.#control.observe(maxAgeMs, budget), late])
     } catch (error) {
-      return { kind: 'unreachable', reason: error instanceof Error ? error.message : String(error) }
+      return { kind: 'unreachable', reason: errorText(error) }
     } finally {
       limit.done()
     }

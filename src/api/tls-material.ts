@@ -1,6 +1,7 @@
 import { constants, createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import { errorText } from '../cluster/error-text.ts'
 import type { RestapiConfig } from '../config/types.ts'
 
 export type VerifyClient = RestapiConfig['verifyClient']
@@ -48,7 +49,7 @@ export async function loadTlsMaterial(config: RestapiConfig): Promise<TlsMateria
       },
     }
   } catch (error) {
-    return { kind: 'failed', reason: error instanceof Error ? error.message : String(error) }
+    return { kind: 'failed', reason: errorText(error) }
   }
 }
 

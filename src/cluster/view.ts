@@ -182,20 +182,6 @@ export function leaderMember(view: ClusterView): Member | null {
   return memberNamed(view, lockOwner(view))
 }
 
-/** Nothing at all under the cluster's prefix. */
-export function isEmptyView(view: ClusterView): boolean {
-  return (
-    view.initialize === null &&
-    view.config === null &&
-    view.leader === null &&
-    view.members.length === 0 &&
-    view.failover === null &&
-    view.sync.version === null &&
-    view.history === null &&
-    view.status === NO_STATUS
-  )
-}
-
 /** Members by name to REST URL as failsafe mode recorded them; `null` when the key is missing or of another shape. */
 export function failsafeMembers(view: ClusterView): Readonly<Record<string, string>> | null {
   const document = view.failsafe?.document

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { errorText } from '../cluster/error-text.ts'
 import type { MemberProblems } from '../cluster/member-problem.ts'
 import { type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -87,7 +88,7 @@ export class LeaseGuard implements Fence {
   async #activate(leaseEnd: Instant): Promise<boolean> {
     if (this.#child) return true
     this.#isDisabled = false
-    const problem = await this.#begin(leaseEnd).catch((error: unknown) => reasonOf(error))
+    const problem = await this.#begin(leaseEnd).catch((error: unknown) => errorText(error))
     if (problem === 'nothing to guard') return true
     this.#tell(problem)
     if (problem === null)
@@ -136,7 +137,7 @@ export class LeaseGuard implements Fence {
 
   #lookForEarlierGuards(): void {
     this.#endEarlierGuards().catch((error: unknown) => {
-      this.#deps.log.warning(`Whether a guard of an earlier agent is left is not known: ${reasonOf(error)}`)
+      this.#deps.log.warning(`Whether a guard of an earlier agent is left is not known: ${errorText(error)}`)
     })
   }
 
@@ -144,7 +145,7 @@ export class LeaseGuard implements Fence {
     if (!this.#child) return
     await this.#write(leaseEnd).catch((error: unknown) => {
       this.#deps.log.error(
-        `The lease guard cannot be notified of a renewal, and will end PostgreSQL: ${reasonOf(error)}`,
+        `The lease guard cannot be notified of a renewal, and will end PostgreSQL: ${errorText(error)}`,
       )
     })
   }
@@ -158,7 +159,7 @@ export class LeaseGuard implements Fence {
     if (this.#isDisabled) return
     this.#tell(this.#guardClock.problem())
     const known = await this.#file.read().catch((error: unknown) => {
-      this.#deps.log.error(`Whether an earlier lease guard watches is not known: ${reasonOf(error)}`)
+      this.#deps.log.error(`Whether an earlier lease guard watches is not known: ${errorText(error)}`)
       return null
     })
     if (known && known.deadlineMs !== 0) {
@@ -223,8 +224,4 @@ export class LeaseGuard implements Fence {
       child.on('exit', ended)
     })
   }
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { errorText } from '../cluster/error-text.ts'
 import { checkOwnFolder } from '../files/own-folder.ts'
 import { type OwnPlace, ownPlace, usualFolder } from '../files/own-place.ts'
 import type { Log } from '../ports/log.ts'
@@ -41,7 +42,7 @@ export class LeasePlace {
         this.#tell(place)
         return place.path
       } catch (error) {
-        refusals.push(error instanceof Error ? error.message : String(error))
+        refusals.push(errorText(error))
       }
     }
     throw new Error(`no directory for the lease file: ${refusals.join('; ') || `no ${this.#folders.join(', no ')}`}`)

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fstatSync, writeSync } from 'node:fs'
 import { type FileHandle, rm } from 'node:fs/promises'
+import { errorText } from '../cluster/error-text.ts'
 import { parseJson, printJson } from '../cluster/json.ts'
 import { type LeaseTerms, parseLeaseTerms } from '../cluster/peer-lease.ts'
 import type { Instant } from '../cluster/time.ts'
@@ -81,7 +82,7 @@ export class PeerLeaseGuard implements PeerGuard {
     } catch (error) {
       // A guard that starts late finds nothing to do.
       await this.#end({ deadlineMs: 0 }, false).catch(() => this.#discard())
-      return error instanceof Error ? error.message : String(error)
+      return errorText(error)
     }
   }
 

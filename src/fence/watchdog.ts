@@ -1,4 +1,5 @@
 import { accessSync, constants } from 'node:fs'
+import { errorText } from '../cluster/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { WatchdogConfig } from '../config/types.ts'
 import type { Fence } from '../ports/fence.ts'
@@ -121,7 +122,7 @@ export class Watchdog implements Fence {
         this.#fedAt = this.#deps.now()
         this.#told = null
       } catch (error) {
-        this.#tell(`Error while sending keepalive: ${wordsOf(error)}`, 'required')
+        this.#tell(`Error while sending keepalive: ${errorText(error)}`, 'required')
       }
       await this.#applyChanges()
       await this.#fireBy(leaseEnd)
@@ -149,7 +150,7 @@ export class Watchdog implements Fence {
       device = await openDevice(settings.device)
       this.#fedAt = this.#deps.now()
     } catch (error) {
-      return wordsOf(error)
+      return errorText(error)
     }
     const reason = await this.#setTimeout(device, wanted.timeout, settings, 'activated')
     this.#open = { device, path: settings.device, driver: settings.driver, wanted: wanted.timeout }
@@ -169,7 +170,7 @@ export class Watchdog implements Fence {
       actual = await device.setTimeout(wanted)
       this.#timeout = actual
     } catch (error) {
-      return wordsOf(error)
+      return errorText(error)
     }
     if (actual > wanted) return `its timeout is ${actual} seconds and cannot be set to ${wanted}`
     const slack = actual - settings.loopWait
@@ -195,7 +196,7 @@ export class Watchdog implements Fence {
       open.isShortened = timeout < open.wanted
       if (actual > timeout) this.#deps.log.warning(`${failure}: it is ${actual} seconds`)
     } catch (error) {
-      this.#deps.log.warning(`${failure}: ${wordsOf(error)}`)
+      this.#deps.log.warning(`${failure}: ${errorText(error)}`)
     }
   }
 
@@ -231,7 +232,7 @@ export class Watchdog implements Fence {
     try {
       await device.close()
     } catch (error) {
-      this.#deps.log.error(`Error while closing ${device.description}: ${wordsOf(error)}`)
+      this.#deps.log.error(`Error while closing ${device.description}: ${errorText(error)}`)
     }
   }
 
@@ -261,8 +262,4 @@ function isWritable(path: string): boolean {
   } catch {
     return false
   }
-}
-
-function wordsOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -1,4 +1,4 @@
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { backoff, elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 
 /** How the time left is divided: the first `endpoints` of the list, each with `tries` attempts of `perTryMs` in all. */
@@ -56,15 +56,13 @@ export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
 /** Pauses between passes over the endpoints: 0.1 s doubled up to 1 s, and up to 0.8 s of jitter (spec dcs.md 1.6). */
 export class Pauses {
   readonly #random: Random
-  #nextMs = 100
+  #passes = 0
 
   constructor(random: Random) {
     this.#random = random
   }
 
   next(): number {
-    const ms = this.#nextMs
-    this.#nextMs = Math.min(1000, ms * 2)
-    return ms + this.#random.next() * 800
+    return backoff(100, 1000, this.#passes++) + this.#random.next() * 800
   }
 }

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { dirname, join } from 'node:path'
+import { errorText } from '../cluster/error-text.ts'
 
 export interface LocalService {
   /** 0: any that is free. */
@@ -45,9 +46,7 @@ export async function serveLocally(service: LocalService, signal: AbortSignal): 
   const secret = `/${randomBytes(16).toString('hex')}/`
   const server = createServer((request, response) => {
     respond(request, response, secret, service).catch((error: unknown) => {
-      response
-        .writeHead(500, { ...HEADERS, 'Content-Type': 'text/plain;charset=utf-8' })
-        .end(error instanceof Error ? error.message : String(error))
+      response.writeHead(500, { ...HEADERS, 'Content-Type': 'text/plain;charset=utf-8' }).end(errorText(error))
     })
   })
   const found = await new Promise<number>((resolve, reject) => {

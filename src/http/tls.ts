@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { SecureContextOptions } from 'node:tls'
+import { errorText } from '../cluster/error-text.ts'
 
 /** Files for TLS as a client. Paths as configured. */
 export interface TlsClientFiles {
@@ -36,7 +37,7 @@ export function loadTls(files: TlsClientFiles, verification: Verification): TlsO
       settings.key = files.key ? read(files.key) : settings.cert
     }
   } catch (error) {
-    return { kind: 'failed', reason: error instanceof Error ? error.message : String(error) }
+    return { kind: 'failed', reason: errorText(error) }
   }
   if (files.keyPassword) settings.passphrase = files.keyPassword
   return {

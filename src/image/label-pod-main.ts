@@ -1,3 +1,4 @@
+import { errorText } from '../cluster/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { labelPod } from './label-pod.ts'
 
@@ -11,7 +12,7 @@ labelPod({ action, role, scope }, process.env, systemClock).then(
     process.exitCode = 1
   },
   (error: unknown) => {
-    process.stderr.write(`matriarch image: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`matriarch image: ${errorText(error)}\n`)
     process.exitCode = 1
   },
 )

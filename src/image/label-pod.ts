@@ -1,3 +1,4 @@
+import { backoff } from '../cluster/time.ts'
 import { createHttpClient, type HttpClient } from '../http/client.ts'
 import { readApiServer } from '../kubernetes/credentials.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
@@ -64,6 +65,6 @@ async function send(
     const reason = response.kind === 'failed' ? response.reason : `status ${response.status}`
     const isPassing = response.kind === 'failed' || PASSING.includes(response.status)
     if (!isPassing || attempt === ATTEMPTS) return reason
-    await clock.sleep(FIRST_PAUSE_MS * 2 ** (attempt - 1), signal)
+    await clock.sleep(backoff(FIRST_PAUSE_MS, Infinity, attempt - 1), signal)
   }
 }

@@ -3,6 +3,7 @@ import { lookup } from 'node:dns/promises'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { availableParallelism, hostname, networkInterfaces, totalmem } from 'node:os'
 import { dirname } from 'node:path'
+import { errorText } from '../cluster/error-text.ts'
 import { imageConfiguration } from './configuration.ts'
 import type { ImageFacts } from './facts.ts'
 import { loginModuleErrors } from './login-modules.ts'
@@ -97,7 +98,7 @@ configure().then(
     process.exitCode = code
   },
   (error: unknown) => {
-    process.stderr.write(`matriarch image: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`matriarch image: ${errorText(error)}\n`)
     process.exitCode = 1
   },
 )

@@ -1,4 +1,5 @@
 import { isatty } from 'node:tty'
+import { errorText } from '../cluster/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
 import { visible } from '../terminal/visible.ts'
@@ -21,7 +22,7 @@ async function perform(args: readonly string[]): Promise<number> {
     line = parseCommandLine(args)
     return await run(line)
   } catch (error) {
-    process.stderr.write(visible(`kubectl matriarch: ${error instanceof Error ? error.message : String(error)}\n`))
+    process.stderr.write(visible(`kubectl matriarch: ${errorText(error)}\n`))
     return line ? 1 : 2
   }
 }

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
+import { errorText } from '../cluster/error-text.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
 import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
 import { homeDirectory } from '../config/system-user.ts'
@@ -41,7 +42,7 @@ export function readApiServer(
     const listed = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? homeDirectory(), '.kube/config')
     return fromKubeconfig(listed, context)
   } catch (error) {
-    return error instanceof Error ? error.message : String(error)
+    return errorText(error)
   }
 }
 

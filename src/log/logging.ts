@@ -1,3 +1,4 @@
+import { errorText } from '../cluster/error-text.ts'
 import type { LogConfig } from '../config/types.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import type { Log } from '../ports/log.ts'
@@ -192,7 +193,7 @@ class LoggingSystem implements Logging {
     const { config, levels } = this.#settings
     if (config.tracebackLevel === 'ERROR') this.#tell('ERROR', name, text, traceOf(cause))
     else if (levels.of(name) <= LEVELS.DEBUG) this.#tell('DEBUG', name, text, traceOf(cause))
-    else this.#tell('ERROR', name, `${text}, DETAIL: '${messageOf(cause)}'`)
+    else this.#tell('ERROR', name, `${text}, DETAIL: '${errorText(cause)}'`)
   }
 
   #record(
@@ -219,10 +220,6 @@ class LoggingSystem implements Logging {
   #printHeld(): void {
     for (const record of this.#heartbeats.release()) this.#print(record)
   }
-}
-
-function messageOf(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause)
 }
 
 function traceOf(cause: unknown): string {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { hostname } from 'node:os'
+import { errorText } from '../cluster/error-text.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { VERSION } from '../cluster/version.ts'
 import { EARLY_LOG } from '../config/section-log.ts'
@@ -160,6 +161,6 @@ async function readSettings(api: KubernetesApi, own: string, log: Log, signal: A
 perform(process.argv.slice(2))
   .then((code) => exitAfterOutput(code, END_MS))
   .catch((error: unknown) => {
-    process.stderr.write(`matriarch operator: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`matriarch operator: ${errorText(error)}\n`)
     exitAfterOutput(1, END_MS)
   })

@@ -1,6 +1,7 @@
 import { type Duplex, PassThrough } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import pg from 'pg'
+import { errorText } from '../cluster/error-text.ts'
 import {
   ANY_AUTHENTICATION,
   AuthenticationCheck,
@@ -74,7 +75,7 @@ function endOnException(connection: Connection, maxBytes: number): void {
         if (bytes > maxBytes) throw new Error('it is too large')
         checked.emit('data', chunk)
       } catch (error) {
-        const text = `the answer of the server cannot be read: ${error instanceof Error ? error.message : String(error)}`
+        const text = `the answer of the server cannot be read: ${errorText(error)}`
         const reason = error instanceof LoginRefused ? error : new Error(text)
         stream.destroy()
         // Under TLS the socket's close could otherwise be reported first.

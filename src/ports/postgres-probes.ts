@@ -63,15 +63,6 @@ export type ProbeOutcome =
 
 export const NEVER_PROBED: ProbeState = { openSince: null, settledAt: LONG_AGO, last: null }
 
-export const NO_PROBES: ServerProbes = {
-  read: () => null,
-  testDisk: () => {},
-  isDiskTestPending: () => false,
-  testConnection: () => {},
-  testLogin: () => {},
-  reaches: async () => null,
-}
-
 /** Runs one attempt at a time, so that a hung disk or postmaster holds one process or socket and no more. */
 export class Probe {
   readonly #now: () => Instant

@@ -23,12 +23,6 @@ export interface Routers {
   release(): void
 }
 
-export const NO_ROUTERS: Routers = {
-  present: [],
-  hold: async () => ({ routers: 0, held: 0, open: 0, tookMs: 0, unheld: [] }),
-  release: () => {},
-}
-
 /** What the REST server asks on behalf of routers. */
 export interface RoutingApi {
   /**

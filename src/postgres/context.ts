@@ -18,7 +18,7 @@ import { dataDirectoryVersion } from './version.ts'
 export interface AgentHooks {
   /** The role or the state of the server has changed. */
   serverChanged(): void
-  /** Runs before `pre_promote`. During a major upgrade, only one of the two clusters may take writes. */
+  /** The agent's own check before a promotion. While it applies, it counts as a `pre_promote` script. */
   readonly promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> }
   /** Installs the files that a replica method other than `basebackup` may need. */
   prepareReplicaMethods(): Promise<void>

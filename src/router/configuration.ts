@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
+import { errorText } from '../cluster/error-text.ts'
 import { isObject } from '../cluster/json.ts'
 import { isRouterName } from '../cluster/routing.ts'
 import { parseReal } from '../cluster/values.ts'
@@ -49,7 +50,7 @@ export async function loadRouterConfiguration(path: string): Promise<RouterConfi
   try {
     return readRouterConfiguration(await readFile(path, 'utf8'))
   } catch (error) {
-    return { kind: 'problems', problems: [error instanceof Error ? error.message : String(error)] }
+    return { kind: 'problems', problems: [errorText(error)] }
   }
 }
 

@@ -1,3 +1,5 @@
+import { errorText } from '../cluster/error-text.ts'
+import { backoff } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 
@@ -55,8 +57,8 @@ export class Insistence {
 
   async #goOn(work: () => Promise<void>, order: number): Promise<void> {
     const isOver = (): boolean => order !== this.#orders
-    for (let pauseMs = AGAIN_MS; ; pauseMs = Math.min(2 * pauseMs, AGAIN_MAX_MS)) {
-      await this.#parts.clock.sleep(pauseMs, NEVER)
+    for (let failures = 0; ; failures += 1) {
+      await this.#parts.clock.sleep(backoff(AGAIN_MS, AGAIN_MAX_MS, failures), NEVER)
       if (await this.#inTurn(async () => isOver() || (await this.#attempt(work)))) return
     }
   }
@@ -67,7 +69,7 @@ export class Insistence {
       this.#complain('')
       return true
     } catch (error) {
-      this.#complain(error instanceof Error ? error.message : String(error))
+      this.#complain(errorText(error))
       return false
     }
   }

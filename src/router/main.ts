@@ -1,3 +1,4 @@
+import { errorText } from '../cluster/error-text.ts'
 import { EARLY_LOG } from '../config/section-log.ts'
 import { createLogging } from '../log/logging.ts'
 import { systemClock } from '../system/clock.ts'
@@ -129,7 +130,7 @@ if (args[0] === 'check' || args[0] === 'print') endWithReaders()
 perform(args).then(
   (code) => exitAfterOutput(code, END_MS),
   (error: unknown) => {
-    process.stderr.write(`matriarch router: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`matriarch router: ${errorText(error)}\n`)
     exitAfterOutput(1, END_MS)
   },
 )

@@ -1,8 +1,10 @@
+import { errorText } from '../cluster/error-text.ts'
 import type { Handover, HoldOutcome } from '../cluster/routing.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import { createHttpClient } from '../http/client.ts'
 import { loadTls } from '../http/tls.ts'
 import type { Clock } from '../ports/clock.ts'
+import { pollUntil } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import type { Announcing } from './announcements/service.ts'
 import type { ClusterRoute } from './configuration.ts'
@@ -14,7 +16,7 @@ import { discover, fallBackToHosts } from './members/discovery.ts'
 import { Members } from './members/members.ts'
 import { isSilent, refusesConnections } from './members/probe.ts'
 import { hostsInIncludeFile } from './pgbouncer/include-file.ts'
-import { type Held, Pooler, textOf } from './pgbouncer/pooler.ts'
+import { type Held, Pooler } from './pgbouncer/pooler.ts'
 
 export interface RouterParts {
   readonly clock: Clock
@@ -152,7 +154,7 @@ export class Router {
           if (to.epoch > (before.target?.epoch ?? 0)) void this.#arrive(to)
         }
         if (cut)
-          for (const pooler of this.#poolers) pooler.cut(whom).catch((error: unknown) => log.warning(textOf(error)))
+          for (const pooler of this.#poolers) pooler.cut(whom).catch((error: unknown) => log.warning(errorText(error)))
         return
       }
       case 'resume':
@@ -194,12 +196,8 @@ export class Router {
    * primary that is lost; their transactions may still run.
    */
   async #heldBecauseLost(limitMs: number): Promise<HoldOutcome | null> {
-    const { clock } = this.#parts
-    const begun = clock.now()
-    while (!this.#route.hold) {
-      if (elapsedMs(begun, clock.now()) >= NOTICED_MS) return null
-      await clock.sleep(NOTICED_MS / 10, NEVER)
-    }
+    const polling = { everyMs: NOTICED_MS / 10, limitMs: NOTICED_MS, signal: NEVER }
+    if (!this.#route.hold && !(await pollUntil(this.#parts.clock, polling, () => this.#route.hold))) return null
     const answerMs = Math.max(limitMs - NOTICED_MS - EARLY_MS, limitMs / 2)
     const order = { because: LOST, answerMs, limitMs: this.#config.holdLimitMs }
     return all(await Promise.all(this.#poolers.map((pooler) => pooler.hold(order)))).outcome
@@ -228,7 +226,7 @@ export class Router {
     await Promise.all(concerned.map((pooler) => pooler.lead(target, chosen)))
     const dropped = before.chosen.filter(({ member }) => ![target, ...chosen].some((one) => one.member === member))
     for (const replica of dropped)
-      this.#cutIfSilent(replica, concerned).catch((error: unknown) => this.#parts.log.warning(textOf(error)))
+      this.#cutIfSilent(replica, concerned).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
   }
 
   /** Queries may finish on a replica that only lags, or has only lost its agent. */

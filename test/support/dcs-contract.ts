@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { lsn } from '../../src/cluster/lsn.ts'
+import { NO_STATUS } from '../../src/cluster/status.ts'
 import { type Version, version } from '../../src/cluster/stored.ts'
 import { later } from '../../src/cluster/time.ts'
 import { timeline } from '../../src/cluster/timeline.ts'
-import { type ClusterView, isEmptyView } from '../../src/cluster/view.ts'
+import { type ClusterView } from '../../src/cluster/view.ts'
 import type { Budget, Clock } from '../../src/ports/clock.ts'
 import type { Dcs, StoreEvent, StoreOutcome } from '../../src/ports/dcs.ts'
 import type { RevocableLock } from '../../src/ports/peer-lease.ts'
@@ -622,4 +623,18 @@ async function revocationOrRewrite(world: World): Promise<void> {
     const outcomes = await Promise.all((round % 2 === 0 ? rivals : rivals.toReversed()).map((begin) => begin()))
     assert.deepEqual(outcomes.map(({ kind }) => kind).sort(), ['done', 'refused'])
   }
+}
+
+/** Nothing at all under the cluster's prefix. */
+function isEmptyView(view: ClusterView): boolean {
+  return (
+    view.initialize === null &&
+    view.config === null &&
+    view.leader === null &&
+    view.members.length === 0 &&
+    view.failover === null &&
+    view.sync.version === null &&
+    view.history === null &&
+    view.status === NO_STATUS
+  )
 }

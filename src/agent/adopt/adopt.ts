@@ -4,6 +4,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { hostname, networkInterfaces } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
+import { errorText } from '../../cluster/error-text.ts'
 import { isObject, type JsonObject } from '../../cluster/json.ts'
 import { textForm } from '../../cluster/values.ts'
 import { readEnvironment } from '../../config/environment.ts'
@@ -41,7 +42,7 @@ export async function adopt(argv: readonly string[]): Promise<number> {
     connection = found.connection
     return await perform(found, options)
   } catch (error) {
-    process.stderr.write(`matriarch adopt: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`matriarch adopt: ${errorText(error)}\n`)
     return 1
   } finally {
     connection?.close()

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { errorText } from '../../cluster/error-text.ts'
 import { UNREACHABLE_FROM_ELSEWHERE } from '../../config/validation/network.ts'
 
 export interface AdoptOptions {
@@ -76,6 +77,6 @@ export function readOptions(argv: readonly string[]): AdoptOptions | string | nu
       dryRun: values['dry-run'] ?? false,
     }
   } catch (error) {
-    return error instanceof Error ? error.message : String(error)
+    return errorText(error)
   }
 }

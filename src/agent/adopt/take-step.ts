@@ -10,6 +10,7 @@ import { validateConfiguration } from '../../config/validate.ts'
 import { withList } from '../../config/yaml-edit.ts'
 import { isPrivateFolder } from '../../files/own-folder.ts'
 import { putFile } from '../../files/put-file.ts'
+import { pollUntil } from '../../ports/clock.ts'
 import { createOrAlter, QUIET_STATEMENTS } from '../../postgres/bootstrap/roles.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { sqlConnector } from '../../postgres/connection.ts'
@@ -195,14 +196,13 @@ async function moveAside(
 
 async function startAgent(document: JsonObject, owner: ServerOwner): Promise<void> {
   await owner.asRoot(() => systemctl('enable', '--now', AGENT_UNIT))
-  const since = systemClock.now()
-  while (systemClock.now() - since < LEAD_MS) {
+  const hasTakenOver = await pollUntil(systemClock, { everyMs: POLL_MS, limitMs: LEAD_MS, signal: never }, async () => {
     const report = await agentReport(document)
     const state = textForm(report?.['state'] ?? '')
-    if (state === 'creating replica' || (state === 'running' && hasPlace(report ?? {}))) return
-    await systemClock.sleep(POLL_MS, never)
-  }
-  throw new Error('The agent has not taken PostgreSQL over yet; PostgreSQL runs on. See journalctl -u matriarch')
+    return state === 'creating replica' || (state === 'running' && hasPlace(report ?? {}))
+  })
+  if (!hasTakenOver)
+    throw new Error('The agent has not taken PostgreSQL over yet; PostgreSQL runs on. See journalctl -u matriarch')
 }
 
 /** It leads, or receives from who does. */
@@ -242,12 +242,10 @@ async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   })
   const condition = `FROM pg_replication_slots WHERE slot_name = ${quoteLiteral(slot)} AND slot_type = 'physical'`
   try {
-    const since = systemClock.now()
-    while (systemClock.now() - since < SLOT_MS) {
+    await pollUntil(systemClock, { everyMs: POLL_MS, limitMs: SLOT_MS, signal: never }, async () => {
       await rowsOf(leader, `SELECT pg_drop_replication_slot(slot_name) ${condition} AND NOT active`)
-      if ((await rowsOf(leader, `SELECT 1 ${condition}`)).length === 0) return
-      await systemClock.sleep(POLL_MS, never)
-    }
+      return (await rowsOf(leader, `SELECT 1 ${condition}`)).length === 0
+    })
   } finally {
     leader.close()
   }

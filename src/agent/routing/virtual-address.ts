@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { VirtualIpConfig } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -85,7 +86,7 @@ export class VirtualAddress {
         if (isWanted && isNews) void this.#announce()
       } catch (error) {
         this.#hasFailed = true
-        const reason = error instanceof Error ? error.message.trim() : String(error)
+        const reason = errorText(error).trim()
         this.#log.error(`${ip}/${prefix} cannot be ${isWanted ? 'added to' : 'removed from'} ${device}: ${reason}`)
       }
       this.#isHere = isWanted

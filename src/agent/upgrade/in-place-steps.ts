@@ -1,5 +1,4 @@
 import { NO_STATUS } from '../../cluster/status.ts'
-import { later } from '../../cluster/time.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import { noteSystemIdentifier } from '../../ha/bootstrap.ts'
 import { isLeader } from '../../ha/lease.ts'
@@ -10,7 +9,7 @@ import { noteStartOrdered, permissionToLaunch } from '../../ha/recovery/start.ts
 import { restartRetention } from '../../ha/retention.ts'
 import { whileClientsWait } from '../../ha/waiting-clients.ts'
 import { type Cycle, did, holdsLock, inStore } from '../../ha/world.ts'
-import { type Budget, withBudget } from '../../ports/clock.ts'
+import { type Budget, pollUntil, withBudget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import { type InPlaceRecord, nextStep, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
 
@@ -54,15 +53,13 @@ export async function awaitWayBack(c: Cycle, name: string): Promise<void> {
   if (end === null) throw new Error('PostgreSQL has not stopped cleanly')
   const apiUrl = memberNamed(c.view, name)?.data.apiUrl
   if (!apiUrl) throw new Error(`${name}, the way back, has left the cluster`)
-  const deadline = later(clock.now(), CATCH_UP_MS)
-  while (clock.now() < deadline && !signal.aborted) {
+  const hasAll = await pollUntil(clock, { everyMs: POLL_MS, limitMs: CATCH_UP_MS, signal }, async () => {
     const [status] = await withBudget(clock, CATCH_UP_MS, signal, (budget) =>
       peers.statuses([{ name, apiUrl }], budget),
     )
-    if (status?.kind === 'reachable' && status.lsn > end) return
-    await clock.sleep(POLL_MS, signal)
-  }
-  throw new Error(`${name}, the way back, does not have all WAL`)
+    return status?.kind === 'reachable' && status.lsn > end
+  })
+  if (!hasAll) throw new Error(`${name}, the way back, does not have all WAL`)
 }
 
 /** Other data lie in the data directory than the agent remembers. */

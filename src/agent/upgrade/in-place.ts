@@ -8,6 +8,7 @@ import { isLeader } from '../../ha/lease.ts'
 import { freshCycle } from '../../ha/view-loading.ts'
 import { deadlineEvent } from '../../ha/waiting.ts'
 import type { Cycle, Ha } from '../../ha/world.ts'
+import { pollUntil } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { peekSystemIdentifier } from '../../postgres/control-data.ts'
 import { moveDataDirectoryAside } from '../../postgres/data-change/move-aside.ts'
@@ -42,7 +43,7 @@ interface Parts {
 }
 
 const PROMISE_LIMIT_MS = 30_000
-const LOOK_AGAIN_MS = 1000
+const POLL_MS = 1000
 /** The leader keeps no WAL for the way back, and no reader is sent to it. */
 const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: true }
 
@@ -161,7 +162,7 @@ export class InPlaceUpgrade {
       if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
         log.error(`Upgrade in place: ${problem}`)
       const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
-      if (isSame) await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['config', 'leader', 'members'])
+      if (isSame) await deadlineEvent(ha, POLL_MS, signal, ['config', 'leader', 'members'])
     }
   }
 
@@ -222,7 +223,7 @@ export class InPlaceUpgrade {
         if (now?.phase !== begun.phase || JSON.stringify(now.new) !== JSON.stringify(begun.new)) return
         if (await advance(c, now, change(now))) return void (await freshCycle(ha, signal))
       }
-      await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['config'])
+      await deadlineEvent(ha, POLL_MS, signal, ['config'])
     }
   }
 
@@ -290,11 +291,8 @@ export class InPlaceUpgrade {
     const { clock, memory } = this.#parts.ha
     const ending = new AbortController()
     const signal = AbortSignal.any([parent, ending.signal])
-    const watch = async (): Promise<void> => {
-      while (!signal.aborted && inPlaceRecordOf(memory.store.dynamicConfig)?.phase === 'converting')
-        await clock.sleep(LOOK_AGAIN_MS, signal)
-      ending.abort()
-    }
+    const isOver = (): boolean => inPlaceRecordOf(memory.store.dynamicConfig)?.phase !== 'converting'
+    const watch = (): Promise<void> => pollUntil(clock, { everyMs: POLL_MS, signal }, isOver).then(() => ending.abort())
     const [result] = await Promise.all([work(signal).finally(() => ending.abort()), watch()])
     return result
   }

@@ -2,6 +2,7 @@ import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { KEYS } from '../../cluster/view.ts'
 import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
+import { aborted } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
 import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
@@ -78,9 +79,7 @@ export class PrefixSource implements Source {
     const end = (): void => rest.abort()
     signal.addEventListener('abort', end, { once: true })
     this.#rest = rest
-    const ended = new Promise<null>((resolve) => {
-      rest.signal.addEventListener('abort', () => resolve(null), { once: true })
-    })
+    const ended = aborted(rest.signal)
     const waits = URGENT.flatMap((name) => {
       const known = keys.filter(({ key }) => key.startsWith(name))
       // For what is not there each write nearby would end the wait.

@@ -1,4 +1,5 @@
 import type { SrvRecord } from 'node:dns'
+import { errorText } from '../../cluster/error-text.ts'
 import { isObject, parseJson } from '../../cluster/json.ts'
 import type { NameCache } from '../../http/lookup.ts'
 import type { Budget } from '../../ports/clock.ts'
@@ -37,7 +38,7 @@ export async function bootstrapEndpoints(
     const hosts = addresses.map(({ address, family }) => (family === 6 ? `[${address}]` : address))
     return [...new Set(hosts)].map((host) => `${protocol}://${host}:${port}`)
   } catch (error) {
-    deps.log.warning(`Can not resolve ${name}: ${error instanceof Error ? error.message : String(error)}`)
+    deps.log.warning(`Can not resolve ${name}: ${errorText(error)}`)
     return []
   }
 }

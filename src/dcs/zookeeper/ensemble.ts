@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { isObject, parseJson } from '../../cluster/json.ts'
 import { later } from '../../cluster/time.ts'
 import { createHttpClient, type HttpClient } from '../../http/client.ts'
@@ -40,7 +41,7 @@ export class Ensemble {
         try {
           return (await this.#names.addresses(host)).map(({ address }) => ({ name: host, address, port }))
         } catch (error) {
-          reasons.push(`${host}: ${error instanceof Error ? error.message : String(error)}`)
+          reasons.push(`${host}: ${errorText(error)}`)
           return []
         }
       }),
@@ -58,7 +59,7 @@ export class Ensemble {
 /** No answer of Exhibitor is waited for longer (spec dcs.md 3.6). */
 const ANSWER_MS = 3100
 
-/** What one of them has told last. When nobody answers it goes on to count. */
+/** The server list from Exhibitor. The last list is kept while Exhibitor is unreachable. */
 class Exhibitor {
   readonly #options: ExhibitorOptions
   readonly #deps: Deps

@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { Pauses } from '../../http/budget.ts'
 import type { TlsOutcome } from '../../http/tls.ts'
-import { type Budget, type Clock, type Random, withBudget } from '../../ports/clock.ts'
+import { aborted, type Budget, type Clock, type Random, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming, Effort, Lease } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Ensemble } from './ensemble.ts'
@@ -100,7 +100,7 @@ export class Session {
       this.#connecting ??= this.#connect().finally(() => {
         this.#connecting = null
       })
-      const connection = await Promise.race([this.#connecting, aborted(budget.signal)])
+      const connection = await Promise.race([this.#connecting, aborted(budget.signal).then(() => 'no time is left')])
       if (typeof connection !== 'string') return connection
       if (budget.signal.aborted) break
       reason = connection
@@ -242,11 +242,4 @@ export class Session {
       }
     }
   }
-}
-
-function aborted(signal: AbortSignal): Promise<string> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve('no time is left')
-    else signal.addEventListener('abort', () => resolve('no time is left'), { once: true })
-  })
 }

@@ -18,7 +18,6 @@ import type { Fence } from '../../ports/fence.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { PostgresPorts } from '../../ports/postgres.ts'
 import type { ControlData, DataDirectoryContent } from '../../ports/postgres-data.ts'
-import { NO_PROBES } from '../../ports/postgres-probes.ts'
 import type { RewindSource, ServerRole } from '../../ports/postgres-recovery.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { Observation, ObservationOutcome, OpenTransaction } from '../../ports/postgres-sql.ts'
@@ -547,7 +546,14 @@ export class Scene {
         unblockReplay: async () => act('unblock replay', []),
         nudgeWal: async () => {},
       },
-      probes: { ...NO_PROBES },
+      probes: {
+        read: () => null,
+        testDisk: () => {},
+        isDiskTestPending: () => false,
+        testConnection: () => {},
+        testLogin: () => {},
+        reaches: async () => null,
+      },
       callbacks: {
         get attempted() {
           return server.callbackAttempted

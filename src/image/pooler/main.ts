@@ -3,14 +3,16 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rm } from 'node:fs/promises'
 import { hostname } from 'node:os'
+import { errorText } from '../../cluster/error-text.ts'
 import { putFile } from '../../files/put-file.ts'
+import { pollUntil } from '../../ports/clock.ts'
 import { systemClock as clock } from '../../system/clock.ts'
 import { exitAfterOutput } from '../../system/exit.ts'
 import { FILES, FOLDER, PORT, poolerConfiguration } from './configuration.ts'
 
 /** Exit code: variables cannot be used. */
 const REFUSED = 78
-const LOOK_MS = 200
+const POLL_MS = 200
 const RESTART_MS = 1000
 const CERTIFICATE_MS = 60_000
 /** Nodes go on sending new clients for a moment after a pod has left its Service. */
@@ -47,7 +49,7 @@ async function keepRouter(): Promise<never> {
 
 async function serve(tlsFiles: readonly string[], end: AbortSignal): Promise<number> {
   say('PgBouncer starts when the router has found the primary')
-  while (!existsSync(FILES.databases) && !end.aborted) await clock.sleep(LOOK_MS, end)
+  await pollUntil(clock, { everyMs: POLL_MS, signal: end }, () => existsSync(FILES.databases))
   if (end.aborted) return 0
   const pgbouncer = start('pgbouncer', [FILES.pgbouncer])
   const served = followCertificates(tlsFiles, pgbouncer, end).then(waitForClients)
@@ -69,7 +71,7 @@ async function followCertificates(paths: readonly string[], pgbouncer: ChildProc
 async function waitForClients(): Promise<void> {
   say('this pod ends when its last client has left')
   await clock.sleep(LATE_CLIENTS_MS, NEVER)
-  while (await hasClients()) await clock.sleep(RESTART_MS, NEVER)
+  await pollUntil(clock, { everyMs: RESTART_MS, signal: NEVER }, async () => !(await hasClients()))
 }
 
 /** A line of the kernel's table: our port as the local one, in the state "established". */
@@ -88,7 +90,7 @@ function start(program: string, args: readonly string[]): ChildProcess {
 pool().then(
   (code) => exitAfterOutput(code, RESTART_MS),
   (error: unknown) => {
-    say(error instanceof Error ? error.message : String(error))
+    say(errorText(error))
     exitAfterOutput(1, RESTART_MS)
   },
 )

@@ -72,8 +72,6 @@ interface Copy {
 /** Makes this member a copy of another one, with pg_basebackup or the operator's methods. */
 export class ReplicaCopies implements Copies {
   readonly replacement: Replacement
-  /** Runs before a copy, and writes the files that a replica method needs. */
-  prepareMethods: () => Promise<void> = async () => {}
   readonly #parts: CopyParts
   readonly #progress: BackupProgress
   /** Why the last method did not work. */
@@ -159,7 +157,7 @@ export class ReplicaCopies implements Copies {
     server.enters('creating replica')
     const keywords = upstreamKeywords(request.source, config.postgresql.replication, config)
     const names = methodNames(config, request)
-    if (names.some((name) => name !== 'basebackup')) await this.prepareMethods()
+    if (names.some((name) => name !== 'basebackup')) await this.#parts.agent?.()?.prepareReplicaMethods()
     const methods = keywords ? names : names.filter((name) => needsNoSource(config, name))
     const { source: upstream, systemIdentifier = null } = request
     const done = await passwordFile.lend(keywords, (env) =>

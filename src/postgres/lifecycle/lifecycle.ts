@@ -40,8 +40,6 @@ export class Lifecycle implements ServerLifecycle {
   preparePromotion: (signal: AbortSignal) => Promise<void> = async () => {}
   /** Awaited before a stopped server starts as a standby. */
   beforeFollowing: (signal: AbortSignal) => Promise<void> = async () => {}
-  /** The agent's own question before a promotion. While it applies, it counts as a `pre_promote` script. */
-  promotionCheck: { applies(): boolean; passes(signal: AbortSignal): Promise<boolean> } | null = null
 
   /** @param beforeStart awaited before each start, also that of a restart */
   constructor(parts: LifecycleParts, beforeStart: (signal: AbortSignal) => Promise<void> = async () => {}) {
@@ -167,11 +165,14 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   hasPrePromoteScript(): boolean {
-    return Boolean(this.#parts.config().postgresql.prePromote) || this.promotionCheck?.applies() === true
+    return (
+      Boolean(this.#parts.config().postgresql.prePromote) || this.#parts.agent?.()?.promotionCheck.applies() === true
+    )
   }
 
   async prePromote(signal: AbortSignal): Promise<boolean> {
-    if (this.promotionCheck?.applies() && !(await this.promotionCheck.passes(signal))) return false
+    const check = this.#parts.agent?.()?.promotionCheck
+    if (check?.applies() && !(await check.passes(signal))) return false
     const command = this.#parts.config().postgresql.prePromote
     if (!command) return true
     const code = await runHook(this.#parts, command, signal)

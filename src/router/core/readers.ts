@@ -20,7 +20,7 @@ export const NO_READERS: Readers = { chosen: [], fitSince: {} }
 /** A pooler ends connections whenever its list changes: a member that comes and goes is left out for so long. */
 const BACK_MS = 10_000
 
-/** Who is unfit leaves at once; who was, comes back after a while. */
+/** Removes unhealthy replicas at once, and restores them after `BACK_MS`. */
 export function chooseReaders(
   before: Readers,
   {

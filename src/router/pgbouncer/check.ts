@@ -1,9 +1,10 @@
 import { existsSync } from 'node:fs'
+import { errorText } from '../../cluster/error-text.ts'
 import type { Problem } from '../../cluster/problem.ts'
 import type { Target } from '../core/route.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
 import { readIniFiles } from './ini-files.ts'
-import { type PoolerConfig, placesOfWriters, textOf } from './pooler.ts'
+import { type PoolerConfig, placesOfWriters } from './pooler.ts'
 
 export type CheckFinding = Pick<Problem, 'severity' | 'text'>
 
@@ -110,6 +111,6 @@ export async function checkPooler(
     }
   } catch (error) {
     const user = 'run this as the user of the pooler'
-    return [{ severity: 'error', text: `its console cannot be reached: ${textOf(error)} (${user})` }]
+    return [{ severity: 'error', text: `its console cannot be reached: ${errorText(error)} (${user})` }]
   }
 }

@@ -1,5 +1,6 @@
 import { basename, dirname } from 'node:path'
 import type { Client } from 'pg'
+import { errorText } from '../../cluster/error-text.ts'
 import { createClient } from '../../pg-client/client.ts'
 
 /** One row of the console; every value is text there. */
@@ -51,7 +52,7 @@ export class Console {
       await this.#client.query(command)
       return null
     } catch (error) {
-      return error instanceof Error ? error.message : String(error)
+      return errorText(error)
     }
   }
 

@@ -1,10 +1,10 @@
-import { elapsedMs } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { pollUntil } from '../../ports/clock.ts'
 import { type Console, type ConsoleRow, setting } from './console.ts'
 
 /** What has ended by itself so soon needs no help. */
 const PATIENCE_MS = 50
-const LOOK_MS = 20
+const POLL_MS = 20
 /** Those who hang have done so for longer: since before there was a new primary. */
 const HUNG_S = 1
 /** A client that has waited for half of that might reach the time limit too. It gets so long to be served first. */
@@ -35,10 +35,8 @@ export async function cutConnections(console: Console, clock: Clock, spared: rea
 
 /** Before 1.24 a time limit ends them, for a moment. It would also end those who waited for the new primary, and wait still. */
 async function endLongOnes(console: Console, clock: Clock, spared: readonly string[], count: number): Promise<void> {
-  const waitWhile = async (holds: () => Promise<boolean>, limitMs: number): Promise<void> => {
-    const begun = clock.now()
-    while ((await holds()) && elapsedMs(begun, clock.now()) < limitMs) await clock.sleep(LOOK_MS, NEVER)
-  }
+  const waitWhile = (holds: () => Promise<boolean>, limitMs: number): Promise<unknown> =>
+    pollUntil(clock, { everyMs: POLL_MS, limitMs, signal: NEVER }, async () => !(await holds()))
   const settings = await console.ask('SHOW CONFIG')
   const changed: string[] = []
   const set = (key: string, value: number): Promise<unknown> => {

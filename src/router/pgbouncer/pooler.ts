@@ -1,9 +1,11 @@
 import { existsSync } from 'node:fs'
 import { access, constants, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { errorText } from '../../cluster/error-text.ts'
 import type { HoldOutcome } from '../../cluster/routing.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { pollUntil } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Reader } from '../core/readers.ts'
 import type { Target } from '../core/route.ts'
@@ -46,7 +48,7 @@ export interface HoldOrder {
 
 /** A login that goes to a primary which is lost never ends. */
 const LOST_LOGINS_MS = 50
-const LOGINS_LOOK_MS = 5
+const LOGINS_POLL_MS = 5
 /** After clients were let go the pooler tries a failed login again at once, for so long. */
 const EAGER_MS = 1000
 /** PAUSE may be answered until clients are let go. */
@@ -103,7 +105,7 @@ export class Pooler {
     const pause = this.#insistence
       .carryOutOnce(() => this.#beginPause(order))
       .catch((error: unknown) => {
-        this.#log.error(`${this.config.socket}: clients do not wait: ${textOf(error)}`)
+        this.#log.error(`${this.config.socket}: clients do not wait: ${errorText(error)}`)
         if (this.#pause === pause) this.#pause = null
         return null
       })
@@ -135,10 +137,10 @@ export class Pooler {
    * succeeds. So no login begins any more, and the last one ends. Clients share the connections that there are.
    */
   async #endLogins(console: Console, limitMs: number): Promise<void> {
-    const begun = this.#clock.now()
+    const deadline = later(this.#clock.now(), limitMs)
     await console.tell('SET default_pool_size = 1')
-    while ((await countOf(console, 'sv_login')) > 0 && elapsedMs(begun, this.#clock.now()) < limitMs)
-      await this.#clock.sleep(LOGINS_LOOK_MS, NEVER)
+    const polling = { everyMs: LOGINS_POLL_MS, limitMs: deadline - this.#clock.now(), signal: NEVER }
+    await pollUntil(this.#clock, polling, async () => (await countOf(console, 'sv_login')) === 0)
   }
 
   /**
@@ -288,8 +290,4 @@ export async function placesOfWriters(
 async function countOf(console: Console, column: string): Promise<number> {
   const rows = await console.ask('SHOW POOLS')
   return rows.reduce((sum, row) => sum + (row['database'] === 'pgbouncer' ? 0 : Number(row[column] ?? 0)), 0)
-}
-
-export function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

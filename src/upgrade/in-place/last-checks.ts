@@ -22,7 +22,7 @@ export async function checkCluster(
   { login, parameters }: { readonly login: Login | null; readonly parameters: JsonObject },
   signal: AbortSignal,
 ): Promise<string | null> {
-  const patient = withoutHurry(server)
+  const patient = withDedicatedSession(server)
   const source = await inspectSource(patient)
   const facts = await targetFacts(patient, target, login && { login, workDir: place.path }, signal)
   refuseBlockers(findingsInPlace(source, facts, { slots: await carriedSlots(patient), parameters }))
@@ -31,11 +31,11 @@ export async function checkCluster(
 
 /** For the last moment: a consumer may have left since, or a client may have written. @throws {Error} */
 export async function checkSlots(server: Server): Promise<void> {
-  refuseBlockers(ofCarriedSlots(await carriedSlots(withoutHurry(server))))
+  refuseBlockers(ofCarriedSlots(await carriedSlots(withDedicatedSession(server))))
 }
 
 /** Large catalogs take longer than the agent's usual limit, and no session stays open in each database. */
-function withoutHurry(server: Server): Server {
+function withDedicatedSession(server: Server): Server {
   return { rows: (database, sql) => server.rowsApart?.(database, sql) ?? server.rows(database, sql) }
 }
 

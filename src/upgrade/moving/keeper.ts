@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import type { Json } from '../../cluster/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { ClusterView } from '../../cluster/view.ts'
@@ -124,7 +125,7 @@ export class UpgradeKeeper {
     try {
       return this.#tell(await turn)
     } catch (error) {
-      return this.#tell({ ok: false, text: error instanceof Error ? error.message : String(error) })
+      return this.#tell({ ok: false, text: errorText(error) })
     } finally {
       this.#looks -= 1
     }

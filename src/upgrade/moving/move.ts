@@ -1,5 +1,5 @@
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
+import { type Budget, type Clock, pollUntil, withBudget } from '../../ports/clock.ts'
 import { moveBegun, moveCalledOff, moveDone, otherSide, type Side, type UpgradeRecord } from '../core/record.ts'
 import { ServerRefused } from '../server.ts'
 import { readRecord, type StoredRecord, type Tree, writeRecord } from './record-store.ts'
@@ -131,13 +131,10 @@ async function bothFollow(from: MovingSide, to: MovingSide): Promise<string | nu
 
 /** @returns the position behind the last thing that a client has written */
 async function closed({ clock, signal }: Move, server: SideServer, step: number, deadline: Instant): Promise<string> {
-  for (;;) {
-    const position = await server.lastPosition(step)
-    if (position !== null) return position
-    if (clock.now() > deadline || signal.aborted)
-      throw new Obstacle('sessions of clients, or prepared transactions, do not end')
-    await clock.sleep(POLL_MS, signal)
-  }
+  const polling = { everyMs: POLL_MS, limitMs: deadline - clock.now(), signal }
+  const position = await pollUntil(clock, polling, () => server.lastPosition(step))
+  if (position === null) throw new Obstacle('sessions of clients, or prepared transactions, do not end')
+  return position
 }
 
 /** Until the other side has everything, and every standby that could be promoted knows that this side is closed. */

@@ -1,4 +1,4 @@
-import { later } from '../../cluster/time.ts'
+import { backoff, later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { SIDE_COMMENT, UPGRADE_ROLE } from '../following/side.ts'
 import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
@@ -54,7 +54,7 @@ export async function beginConsistentSnapshots(pair: DatabasePair, table: string
           null,
         )
     }
-    await pair.clock.sleep(FIRST_PAUSE_MS * 2 ** attempt, pair.signal)
+    await pair.clock.sleep(backoff(FIRST_PAUSE_MS, Infinity, attempt), pair.signal)
   }
 }
 

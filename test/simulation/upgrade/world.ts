@@ -4,7 +4,6 @@ import { later } from '../../../src/cluster/time.ts'
 import { EMPTY_VIEW } from '../../../src/cluster/view.ts'
 import { budgetOf } from '../../../src/ports/clock.ts'
 import { DONE, type StoreOutcome } from '../../../src/ports/dcs.ts'
-import { NO_ROUTERS } from '../../../src/ports/routers.ts'
 import { otherSide, parseUpgradeRecord, type Side } from '../../../src/upgrade/core/record.ts'
 import { UpgradeKeeper } from '../../../src/upgrade/moving/keeper.ts'
 import { type MovingSide, moveClients } from '../../../src/upgrade/moving/move.ts'
@@ -94,7 +93,10 @@ export class UpgradeWorld {
       }),
       tree: async () => this.#tree(process),
       server: this.#server(process, side),
-      routers: NO_ROUTERS,
+      routers: {
+        hold: async () => ({ routers: 0, held: 0, open: 0, tookMs: 0, unheld: [] }),
+        release: () => {},
+      },
       onChange: () => {},
     })
     this.#agents.set(side, { process, keeper })
