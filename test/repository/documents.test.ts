@@ -8,6 +8,7 @@ import { parse } from 'yaml'
 import { readOptions } from '../../src/agent/adopt/options.ts'
 import { readArguments as readAgentArguments } from '../../src/agent/arguments.ts'
 import { readInitOptions } from '../../src/agent/init/options.ts'
+import { TASKS } from '../../src/cluster/background-tasks.ts'
 import { flag, text } from '../../src/ctl/cli/options.ts'
 import { parseOptions, readArguments } from '../../src/ctl/cli/parse.ts'
 import { COMMANDS } from '../../src/ctl/commands.ts'
@@ -190,3 +191,11 @@ for (const name of ['matriarch.service', 'matriarch-router.service'])
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' })
     assert.deepEqual([status, stderr.split('\n').filter((line) => line.includes(name))], [0, []])
   })
+
+test('the architecture lists every background task', () => {
+  const page = read('docs/development/architecture.md')
+  assert.deepEqual(
+    Object.keys(TASKS).filter((name) => !page.includes(`\`${name}\``)),
+    [],
+  )
+})

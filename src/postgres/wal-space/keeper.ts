@@ -106,6 +106,7 @@ export class WalKeeper implements GivenUpSlots {
 
   /** On a disk with little room it asks to be repeated before the next cycle. */
   async run(watch: WalWatch): Promise<TaskOutcome> {
+    if (watch.signal.aborted) return {}
     const repeatMs = Math.max(MIN_PAUSE_MS, (await this.#check(watch)) / FASTEST_BYTES_PER_MS)
     return repeatMs < watch.cluster().settings.loopWaitMs ? { repeatMs } : {}
   }
