@@ -68,7 +68,7 @@ export interface MemberStatus {
   readonly progress?: ProgressVerdict
   /** Of a server that archives its WAL; missing or `null`: it does not. */
   readonly archiving?: Archiving | null
-  /** Of the leader, where the cluster looks after its backups; missing or `null` elsewhere. */
+  /** Of the leader, where the cluster manages its backups; missing or `null` elsewhere. */
   readonly backups?: BackupFigures | null
   /** As in the member key. */
   readonly scheduledRestart: JsonObject | null
@@ -125,7 +125,7 @@ export interface RestartAnswer {
 export interface AgentControl {
   status(): MemberStatus
   /**
-   * Looks into the running server, shared by all who ask at the same time; an answer younger than `maxAgeMs` is used
+   * Queries the running server, shared by all who ask at the same time; an answer younger than `maxAgeMs` is used
    * again. Ends by `budget` even if PostgreSQL hangs.
    */
   observe(maxAgeMs: number, budget: Budget): Promise<ObservationOutcome>

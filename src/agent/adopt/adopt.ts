@@ -38,7 +38,7 @@ export async function adopt(argv: readonly string[]): Promise<number> {
   }
   let connection: SqlConnection | null = null
   try {
-    const found = await look(options)
+    const found = await inspectHost(options)
     connection = found.connection
     return await perform(found, options)
   } catch (error) {
@@ -110,7 +110,7 @@ async function confirm(): Promise<boolean> {
 
 // -- what there is
 
-async function look(options: AdoptOptions): Promise<Found> {
+async function inspectHost(options: AdoptOptions): Promise<Found> {
   const path = resolve(options.config)
   const present = await readDocument(path)
   const other = options.join === null ? null : await readDocument(options.join)

@@ -61,7 +61,7 @@ export class InPlaceUpgrade {
   /** This run of the agent has stopped the primary for pg_upgrade. */
   #hasStopped = false
   #isWayBack = false
-  /** The last look found neither a record nor a work directory. Looking again would block the agent on a hung disk. */
+  /** The last check found neither a record nor a work directory. Checking again would block the agent on a hung disk. */
   #isAtRest = false
 
   constructor(parts: Parts) {
@@ -85,7 +85,7 @@ export class InPlaceUpgrade {
     return this.#isWayBack ? WAY_BACK_TAGS : {}
   }
 
-  /** Before the agent first looks at its server. */
+  /** Before the agent first inspects its server. */
   async start(view: ClusterView): Promise<void> {
     this.#view = view
     await this.#usePrograms(this.#recordOf(view))
@@ -227,7 +227,7 @@ export class InPlaceUpgrade {
     }
   }
 
-  /** Beside the cycle, which goes on looking after the primary. */
+  /** Beside the cycle, which goes on managing the primary. */
   async #prepare(record: InPlaceRecord): Promise<void> {
     const { ha, server, log, signal } = this.#parts
     this.#isPreparing = true
