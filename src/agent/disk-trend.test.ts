@@ -57,3 +57,10 @@ test('the time that retained WAL leaves is known after two seconds, and only whi
   }
   assert.deepEqual([left(102, 101), left(102, 101, 100), left(100, 100, 100)], [null, 100_000, null])
 })
+
+test('a disk that was full and has its space back is not filling up', () => {
+  assert.equal(
+    after(30, (minute) => (minute < 18 ? 1.4 : minute < 28 ? 0.1 : 1.3)),
+    null,
+  )
+})

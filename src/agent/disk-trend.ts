@@ -78,5 +78,7 @@ function forecast(samples: readonly Sample[], last: Sample, { leastMs, ahead }: 
   const offset = (sample: Sample): number => elapsedMs(first.at, sample.at) - at
   const bytesPerMs = mean((sample) => offset(sample) * (level(sample) - free)) / mean((sample) => offset(sample) ** 2)
   const fullInMs = last.freeBytes / -bytesPerMs
-  return bytesPerMs < 0 && fullInMs < seenMs * ahead ? Math.round(fullInMs) : null
+  // A disk that was full for a while and has its space back still tilts the line.
+  const hasRecovered = level(first) - level(last) < (-bytesPerMs * seenMs) / 2
+  return bytesPerMs < 0 && !hasRecovered && fullInMs < seenMs * ahead ? Math.round(fullInMs) : null
 }

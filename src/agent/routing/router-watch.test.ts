@@ -20,3 +20,9 @@ test('a short visit, a restart and a rollout are no problem', () => {
   assert.deepEqual(reported({ 0: ['check'], 10: [], 20: [] }), [])
   assert.deepEqual(reported({ 0: ['a'], 10: ['a'], 20: [], 21: ['a'], 30: ['a', 'b'], 40: ['b'], 50: ['b'] }), [])
 })
+
+test('a router whose PgBouncer is still starting is no problem, and one that keeps failing is', () => {
+  const watch = new RouterWatch()
+  const at = (second: number, ...failing: string[]): string => watch.lasting(failing, (second * 1000) as Instant).join()
+  assert.deepEqual([at(0, 'a'), at(10, 'a', 'b'), at(20, 'a', 'b'), at(25), at(40, 'a')], ['', '', 'a', '', ''])
+})

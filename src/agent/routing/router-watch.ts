@@ -4,11 +4,20 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 const SETTLED_MS = 5000
 /** No router signs off, so one that was removed on purpose must be forgotten. */
 const REMEMBERED_MS = 900_000
+/** A new router starts before its PgBouncer. */
+const POOLER_START_MS = 20_000
 
 /** Notices that the last router of a cluster has gone. Names change with each rollout, so one that leaves among others is no news. */
 export class RouterWatch {
   #presentSince: Instant | null = null
+  #failingSince: ReadonlyMap<string, Instant> = new Map()
   #last: { readonly names: readonly string[]; readonly goneSince: Instant | null } | null = null
+
+  /** @param failing the routers that cannot control a pooler now @returns those for which that has lasted */
+  lasting(failing: readonly string[], now: Instant): readonly string[] {
+    this.#failingSince = new Map(failing.map((router) => [router, this.#failingSince.get(router) ?? now]))
+    return failing.filter((router) => elapsedMs(this.#failingSince.get(router) ?? now, now) >= POOLER_START_MS)
+  }
 
   /** @returns the problem; `null`: there is none */
   see(present: readonly string[], now: Instant): string | null {
@@ -22,6 +31,6 @@ export class RouterWatch {
     this.#last = { ...this.#last, goneSince }
     const awayMs = elapsedMs(goneSince, now)
     if (awayMs < SETTLED_MS || awayMs > REMEMBERED_MS) return null
-    return `no router is connected any more, so its clients do not follow the primary. Start matriarch router on ${this.#last.names.join(', ')}`
+    return `no router is connected any more, so its clients do not follow the primary. Unless it was removed on purpose, start matriarch router on ${this.#last.names.join(', ')}`
   }
 }

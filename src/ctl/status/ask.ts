@@ -86,7 +86,8 @@ async function storedUrls(
     const store = await stores.open(cluster, group, { deadline, signal: time.signal })
     const outcome = await store.load({ deadline, signal: time.signal })
     if (outcome.kind === 'done') return outcome.value.members.flatMap(({ data }) => data.apiUrl ?? [])
-    failed.push(`${stores.description}: ${outcome.reason}`)
+    const prefix = `${stores.description}: `
+    failed.push(outcome.reason.startsWith(prefix) ? outcome.reason : prefix + outcome.reason)
   } catch (error) {
     failed.push(errorText(error))
   } finally {

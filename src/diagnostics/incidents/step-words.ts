@@ -38,7 +38,7 @@ const WORDS: StepWords = {
     'store unreachable': ({ reason }) => `got no answer from the DCS${because(reason)}`,
     problems: ({ texts }) => {
       const told = Array.isArray(texts) ? texts.flatMap((text) => textOf(text) ?? []) : []
-      return told.length > 0 ? `needs help: ${told.join('; ')}` : 'no longer has a problem that needs manual action'
+      return told.length > 0 ? `reported: ${told.join('; ')}` : 'no longer reports a problem'
     },
     'REST request': (detail) => `was asked by ${askerWords(detail)}: ${plain(detail.request)}`,
     'failover request': ({ leader, member }) => `saw the request${aimed(leader, member)}`,
