@@ -103,8 +103,9 @@ export class TimelineLimit {
     const written = Number(await readText(join(this.#parts.dataDirectory.path, LIMIT_FILE))) || null
     const cluster = this.#cluster()
     if (cluster === 'unknown') return written
-    // A restored member, or a former standby cluster, takes all of the archive until its promotion has ended.
-    if (cluster === 'any' || (written === NO_LIMIT && !cluster.hasPrimary)) return NO_LIMIT
+    if (cluster === 'any') return NO_LIMIT
+    // The DCS is behind these data: it was restored, or they were, or this was a standby cluster. Any later timeline may hold commits.
+    if (!cluster.hasPrimary && Math.max(written ?? 0, this.#ofBackup) > cluster.current) return NO_LIMIT
     return Math.max(this.#ofBackup, cluster.current === this.#available ? cluster.current : cluster.parent)
   }
 
