@@ -159,6 +159,7 @@ test('leftovers, in tablespaces too, prevent only a start with an upstream, also
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
   assert.ok(await isUnprepared(member.dataDir))
   assert.equal(await member.lifecycle.follow({ ...ALONE, upstream: member.upstream }, never), 'failed')
+  assert.equal(await member.lifecycle.restart({ timeoutMs: null }, never), 'failed', 'a restart keeps the upstream')
   assert.deepEqual(await suspectsOf(member), [`${table}_init`, index])
   assert.deepEqual(await present(), [true, true])
 })

@@ -8,6 +8,7 @@ import type { FollowRequest, LaunchRequest, StartOutcome } from '../../ports/pos
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { CallbackRunner } from '../callbacks.ts'
+import type { RecoverySettings } from '../configuration/recovery-settings.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataLockDescriptors } from '../data-lock.ts'
@@ -50,6 +51,8 @@ export interface ServerFiles {
   /** For a reload. */
   writeServerConfiguration(signal: AbortSignal): Promise<void>
   readonly pendingRestart: PendingRestart
+  /** The recovery settings of the next start. */
+  readonly recovery: RecoverySettings | null
 }
 
 export interface LaunchPlan extends Listening {
@@ -203,7 +206,9 @@ async function launchServer(
     if (plan) await placeWal({ config, log, problems }, signal)
     if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
     else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
-      await prepareStandby(parts, { ...command(plan), isGivenUp, hasUpstream: Boolean(following?.upstream) }, signal)
+      // A restart names no upstream, and keeps the one in the recovery settings.
+      const hasUpstream = Boolean(following?.upstream ?? files.recovery?.primaryConninfo)
+      await prepareStandby(parts, { ...command(plan), isGivenUp, hasUpstream }, signal)
       // pg_ctl_timeout is for one start.
       if (timeoutMs === null) launch.since = clock.now()
     }
