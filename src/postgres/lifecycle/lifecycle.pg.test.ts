@@ -484,6 +484,11 @@ test('1.9 a promotion that is under way is known to the next agent, who can see 
   assert.equal(first.postgres.role, 'promoted')
   first.close()
 
+  const unanswered = agent()
+  await unanswered.lifecycle.adopt(AbortSignal.abort())
+  assert.equal(unanswered.postgres.role, 'promoted', 'also if the server does not answer')
+  unanswered.close()
+
   const second = agent()
   await second.lifecycle.adopt(never)
   assert.equal(second.postgres.role, 'promoted')

@@ -191,7 +191,9 @@ export class Lifecycle implements ServerLifecycle {
   /** What an agent does when it begins, about a server that runs already or does not (spec postgres.md 1.4). */
   async adopt(signal: AbortSignal): Promise<void> {
     const { server, sql, dataDirectory } = this.#parts
-    server.becomes(await dataDirectory.role())
+    const found = await dataDirectory.role()
+    // A server that is being promoted may not answer, and must not be taken for a replica.
+    server.becomes(found === 'replica' ? await this.#roleInRecovery() : found)
     if (server.isAlive()) {
       server.enters('starting')
       await this.resolveStarting(signal)
