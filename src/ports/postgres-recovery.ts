@@ -23,6 +23,8 @@ export interface Recovery {
   writeDoubt(doubt: WalDoubt | null): Promise<void>
   /** A relation file of the stopped server that a crash may have left. With one it must neither follow nor be rewound. */
   suspectFile(signal: AbortSignal): Promise<string | null>
+  /** A rewind was interrupted, and no second one can finish it. Absent where such data are always moved aside. */
+  isRewindLost?(): Promise<boolean>
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
   /** The last record of a stopped primary that is more than its own bookkeeping; `null`: cannot be known. */

@@ -231,3 +231,15 @@ test('suspect data stay while the leader is not promoted, and a refused copy is 
   for (let i = 0; i < 4; i++) await s.cycle()
   assert.deepEqual([asked, s.did('set data aside')], [1, false])
 })
+
+for (const isAllowed of [true, false])
+  test(`half-rewound data that cannot be moved aside ${isAllowed ? 'are replaced with' : 'stay without'} remove_data_directory_on_rewind_failure`, async () => {
+    // pg_rewind had written its control file, so the histories look alike.
+    const s = new Scene().leader('b').stopped('shut down in recovery')
+    s.server.starts = false
+    s.server.rewindSource = { kind: 'primary', timeline: timeline(s.server.timeline), lsn: lsn(5000), history: [] }
+    Object.assign(s.ha.recovery, { removeOnRewindFailure: isAllowed, isRewindLost: async () => !s.did('clone') })
+    s.ha.copies.fateOfOldData = async () => ({ kind: 'overwritten' })
+    for (let i = 0; i < 4 && !s.did('clone'); i++) await s.cycle()
+    assert.equal(s.did('clone'), isAllowed)
+  })

@@ -27,7 +27,7 @@ import { isRepairDue, planRepair, type RepairFacts, type RepairMeans } from './r
 import { type ReplaceScope, replaceData } from './replace-data.ts'
 import { saveDivergedWal } from './save-wal.ts'
 import { noteCrashRecovery } from './start.ts'
-import { replaceSuspectData } from './suspect-data.ts'
+import { replaceUnusableData } from './suspect-data.ts'
 
 /** What taking back data that have left the leader's history takes. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
@@ -48,7 +48,16 @@ export async function repairDivergence(c: RepairScope): Promise<CycleResult | nu
   // The search reads every directory, so it waits for a refused start or a rewind that is due.
   const isStuck = !c.postgres.isAlive() && (c.memory.start.failed || c.memory.divergence.state === 'needed')
   const suspect = isStuck ? await c.recovery.suspectFile(c.signal) : null
-  if (suspect) return replaceSuspectData(c, source, suspect)
+  // No setting has to allow this copy, because the old data are kept.
+  if (suspect)
+    return replaceUnusableData(c, source, { because: `${suspect} may be left over from a crash`, keepsOldData: true })
+  // The refused start has tried to move them aside, which fails on a mount point.
+  const setting = isStuck && c.memory.divergence.state !== 'needed' ? removalSetting(c) : null
+  if (setting && (await c.recovery.isRewindLost?.()))
+    return replaceUnusableData(c, source, {
+      because: `The data are half rewound, and ${setting} is set`,
+      keepsOldData: false,
+    })
   const facts = repairFacts(c)
   if (!isRepairDue(facts)) return null
   const repair = planRepair(facts, await repairMeans(c))

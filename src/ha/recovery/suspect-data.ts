@@ -12,13 +12,13 @@ import { type ReplaceScope, replaceData } from './replace-data.ts'
 const DAY_MS = 86_400_000
 
 /**
- * Only a new copy is free of a file that a crash may have left. It needs no setting's consent, because the old data are kept.
- * @returns `null`: not now. The start that follows is refused, and reports the file
+ * Makes a new copy for data that must be neither started nor rewound.
+ * @returns `null`: not now. The start that follows is refused, and reports why
  */
-export async function replaceSuspectData(
+export async function replaceUnusableData(
   c: ReplaceScope & Pick<Cycle, 'settings' | 'signal' | 'actions'>,
   source: Upstream,
-  file: string,
+  { because, keepsOldData }: { readonly because: string; readonly keepsOldData: boolean },
 ): Promise<CycleResult | null> {
   const { memory, settings, clock, log } = c
   if (settings.paused || settings.standbyCluster || isWalUnreadable(memory.wal.doubt)) return null
@@ -26,10 +26,10 @@ export async function replaceSuspectData(
   const leader = await askSource(c, source)
   const own = await c.dataDirectory.systemIdentifier(c.signal)
   if (leader.kind !== 'primary' || (leader.systemIdentifier ?? own) !== own) return null
-  log.warning(`${file} may be left over from a crash. This member gets a new copy, and its old data are kept`)
+  log.warning(`${because}. This member gets a new copy${keepsOldData ? ', and its old data are kept' : ''}`)
   const action = longAction('reinitialize')
   return beginOrBusy(c, action, result('action-in-progress', action.text), async (signal) => {
-    const outcome = await replaceData(c, source, signal, { keepsOldData: true })
+    const outcome = await replaceData(c, source, signal, { keepsOldData })
     if ('reason' in outcome) {
       log.error(`Keeping the data directory: ${outcome.reason}`)
       did(c, 'keep the data', { because: outcome.reason })

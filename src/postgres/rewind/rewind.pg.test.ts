@@ -10,6 +10,7 @@ import { Commands } from '../command-runner.ts'
 import { exists } from '../files.ts'
 import { readPostmasterFile } from '../postmaster-file.ts'
 import { processStat } from '../process-table.ts'
+import { fetchFromArchive } from '../restore-command/fetch.ts'
 import { archiveReadySegments } from './archive.ts'
 
 const never = new AbortController().signal
@@ -78,6 +79,17 @@ test('6.1 and 6.3 to 6.5 a diverged primary is rewound and follows; the note of 
   await follow(old, current)
   await hasNewHistory(old)
   assert.doesNotMatch(old.log.lines.join('\n'), /password=/)
+})
+
+test('pg_rewind does not copy a file that the agent of its source is fetching from the archive', async () => {
+  const { old, current } = await diverged()
+  const parts = { config: current.config, clock: systemClock, commands: new Commands(current.config, systemClock) }
+  const rewindMeanwhile = async (path: string): Promise<boolean> => {
+    assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
+    return exists(join(old.dataDir, relative(current.dataDir, path)))
+  }
+  const file = { command: 'cp pg_wal/%f %p', name: '00000002.history' }
+  assert.deepEqual(await fetchFromArchive(parts, file, rewindMeanwhile, never), { kind: 'delivered', value: false })
 })
 
 test('a rewound server keeps its WAL from the redo point on, although the source has recycled it', async () => {
@@ -358,6 +370,7 @@ test('6.5 a rewind without an exit status is never started, although its last fi
     assert.equal(await old.lifecycle.follow(request, never), 'failed')
     assert.match(JSON.stringify(old.problems.list), /cannot_start.*half rewound, and cannot be moved aside.*EACCES/)
     assert.deepEqual([await exists(note), await exists(older)], [true, true])
+    assert.equal(await old.recovery.isRewindLost(), true)
   } finally {
     await chmod(old.root, 0o700)
   }

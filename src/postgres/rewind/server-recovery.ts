@@ -123,6 +123,11 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     return writeDoubtNote(this.#parts.dataDirectory.path, doubt)
   }
 
+  async isRewindLost(): Promise<boolean> {
+    const work = await this.#parts.note().read()
+    return work?.kind === 'rewind' && (await rewindState(this.#parts.dataDirectory.path, work)) === 'lost'
+  }
+
   async suspectFile(signal: AbortSignal): Promise<string | null> {
     // A half-rewound directory has files of the source.
     if (await this.#parts.note().read()) return null
@@ -210,8 +215,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const { dataDirectory, files } = this.#parts
     const note = this.#parts.note()
     const earlier = await note.read()
-    if (earlier?.kind === 'rewind' && (await rewindState(dataDirectory.path, earlier)) === 'lost')
-      return this.#giveUp('an interrupted pg_rewind cannot be resumed')
+    if (await this.isRewindLost()) return this.#giveUp('an interrupted pg_rewind cannot be resumed')
     if (earlier?.kind === 'rewind' && earlier.timeline !== timeline)
       return this.#giveUp('it was half rewound to a server that is no longer the primary')
     const control = await dataDirectory.controlData(signal)
