@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { type JsonObject, printJson } from '../cluster/json.ts'
 import { longAction } from '../cluster/long-action.ts'
 import { memberData } from './member-key.ts'
-import { reinitializeFrom } from './recovery/repair.ts'
+import { reinitializeFrom } from './recovery/replace-data.ts'
 import { reinitialize } from './reinitialize.ts'
 import { Scene } from './testing/scene.ts'
 

@@ -5,7 +5,7 @@ import type { RequestAnswer } from '../ports/control.ts'
 import type { Upstream } from '../ports/upstream.ts'
 import { usableSlots } from './member-key.ts'
 import { type CopyScope, chooseCloneSource, isPromotionAhead, obstacleToCopy } from './recovery/clone.ts'
-import { reinitializeFrom } from './recovery/repair.ts'
+import { reinitializeFrom } from './recovery/replace-data.ts'
 import { freshCycle, type StoreReader } from './view-loading.ts'
 import { type Ha, holdsLock } from './world.ts'
 

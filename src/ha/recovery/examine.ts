@@ -1,13 +1,13 @@
-import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { isWalUnreadable } from '../../cluster/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { LastChange, LocalPosition, RewindSource } from '../../ports/postgres-recovery.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Cycle } from '../world.ts'
-import { compareHistories, type HistoryComparison } from './compare-histories.ts'
+import { compareHistories, type HistoryComparison, historyExcerpt, lossOf, lossText } from './compare-histories.ts'
 import { type DataVerdict, judgeData } from './data-verdict.ts'
-import { compareAgain, noteJudged } from './divergence.ts'
+import { compareAgain, noteComparison, noteJudged, noteObstacle } from './divergence.ts'
 
 type Scope = Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'recovery'>
 
@@ -53,6 +53,59 @@ export async function examineData(
   })
   noteJudged(c.memory, { leader: name, verdict, at: c.clock.now() })
   return { found, end, lastChange, verdict }
+}
+
+/** Asks the leader for its history, and remembers how the local one stands beside it. */
+export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, source: Upstream): Promise<void> {
+  const { memory, recovery, log, journal } = c
+  const name = upstreamName(source)
+  const local = await recovery.localPosition(c.signal)
+  if (!local) return
+  log.info(`Local timeline=${local.timeline} lsn=${printLsn(local.lsn)}`)
+  if (source.kind === 'member' && source.member.data.role !== 'primary') return
+  const leader = await askSource(c, source)
+  if (leader.kind === 'unreachable') {
+    // A server that is being stopped is asked again. One that refuses the login has to be told to a person.
+    const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
+    log[leader.refused ? 'warning' : 'info'](text)
+    if (leader.refused) noteObstacle(memory, leader.reason)
+    return
+  }
+  if (leader.kind === 'in-recovery') {
+    log.info("Leader is still in_recovery and therefore can't be used for rewind")
+    return
+  }
+  log.info(`primary_timeline=${leader.timeline}`)
+  const { found, end, lastChange, verdict } = await examineData(c, name, local, leader)
+  if (verdict === 'other-system') {
+    log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
+    const other = { name, timeline: leader.timeline }
+    return noteComparison(memory, true, { source: other, numberUsedTwice: false, loss: null })
+  }
+  if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
+  const loss = lossOf(local, found, { end, lastChange })
+  const numberUsedTwice = found.because === 'number-used-twice'
+  noteComparison(memory, found.needed, {
+    source: { name, timeline: leader.timeline, fork: found.switchpoint },
+    numberUsedTwice,
+    loss,
+  })
+  journal.record({
+    kind: 'decided',
+    what: found.needed ? 'history diverged' : 'history is a prefix of the leader',
+    detail: {
+      because: found.because,
+      localTimeline: local.timeline,
+      localLsn: local.lsn,
+      leaderTimeline: leader.timeline,
+      switchpoint: found.switchpoint,
+    },
+  })
+  if (loss) log.warning(lossText(loss, name))
+  if (numberUsedTwice)
+    log.warning(
+      `Timeline ${local.timeline} here and timeline ${leader.timeline} of ${name} are two histories of one number: pg_rewind cannot help, a new copy is needed`,
+    )
 }
 
 /** A member that cannot follow needs a verdict for its advice, also where no setting allows a repair. */

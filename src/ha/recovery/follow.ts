@@ -14,7 +14,7 @@ import { reloadView } from '../view-loading.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { repairIsPending, requestDivergenceCheck } from './divergence.ts'
 import { type FollowFacts, planFollowing } from './follow-plan.ts'
-import { type RepairScope, repairDivergence } from './repair.ts'
+import { type RepairScope, repairDivergence } from './rejoin.ts'
 import { startsOnAnotherTimeline } from './starting-standby.ts'
 
 export interface FollowReasons {

@@ -1,9 +1,7 @@
 import { isDemotedBySwap } from '../../cluster/cluster-swap.ts'
 import { longAction } from '../../cluster/long-action.ts'
-import { syncMode } from '../../cluster/settings.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import { isLocked } from '../../cluster/view.ts'
-import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
 import { type StoppedPrimary, startReadOnlyIfAhead } from '../admission/stopped-primary.ts'
 import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
@@ -15,14 +13,11 @@ import { type CycleResult, result } from '../messages.ts'
 import { forgetFailedPromotion } from '../promotion.ts'
 import { stepDown } from '../step-down.ts'
 import { storeOutage } from '../store-outage.ts'
-import { setNames } from '../sync/names.ts'
-import { chooseUpstream, remoteMember } from '../upstream.ts'
-import { reloadView } from '../view-loading.ts'
 import { type Cycle, holdsLock, logLockOwner, saw } from '../world.ts'
-import { forgetDivergence, repairIsPending, requestDivergenceCheck } from './divergence.ts'
+import { repairIsPending } from './divergence.ts'
 import { planRecovery, type RecoveryFacts } from './recovery-plan.ts'
-import { type RepairScope, repairDivergence, startSingleUserRecovery } from './repair.ts'
-import { noteStandbyStart, noteStartOrdered, permissionToLaunch } from './start.ts'
+import { rejoin } from './rejoin.ts'
+import { noteStartOrdered, permissionToLaunch } from './start.ts'
 import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
 /** No PostgreSQL runs here (spec ha.md 3.9). */
@@ -82,14 +77,8 @@ async function recover(c: Cycle): Promise<CycleResult> {
       return result('promotion-waits-for-room')
     case 'start in place':
       return startInPlace(c, facts.primaryStartTimeoutMs)
-    case 'crash recovery':
-      return startSingleUserRecovery(
-        c,
-        async (signal) => (await checkWalBeforeStart(c, 'crash recovery', signal)).mayRecover,
-      )
-    case 'start as standby':
-      await reloadView(c)
-      return startAsStandby(c, facts.holdsLock ? facts.primaryStartTimeoutMs : null)
+    case 'rejoin':
+      return rejoin(c, facts)
   }
 }
 
@@ -125,7 +114,7 @@ async function recoveryFacts(
     control,
     wasRunningPrimary: wasPrimary && objection === null && !(await dataDirectory.hasRecoverySignal()),
     recoversBackupItself,
-    crashRecoveryDone: memory.start.crashRecoveryDone,
+    crashRecovery: memory.start.crashRecovery,
     isLocked: isLocked(c.view),
     canRewind: (await recovery.rewindObstacle(signal)) === null,
   }
@@ -139,56 +128,4 @@ function startInPlace(c: WalCheckScope & StoppedPrimary & Pick<Cycle, 'actions'>
     const permission = await permissionToLaunch(c)
     if (permission) await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, signal)
   })
-}
-
-/** @param timeoutMs of a member that has the lock */
-async function startAsStandby(
-  c: RepairScope & WalCheckScope & Pick<Cycle, 'configuration' | 'alarm'>,
-  timeoutMs: number | null,
-): Promise<CycleResult> {
-  const { settings, memory } = c
-  const { state } = memory.divergence
-  // A leader has nobody to compare with. It is promoted as soon as it is up.
-  if (holdsLock(c) && !settings.standbyCluster) forgetDivergence(memory)
-  else {
-    if (state !== 'done' && state !== 'failed') await requestDivergenceCheck(c, c.signal)
-    const repair = await repairDivergence(c)
-    if (repair) return repair
-  }
-  const start = standbyStart(c)
-  if (start.begun.rule === 'start-secondary' && syncMode(settings) !== 'off') await setNames(c, null)
-  const now = c.clock.now()
-  // The end of the server that could not start wakes the loop: without a pause it would be started again at once, for ever.
-  if (memory.start.failed && !holdsLock(c) && now < memory.start.againAt) {
-    c.alarm.set(memory.start.againAt)
-    return result('start-failed')
-  }
-  noteStartOrdered(memory)
-  return beginOrBusy(c, longAction('start-replica'), start.begun, async (signal) => {
-    const { upstream, role } = start
-    await checkWalBeforeStart(c, 'standby', signal)
-    const request = { upstream, role, timeoutMs: timeoutMs || null, reload: false }
-    const outcome = await c.lifecycle.follow(request, signal)
-    noteStandbyStart(memory, outcome === 'failed', later(c.clock.now(), memory.settings.loopWaitMs))
-    return outcome !== 'failed'
-  })
-}
-
-interface StandbyStart {
-  /** `null`: read-only, following nobody. */
-  readonly upstream: Upstream | null
-  readonly role: StandbyRole
-  readonly begun: CycleResult
-}
-
-/** As what the server is started, and whom it follows. */
-function standbyStart(c: Pick<Cycle, 'view' | 'settings' | 'name' | 'identity' | 'memory' | 'clock'>): StandbyStart {
-  const { settings, view } = c
-  if (holdsLock(c) && !settings.standbyCluster)
-    return { upstream: null, role: 'replica', begun: result('start-readonly-with-lock') }
-  if (holdsLock(c))
-    return { upstream: chooseUpstream(c), role: 'standby_leader', begun: result('start-standby-leader-with-lock') }
-  if (settings.standbyCluster && !isLocked(view))
-    return { upstream: remoteMember(c), role: 'replica', begun: result('follow-remote-unhealthy') }
-  return { upstream: chooseUpstream(c), role: 'replica', begun: result('start-secondary') }
 }

@@ -1,4 +1,5 @@
 import type { ControlData } from '../../ports/postgres-data.ts'
+import type { CrashRecovery } from '../state/server-start.ts'
 
 /** A server that is down although it should run. */
 export interface RecoveryFacts {
@@ -17,19 +18,13 @@ export interface RecoveryFacts {
   readonly wasRunningPrimary: boolean
   /** PostgreSQL 15 and later recovers a backup that was interrupted by itself. */
   readonly recoversBackupItself: boolean
-  readonly crashRecoveryDone: boolean
+  readonly crashRecovery: CrashRecovery
   /** Another member leads. */
   readonly isLocked: boolean
   readonly canRewind: boolean
 }
 
-export type RecoveryStep =
-  | 'fail over'
-  | 'pass the lock on'
-  | 'wait for room'
-  | 'start in place'
-  | 'crash recovery'
-  | 'start as standby'
+export type RecoveryStep = 'fail over' | 'pass the lock on' | 'wait for room' | 'start in place' | 'rejoin'
 
 /** For a server that is not running. */
 export function hasCrashed(control: Pick<ControlData, 'clusterState'> | null): boolean {
@@ -47,8 +42,11 @@ export function planRecovery(facts: RecoveryFacts): RecoveryStep {
   const canGoOn = hasCrashed(control) || control?.clusterState === 'shut down'
   // Its timeline stays. Any other one might lack what a primary after it has acknowledged.
   if (holdsLock && primaryStartTimeoutMs > 0 && canGoOn && facts.wasRunningPrimary) return 'start in place'
-  // pg_rewind wants a clean shutdown. Where this member may have to be rewound, PostgreSQL has to make one first.
-  const isOfUse = !facts.crashRecoveryDone && (!facts.isLocked || facts.canRewind)
-  if (hasCrashed(control) && !facts.recoversBackupItself && isOfUse) return 'crash recovery'
-  return 'start as standby'
+  return 'rejoin'
+}
+
+/** pg_rewind wants a clean shutdown. Where this member may have to be rewound, PostgreSQL has to make one first. */
+export function needsCrashRecovery(facts: RecoveryFacts): boolean {
+  const isOfUse = facts.crashRecovery === 'untried' && (!facts.isLocked || facts.canRewind)
+  return hasCrashed(facts.control) && !facts.recoversBackupItself && isOfUse
 }

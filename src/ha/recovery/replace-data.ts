@@ -1,10 +1,21 @@
+/* Each way in which a member gives its data up, and what is saved of them first (docs/data-safety.md). */
+import { divergedCommitsText, savedWalText } from '../../cluster/diverged-wal.ts'
+import { longAction } from '../../cluster/long-action.ts'
+import { later } from '../../cluster/time.ts'
 import { leaderMember } from '../../cluster/view.ts'
-import type { Upstream } from '../../ports/upstream.ts'
-import type { Ha } from '../world.ts'
+import { isWalUnreadable } from '../../cluster/wal-end.ts'
+import { type Upstream, upstreamName } from '../../ports/upstream.ts'
+import { beginOrBusy } from '../long-action.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { type Cycle, did, type Ha } from '../world.ts'
 import { type CopyScope, cloneAndFollow, fateOfOldData, obstacleToCopy } from './clone.ts'
-import { saveDivergedWal } from './save-wal.ts'
+import { staysOut } from './data-verdict.ts'
+import { forgetDivergence, noteDataKept, noteFailedRepair, noteObstacle, noteRefusedCopy } from './divergence.ts'
+import { askSource } from './examine.ts'
 
-export type ReplaceScope = CopyScope & Pick<Ha, 'recovery'>
+const DAY_MS = 86_400_000
+
+type ReplaceScope = CopyScope & Pick<Ha, 'recovery'>
 
 interface ReplaceOptions {
   readonly basebackupOnly?: boolean
@@ -41,4 +52,107 @@ export async function replaceData(
   if (signal.aborted) return { kind: 'called off' }
   if (fate.kind !== 'overwritten') await ha.copies.setOldDataAside(fate.kind)
   return { kind: (await cloneAndFollow(ha, source, signal, { basebackupOnly })) ? 'copied' : 'copy failed' }
+}
+
+export interface UnusableData {
+  readonly because: string
+  readonly keepsOldData: boolean
+}
+
+/**
+ * Makes a new copy for data that must be neither started nor rewound.
+ * @returns `null`: not now. The start that follows is refused, and reports why
+ */
+export async function replaceUnusableData(
+  c: ReplaceScope & Pick<Cycle, 'settings' | 'signal' | 'actions'>,
+  source: Upstream,
+  { because, keepsOldData }: UnusableData,
+): Promise<CycleResult | null> {
+  const { memory, settings, clock, log } = c
+  if (settings.paused || settings.standbyCluster || isWalUnreadable(memory.wal.doubt)) return null
+  if (clock.now() < memory.divergence.retryAt) return null
+  const leader = await askSource(c, source)
+  const own = await c.dataDirectory.systemIdentifier(c.signal)
+  if (leader.kind !== 'primary' || (leader.systemIdentifier ?? own) !== own) return null
+  log.warning(`${because}. This member gets a new copy${keepsOldData ? ', and its old data are kept' : ''}`)
+  const action = longAction('reinitialize')
+  return beginOrBusy(c, action, result('action-in-progress', action.text), async (signal) => {
+    const outcome = await replaceData(c, source, signal, { keepsOldData })
+    if ('reason' in outcome) {
+      keepData(c, outcome.reason)
+      noteFailedRepair(memory, outcome.reason, clock.now())
+    } else if (outcome.kind === 'copied' && (await c.recovery.suspectFile(signal)) !== null)
+      // A replica method has delivered a cold backup. Repeating that would fill the disk with kept data.
+      noteFailedRepair(memory, 'the new copy has a suspect file too', later(clock.now(), DAY_MS))
+    return outcome.kind === 'copied'
+  })
+}
+
+export function removalSetting({ recovery }: Pick<Ha, 'recovery'>): string | null {
+  if (recovery.removeOnRewindFailure) return 'remove_data_directory_on_rewind_failure'
+  return recovery.removeOnDivergedTimelines ? 'remove_data_directory_on_diverged_timelines' : null
+}
+
+export async function removeAfterFailedRewind(
+  c: CopyScope & Pick<Ha, 'recovery'>,
+  source: Upstream,
+  signal: AbortSignal,
+): Promise<void> {
+  const { dataDirectory, log } = c
+  const option = removalSetting(c)
+  if (!option) return noteDataKept(c.memory)
+  if (staysOut(c.memory.divergence.judged?.verdict))
+    return log.error(`${option} is set, but these may be the real data`)
+  const fate = await fateOfOldData(c, source, {}, signal)
+  if (fate.kind === 'refused') return keepData(c, fate.reason)
+  await saveDivergedWal(c, source, option, signal)
+  log.warning(`${option} is set. removing...`)
+  noteLoss(c, option)
+  await (fate.kind === 'overwritten' ? dataDirectory.remove() : c.copies.setOldDataAside(fate.kind))
+  forgetDivergence(c.memory)
+}
+
+function keepData(ha: Pick<Ha, 'memory' | 'journal' | 'log'>, because: string): void {
+  ha.log.error(`Keeping the data directory: ${because}`)
+  did(ha, 'keep the data', { because })
+  noteObstacle(ha.memory, because)
+}
+
+/** A new copy for `reinit`, or for data that have left the leader's history. */
+export async function reinitializeFrom(
+  ha: ReplaceScope,
+  source: Upstream,
+  signal: AbortSignal,
+  basebackupOnly = false,
+): Promise<boolean> {
+  const outcome = await replaceData(ha, source, signal, { basebackupOnly })
+  if ('reason' in outcome) keepData(ha, outcome.reason)
+  if (outcome.kind === 'refused') noteRefusedCopy(ha.memory, outcome.reason, ha.clock.now())
+  return outcome.kind === 'copied'
+}
+
+/** Writes down what is thrown away, and by whom, before it is. */
+export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
+  const { loss } = c.memory.divergence
+  if (loss) did(c, 'throw away WAL', { ...loss, by })
+}
+
+/**
+ * Saves and reports the commits that only this stopped server has, before its data are overwritten. The rejoin goes on whatever
+ * comes of it: a cluster without its replica risks more commits than these.
+ */
+export async function saveDivergedWal(
+  ha: Pick<Ha, 'memory' | 'recovery' | 'journal' | 'log'>,
+  leader: Upstream,
+  by: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { state, source, numberUsedTwice } = ha.memory.divergence
+  const isCompared = (state === 'needed' || state === 'failed') && source?.name === upstreamName(leader)
+  const known = { knownFork: isCompared ? (source.fork ?? null) : null, numberUsedTwice: isCompared && numberUsedTwice }
+  const report = await ha.recovery.saveDivergedWal({ leader, by, ...known }, signal)
+  if (!report) return
+  did(ha, 'save diverged WAL', report)
+  const level = report.save_error === null ? 'warning' : 'error'
+  ha.log[level](`Diverged WAL: ${divergedCommitsText(report)}. ${savedWalText(report)}`)
 }

@@ -5,7 +5,7 @@ import type { LaunchRequest } from '../../ports/postgres.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import { guardLease, isLeader } from '../lease.ts'
 import type { Memory } from '../memory.ts'
-import type { ServerStart } from '../state/server-start.ts'
+import type { CrashRecovery, ServerStart } from '../state/server-start.ts'
 import { noteAwaited } from '../sync/readiness.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
@@ -14,8 +14,7 @@ export const NO_START: ServerStart = {
   limitMs: null,
   failed: false,
   againAt: LONG_AGO,
-  crashRecoveryDone: false,
-  crashRecoveryDeclined: false,
+  crashRecovery: 'untried',
   walOnDisk: 'unread',
 }
 
@@ -44,11 +43,11 @@ export function noteStartEnded(memory: Known): void {
 
 export function noteStandbyStart(memory: Known, failed: boolean, againAt: Instant): void {
   change(memory, { failed, againAt })
-  if (failed && memory.start.crashRecoveryDeclined) noteCrashRecovery(memory, 'forgotten')
+  if (failed && memory.start.crashRecovery === 'declined') noteCrashRecovery(memory, 'untried')
 }
 
-export function noteCrashRecovery(memory: Known, state: 'begun' | 'declined' | 'forgotten'): void {
-  change(memory, { crashRecoveryDone: state !== 'forgotten', crashRecoveryDeclined: state === 'declined' })
+export function noteCrashRecovery(memory: Known, crashRecovery: CrashRecovery): void {
+  change(memory, { crashRecovery })
 }
 
 /**

@@ -74,7 +74,7 @@ export async function verifyStart(
   const isRepairing = memory.divergence.state === 'check' || memory.divergence.state === 'needed'
   if (isRepairing || postgres.isAlive()) {
     // Not while it is down: what did not help is not tried again and again.
-    if (postgres.isAlive()) noteCrashRecovery(memory, 'forgotten')
+    if (postgres.isAlive()) noteCrashRecovery(memory, 'untried')
     noteStartAfterRepair(memory)
     return null
   }

@@ -1,6 +1,12 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { WalOnDisk } from '../../ports/control.ts'
 
+/**
+ * Single-user crash recovery since the last good start. `declined`: the check of the WAL forbade it. That check is repeated if the start
+ * as a standby fails.
+ */
+export type CrashRecovery = 'untried' | 'tried' | 'declined'
+
 /** The last start of PostgreSQL that this agent ordered, and what came of it. Written only by recovery/start.ts. */
 export interface ServerStart {
   /** The next cycle looks whether it worked. */
@@ -11,10 +17,7 @@ export interface ServerStart {
   readonly failed: boolean
   /** A standby that could not start is not started again before that moment. */
   readonly againAt: Instant
-  /** Single-user crash recovery was done, or declined, since the last good start. */
-  readonly crashRecoveryDone: boolean
-  /** The check of the WAL forbade that recovery. It is asked again if the start as a standby fails. */
-  readonly crashRecoveryDeclined: boolean
+  readonly crashRecovery: CrashRecovery
   /** How far the WAL of a server goes that is about to be started; `null`: none is, or nobody knows. */
   readonly walOnDisk: WalOnDisk | 'unread' | null
 }
