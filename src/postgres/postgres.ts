@@ -1,3 +1,4 @@
+import { roleClass } from '../cluster/instance.ts'
 import type { ArchiveWatch } from '../ports/archive-watch.ts'
 import type { NodeTable } from '../ports/citus.ts'
 import { ClusterBootstrap } from './bootstrap/bootstrap.ts'
@@ -9,7 +10,7 @@ import { ConfigurationFiles } from './configuration/configuration-files.ts'
 import { type Context, createContext, type Surroundings } from './context.ts'
 import { LocalDataDirectory } from './data-directory.ts'
 import { dataDirectoryModes, errorText } from './files.ts'
-import { Lifecycle } from './lifecycle/lifecycle.ts'
+import { Lifecycle, type LifecycleHooks } from './lifecycle/lifecycle.ts'
 import { LocalProbes } from './probes.ts'
 import { TimelineLimit } from './restore-command/timeline-limit.ts'
 import { ArchivedTimelines } from './restore-command/timelines.ts'
@@ -66,19 +67,20 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
   }
 }
 
-/** Each part knows those made before it, and none that come after. */
+/** Each part is given those that were made before it. Its calls to later ones are all written out here. */
 function createPorts(context: Context, guard: StartGuard) {
-  const server = new WatchedServer(context)
+  const server: WatchedServer = new WatchedServer(context, () => sql.serverGone())
   const callbacks = new CallbackRunner(context)
-  const sql = new SqlSessions(context, server)
+  const sql: SqlSessions = new SqlSessions(context, server, {
+    onObserved: (seen, signal) => configuration.observed(seen, signal),
+    isPostmasterSilent: () => probes.isPostmasterSilent(),
+  })
+  const probes = new LocalProbes(context, server, sql)
   const slotWitness = new SlotWitness(context)
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
   const timelineLimit = new TimelineLimit({ ...context, server, dataDirectory, files })
-  const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, (signal) =>
-    timelineLimit.beforeStart(signal),
-  )
   const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
   const timelines = new ArchivedTimelines({ ...context, server, files })
   const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
@@ -93,22 +95,30 @@ function createPorts(context: Context, guard: StartGuard) {
     newestTimeline: () => timelines.newest,
     inherit: (left) => void backlog.inherit(left),
   }
-  lifecycle.preparePromotion = (signal) => restoreCalls.look(signal)
-  lifecycle.beforeFollowing = (signal) => backlog.beforeFollowing(signal)
+  const hooks: LifecycleHooks = {
+    beforeFollowing: (signal) => backlog.beforeFollowing(signal),
+    beforeStart: (signal) => timelineLimit.beforeStart(signal),
+    async beforePromotion(signal) {
+      slots.beforePromotion()
+      if (roleClass(server.role) !== 'primary') await restoreCalls.look(signal)
+    },
+  }
+  const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, hooks)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
   const walKeeper = new WalKeeper(parts)
+  const slots = new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper })
   return {
     postgres: server,
     lifecycle,
     sql,
-    probes: new LocalProbes(context, server, sql),
+    probes,
     callbacks,
     dataDirectory,
     bootstrap: new ClusterBootstrap(parts),
     copies: new ReplicaCopies(parts),
     recovery: new ServerRecovery({ ...parts, backlog }),
     backlog,
-    slots: new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper }),
+    slots,
     walKeeper,
     configuration,
     archiveWatch,

@@ -52,12 +52,13 @@ export class LocalProbes implements ServerProbes {
           probePostmaster(sql.address.superuser, signal),
         ),
     )
-    sql.isPostmasterSilent = () => {
-      const { openSince } = this.#connection.state
-      if (openSince === null || openSince < server.stateSince) return false
-      this.#connection.start()
-      return clock.now() - openSince > HOPELESS_MS
-    }
+  }
+
+  isPostmasterSilent(): boolean {
+    const { openSince } = this.#connection.state
+    if (openSince === null || openSince < this.#server.stateSince) return false
+    this.#connection.start()
+    return this.#context.clock.now() - openSince > HOPELESS_MS
   }
 
   read(): ProbeReadings | null {

@@ -62,6 +62,13 @@ export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFO
 
 type Look = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
 
+interface SessionHooks {
+  /** Told of what the loop sees. */
+  onObserved(seen: Observation, signal: AbortSignal): Promise<void>
+  /** While it is, each attempt to connect would hold up the cycle until its time limit. */
+  isPostmasterSilent(): boolean
+}
+
 /** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
 export class SqlSessions implements ServerSql {
   readonly #context: Context
@@ -86,14 +93,12 @@ export class SqlSessions implements ServerSql {
   /** Attempts to open the heartbeat connection that are under way. */
   #logins = 0
   #seen: Promise<ObservationOutcome> | null = null
-  /** Told of what the loop sees. */
-  onObserved: (seen: Observation, signal: AbortSignal) => Promise<void> = async () => {}
   /** The newest result of `observe`, for readers that must not cause a query. */
   lastObserved: Observation | null = null
-  /** While it is, each attempt to connect would hold up the cycle until its time limit. */
-  isPostmasterSilent: () => boolean = () => false
+  readonly #hooks: SessionHooks | undefined
 
-  constructor(context: Context, server: WatchedServer) {
+  constructor(context: Context, server: WatchedServer, hooks?: SessionHooks) {
+    this.#hooks = hooks
     this.connector = {
       connection: (keywords, guard) =>
         context.connector.connection(keywords, () => (this.#isShuttingDown ? SHUTTING_DOWN : (guard?.() ?? null))),
@@ -112,13 +117,15 @@ export class SqlSessions implements ServerSql {
       server.suspect()
       this.#keepHeartbeat()
     })
-    server.onGone = () => {
-      this.close()
-      this.forgetObservation()
-      this.logins.note(null)
-      context.problems.report('cannot_query', null)
-      reportWriteLimit(context, undefined)
-    }
+  }
+
+  /** The postmaster has ended. */
+  serverGone(): void {
+    this.close()
+    this.forgetObservation()
+    this.logins.note(null)
+    this.#context.problems.report('cannot_query', null)
+    reportWriteLimit(this.#context, undefined)
   }
 
   // -- connections
@@ -223,7 +230,7 @@ export class SqlSessions implements ServerSql {
     if (seen.kind !== 'observed') return seen
     this.lastObserved = seen.observation
     reportWriteLimit(this.#context, seen.observation.writeLimit)
-    await this.onObserved(seen.observation, signal)
+    await this.#hooks?.onObserved(seen.observation, signal)
     return seen
   }
 
@@ -290,7 +297,7 @@ export class SqlSessions implements ServerSql {
     if (!this.#server.isAlive()) return hopeless('PostgreSQL is not running')
     if (this.#server.state === 'restarting') return hopeless('cluster is being restarted')
     if (this.isNotThereYet()) return hopeless('PostgreSQL is starting')
-    if (!connection.isOpen && this.isPostmasterSilent())
+    if (!connection.isOpen && this.#hooks?.isPostmasterSilent())
       return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
     const { clock } = this.#context
     const startedAt = clock.now()

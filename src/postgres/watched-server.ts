@@ -69,14 +69,18 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   #warnedOf: number | null = null
   #isSuspicious = false
   /** Called once for each postmaster that was seen alive and is not any more, whoever ended it. */
-  onGone: () => void = () => {}
+  readonly #onGone: () => void
 
-  constructor(context: Pick<Context, 'config' | 'commands' | 'clock' | 'log' | 'problems' | 'agent'>) {
+  constructor(
+    context: Pick<Context, 'config' | 'commands' | 'clock' | 'log' | 'problems' | 'agent'>,
+    onGone: () => void,
+  ) {
     super(
       () => context.clock.now(),
       () => context.agent?.()?.serverChanged(),
     )
     this.#context = context
+    this.#onGone = onGone
     this.killed = new KilledProcesses(context)
   }
 
@@ -256,7 +260,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   #ended(): void {
     if (this.life.aborted) return
-    this.onGone()
+    this.#onGone()
     if (this.state !== 'running' && !isStarting(this.state)) return
     // First of all: to find what is left of the server, each process of the host is looked at.
     for (const listener of this.#endListeners) listener()

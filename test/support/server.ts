@@ -104,7 +104,7 @@ export function serverOf(cluster: TestCluster, changes: Partial<Config['postgres
   const config = configFor(cluster, changes)
   const log = recordedLog()
   const context = createContext({ config: () => config, clock: systemClock, log })
-  const postgres = new WatchedServer(context)
+  const postgres: WatchedServer = new WatchedServer(context, () => sql.serverGone())
   const sql = new SqlSessions(context, postgres)
   const dataDirectory = new LocalDataDirectory(context, postgres, async () => {})
   const callbacks = new CallbackRunner(context)
@@ -114,7 +114,9 @@ export function serverOf(cluster: TestCluster, changes: Partial<Config['postgres
     postgres.close()
     sql.close()
   }
-  return { ...parts, postgres, lifecycle: new Lifecycle(parts), log, close }
+  const nothing = async (): Promise<void> => {}
+  const lifecycle = new Lifecycle(parts, { beforeFollowing: nothing, beforeStart: nothing, beforePromotion: nothing })
+  return { ...parts, postgres, lifecycle, log, close }
 }
 
 /** One value, asked of the server whose sockets lie in `root`/socket, as superuser. */

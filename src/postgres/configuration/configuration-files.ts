@@ -5,6 +5,7 @@ import { syncMode } from '../../cluster/settings.ts'
 import type { Config } from '../../config/types.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import type { CallbackRunner } from '../callbacks.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, fileModeFor, readText } from '../files.ts'
@@ -57,6 +58,14 @@ export interface ConfigurationParts extends Context {
   readonly sql: SqlSessions
   readonly dataDirectory: LocalDataDirectory
   readonly guard: StartGuard
+}
+
+/** What configuring a running server works with. */
+export interface RunningParts extends Context {
+  readonly server: WatchedServer
+  readonly sql: SqlSessions
+  readonly callbacks: CallbackRunner
+  readonly files: ConfigurationFiles
 }
 
 /**

@@ -5,16 +5,13 @@ import { syncMode } from '../../cluster/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { DERIVED_PARAMETERS, ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { PendingRestart, RecoveryDifference, ServerConfiguration } from '../../ports/postgres-settings.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import type { CallbackRunner } from '../callbacks.ts'
 import { parseConninfo } from '../conninfo.ts'
-import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
 import { SERVER_SETTINGS } from '../server-settings.ts'
 import { nullableText, type SqlRow, textColumn } from '../sql.ts'
-import type { SqlSessions } from '../sql-sessions.ts'
-import type { WatchedServer } from '../watched-server.ts'
-import type { ConfigurationFiles } from './configuration-files.ts'
+import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
 import { Drift } from './drift.ts'
 import { mainFilePath, SYNC_NAMES } from './main-file.ts'
 import { Overrides } from './overrides.ts'
@@ -37,13 +34,6 @@ const SETTINGS = `SELECT name, setting, unit, vartype, context FROM ${SERVER_SET
 const LIVE_PARAMETERS = `SELECT name, shown AS value FROM ${SERVER_SETTINGS} s
 WHERE source = 'command line' OR sourcefile = $1 OR name = ANY($2)`
 
-export interface RunningParts extends Context {
-  readonly server: WatchedServer
-  readonly sql: SqlSessions
-  readonly callbacks: CallbackRunner
-  readonly files: ConfigurationFiles
-}
-
 /** Brings configuration into a server that may be running (spec postgres.md 1.4, 2.13; configuration.md 7.4). */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
@@ -56,6 +46,7 @@ export class Configuration implements ServerConfiguration {
   #postponed: { readonly step: 'join' | 'apply'; readonly server: string | null } | null = null
   /** Load time of the configuration for which the server was last asked what waits for a restart. */
   #askedFor: string | null = null
+  #isAdopted = false
 
   constructor(parts: RunningParts) {
     this.#parts = parts
@@ -142,23 +133,28 @@ export class Configuration implements ServerConfiguration {
 
   /** Takes over a server that ran before this agent (spec 1.4 step 2), and looks after the configuration from now on. */
   async adopt(signal: AbortSignal): Promise<void> {
-    const { log, server, sql } = this.#parts
+    const { server } = this.#parts
     await this.#files.removeLeftoverBlock()
     this.#postponed = { step: 'join', server: server.identity }
     await this.#catchUp(signal)
-    sql.onObserved = async (seen, until) => {
-      const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
-      if (inRecovery && this.#hasJustReloaded()) return
-      this.#files.installed
-        .refresh(server.life)
-        .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
-      if (this.#postponed?.step === 'join') await this.#catchUp(until)
-      if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
-      await this.#overrides.check(loadedAt, until)
-      await this.#catchUp(until)
-      if (!this.#postponed) await this.#drift.check(seen, until)
-      await this.#noticeReload(loadedAt, until)
-    }
+    this.#isAdopted = true
+  }
+
+  /** Called with each observation of the cycle. */
+  async observed(seen: Observation, until: AbortSignal): Promise<void> {
+    if (!this.#isAdopted) return
+    const { log, server } = this.#parts
+    const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
+    if (inRecovery && this.#hasJustReloaded()) return
+    this.#files.installed
+      .refresh(server.life)
+      .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
+    if (this.#postponed?.step === 'join') await this.#catchUp(until)
+    if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
+    await this.#overrides.check(loadedAt, until)
+    await this.#catchUp(until)
+    if (!this.#postponed) await this.#drift.check(seen, until)
+    await this.#noticeReload(loadedAt, until)
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {

@@ -6,7 +6,6 @@ import type { Log } from '../../ports/log.ts'
 import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } from '../files.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { accessFilesOf } from './access-files.ts'
-import type { BinaryFacts } from './binary-facts.ts'
 import { HEADER, printMainFile, withRecoverySettings } from './layout.ts'
 import { areAllKnown, checkRecoverySettings, checkServerParameters } from './parameter-rules.ts'
 import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
@@ -51,7 +50,7 @@ export function autoConfPath(config: Config): string {
  */
 export async function writeMainFile(
   content: MainFileContent,
-  binary: BinaryFacts,
+  binary: { parameterNames(signal: AbortSignal): Promise<ReadonlySet<string> | null> },
   log: Log,
   signal: AbortSignal,
 ): Promise<string> {

@@ -1,9 +1,14 @@
 import { stat } from 'node:fs/promises'
+import type { Context } from '../context.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, errorText, readText, replaceFile } from '../files.ts'
-import type { ConfigurationParts } from './configuration-files.ts'
+import type { WatchedServer } from '../watched-server.ts'
 import { HEADER } from './layout.ts'
 
-type ManagedParts = Pick<ConfigurationParts, 'dataDirectory' | 'log' | 'server'>
+type ManagedParts = Pick<Context, 'log'> & {
+  readonly dataDirectory: LocalDataDirectory
+  readonly server: WatchedServer
+}
 
 /** Differs after any write, also after one that was taken back. */
 export async function stampOf(path: string): Promise<string> {

@@ -1,9 +1,11 @@
 import { isStarting } from '../../cluster/instance.ts'
 import type { Config } from '../../config/types.ts'
+import type { Context } from '../context.ts'
 import { modifiedAtMs, readText } from '../files.ts'
 import { nullableText, textColumn } from '../sql.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
-import type { ConfigurationParts } from './configuration-files.ts'
+import type { WatchedServer } from '../watched-server.ts'
 import { parseRecoveryFile } from './layout.ts'
 import { autoConfPath, mainFilePath } from './main-file.ts'
 import { type Parameters, valueOf } from './parameters.ts'
@@ -16,7 +18,7 @@ import {
 import { recoveryFilePath } from './recovery-files.ts'
 import { isRecoverySetting } from './recovery-names.ts'
 
-type RecoveryWatchParts = Pick<ConfigurationParts, 'passwordFile' | 'server' | 'sql'>
+type RecoveryWatchParts = Pick<Context, 'passwordFile'> & { readonly server: WatchedServer; readonly sql: SqlSessions }
 
 /**
  * What the running standby recovers with. Reading costs a query, so it is asked anew only when a file that can change

@@ -1,14 +1,23 @@
-import { roleClass } from '../../cluster/instance.ts'
-import { syncMode } from '../../cluster/settings.ts'
+import { type Role, roleClass } from '../../cluster/instance.ts'
+import { type ClusterSettings, syncMode } from '../../cluster/settings.ts'
 import { slotName } from '../../cluster/slot-name.ts'
 import { parseStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import type { Config } from '../../config/types.ts'
+import type { ServerVersion } from '../version.ts'
 import { type Parameters, valueOf } from './parameters.ts'
-import type { ParametersInput } from './server-parameters.ts'
 
 export const STANDBY_SLOTS = 'synchronized_standby_slots'
 
+interface SlotsInput {
+  readonly config: Pick<Config, 'name'>
+  readonly settings: ClusterSettings
+  readonly role: Role
+  readonly version: ServerVersion
+  readonly syncNames: string | null | undefined
+}
+
 /** The standbys that must have WAL before the consumer of a failover slot gets it (17 and later). */
-export function standbySlots(configured: Parameters, input: ParametersInput): Record<string, string | null> {
+export function standbySlots(configured: Parameters, input: SlotsInput): Record<string, string | null> {
   const { config, settings, role, syncNames, version } = input
   if (version < 170000) return {}
   if (settings.managesStandbySlots && settings.useSlots && syncMode(settings) !== 'off') {

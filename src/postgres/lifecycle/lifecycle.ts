@@ -1,4 +1,4 @@
-import { isStarting, type Role, roleClass } from '../../cluster/instance.ts'
+import { isStarting, type Role } from '../../cluster/instance.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type {
   FollowRequest,
@@ -27,23 +27,25 @@ import {
 } from './start.ts'
 import { stopServer } from './stop.ts'
 
+/** The steps that other parts add to a start and a promotion. `createPorts` in postgres.ts names them. */
+export interface LifecycleHooks {
+  /** Before a stopped server starts as a standby. */
+  beforeFollowing(signal: AbortSignal): Promise<void>
+  /** Before each start, also that of a restart. */
+  beforeStart(signal: AbortSignal): Promise<void>
+  beforePromotion(signal: AbortSignal): Promise<void>
+}
+
 /** Starts, stops and promotes the server of this member. */
 export class Lifecycle implements ServerLifecycle {
   readonly #parts: LifecycleParts
-  readonly #beforeStart: (signal: AbortSignal) => Promise<void>
+  readonly #hooks: LifecycleHooks
   readonly #startup: Startup = { pending: null }
   /** The start, or the start half of a restart, that is on its way. */
   #launch: Launch | null = null
-  /** Called before a promotion is requested. */
-  onPromotion: () => void = () => {}
-  /** Awaited before a promotion is requested. */
-  preparePromotion: (signal: AbortSignal) => Promise<void> = async () => {}
-  /** Awaited before a stopped server starts as a standby. */
-  beforeFollowing: (signal: AbortSignal) => Promise<void> = async () => {}
 
-  /** @param beforeStart awaited before each start, also that of a restart */
-  constructor(parts: LifecycleParts, beforeStart: (signal: AbortSignal) => Promise<void> = async () => {}) {
-    this.#beforeStart = beforeStart
+  constructor(parts: LifecycleParts, hooks: LifecycleHooks) {
+    this.#hooks = hooks
     this.#parts = parts
   }
 
@@ -57,7 +59,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async #start(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
-    await this.#beforeStart(signal)
+    await this.#hooks.beforeStart(signal)
     return startServer(this.#parts, this.#startup, request, launch, signal)
   }
 
@@ -130,7 +132,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
-    if (!this.#parts.server.isAlive()) await this.beforeFollowing(signal)
+    if (!this.#parts.server.isAlive()) await this.#hooks.beforeFollowing(signal)
     return this.#follow(request, signal)
   }
 
@@ -181,8 +183,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async promote(waitMs: number, signal: AbortSignal, begins?: Timeline): Promise<'promoted' | 'failed'> {
-    this.onPromotion()
-    if (roleClass(this.#parts.server.role) !== 'primary') await this.preparePromotion(signal)
+    await this.#hooks.beforePromotion(signal)
     const outcome = await promoteServer(this.#parts, waitMs, signal, begins)
     this.#parts.sql.forgetObservation()
     return outcome

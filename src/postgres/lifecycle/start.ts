@@ -14,7 +14,7 @@ import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataLockDescriptors } from '../data-lock.ts'
 import { errorText, exists } from '../files.ts'
 import { forgetFormerPrimary, prepareStandby } from '../former-primary/prepare-standby.ts'
-import { ReplayFailure } from '../former-primary/replay.ts'
+import { type PlannedLaunch, ReplayFailure } from '../former-primary/replay.ts'
 import type { Listening } from '../local-address.ts'
 import { signalProcess } from '../process-table.ts'
 import { commandWords } from '../shell-words.ts'
@@ -147,7 +147,7 @@ async function launchWithFallback(
   const attempt = async (readsLog: boolean): Promise<StartOutcome | 'exited'> => {
     startup.log?.close()
     startup.log = readsLog ? await StartLog.before(config().postgresql.dataDir) : null
-    const isLaunched = await launchServer(parts, request.role, launch, { ...request, retryLog: startup.log }, signal)
+    const isLaunched = await launchServer(parts, { ...request, retryLog: startup.log }, launch, signal)
     replayFailure = isLaunched instanceof ReplayFailure ? isLaunched.message : null
     if (isLaunched instanceof ReplayFailure) return 'exited'
     if (isLaunched !== true) {
@@ -179,39 +179,63 @@ async function startRole({ dataDirectory, server }: LifecycleParts): Promise<Rol
   return found === 'replica' && server.role === 'standby_leader' ? 'standby_leader' : found
 }
 
+/** What one attempt to launch is asked for. */
+type Attempt = ServerStart & { readonly role: Role; readonly retryLog: StartLog | null }
+
+/**
+ * All that happens to the data directory before a launch, in order.
+ * @returns `null`: it must not be started, as with the marker of an unfinished rewind or copy
+ */
+async function prepareData(
+  parts: LifecycleParts,
+  { role, retryLog, following, customBootstrap, timeoutMs }: Attempt,
+  launch: Launch,
+  signal: AbortSignal,
+): Promise<LaunchPlan | null> {
+  const { config, clock, server, files } = parts
+  const { dataDir } = config().postgresql
+  await forgetPassedTimelines(dataDir)
+  await forgetPromotion(dataDir)
+  const plan = await files.prepareStart(role, signal)
+  if (plan && retryLog) await removeEmptyLockFiles(parts, plan)
+  await server.endOrphans()
+  if (plan) await placeWal(parts, signal)
+  if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
+  else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
+    // A restart names no upstream, and keeps the one in the recovery settings.
+    const hasUpstream = Boolean(following?.upstream ?? files.recovery?.primaryConninfo)
+    const isGivenUp = (): boolean =>
+      launch.cancelled || (timeoutMs !== null && elapsedMs(launch.since, clock.now()) > timeoutMs)
+    await prepareStandby(parts, { ...serverCommand(parts, plan), isGivenUp, hasUpstream }, signal)
+    // pg_ctl_timeout is for one start.
+    if (timeoutMs === null) launch.since = clock.now()
+  }
+  return plan
+}
+
+function serverCommand(
+  { config, server }: LifecycleParts,
+  { options }: LaunchPlan,
+): Pick<PlannedLaunch, 'argv' | 'env'> {
+  const { dataDir, configDir, configBaseName } = config().postgresql
+  const foreign = server.foreignPid()
+  const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...options]
+  return { argv, env: foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) } }
+}
+
 /** @returns why there is no process; `false`: it was not to be */
 async function launchServer(
   parts: LifecycleParts,
-  role: Role,
+  attempt: Attempt,
   launch: Launch,
-  { mayLaunch, retryLog, following, customBootstrap, timeoutMs }: ServerStart & { readonly retryLog: StartLog | null },
   signal: AbortSignal,
 ): Promise<boolean | string | ReplayFailure> {
-  const { config, clock, log, problems, commands, server, files, sql } = parts
-  const { dataDir, configDir, configBaseName } = config().postgresql
-  const command = ({ options }: LaunchPlan): { argv: string[]; env: Record<string, string> } => {
-    const foreign = server.foreignPid()
-    const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...options]
-    return { argv, env: foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) } }
-  }
-  const isGivenUp = (): boolean =>
-    launch.cancelled || (timeoutMs !== null && elapsedMs(launch.since, clock.now()) > timeoutMs)
+  const { config, log, commands, server, sql } = parts
+  const { mayLaunch, retryLog } = attempt
+  const { dataDir } = config().postgresql
   let plan: LaunchPlan | null
   try {
-    await forgetPassedTimelines(dataDir)
-    await forgetPromotion(dataDir)
-    plan = await files.prepareStart(role, signal)
-    if (plan && retryLog) await removeEmptyLockFiles({ config, commands, clock, log }, plan)
-    await server.endOrphans()
-    if (plan) await placeWal({ config, log, problems }, signal)
-    if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
-    else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
-      // A restart names no upstream, and keeps the one in the recovery settings.
-      const hasUpstream = Boolean(following?.upstream ?? files.recovery?.primaryConninfo)
-      await prepareStandby(parts, { ...command(plan), isGivenUp, hasUpstream }, signal)
-      // pg_ctl_timeout is for one start.
-      if (timeoutMs === null) launch.since = clock.now()
-    }
+    plan = await prepareData(parts, attempt, launch, signal)
   } catch (error) {
     if (launch.cancelled || signal.aborted) return false
     if (!(error instanceof ReplayFailure)) return errorText(error)
@@ -225,7 +249,7 @@ async function launchServer(
     return false
   }
   sql.listensAs(plan)
-  const { argv, env } = command(plan)
+  const { argv, env } = serverCommand(parts, plan)
   const start = (stderr: Writable | 'inherit'): Promise<ChildProcess | string> =>
     spawnDetached(
       commands.path('postgres'),

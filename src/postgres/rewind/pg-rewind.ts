@@ -6,9 +6,11 @@ import { withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RunResult } from '../command-runner.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
+import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { mainFilePath } from '../configuration/main-file.ts'
 import { valueOf } from '../configuration/parameters.ts'
 import type { ConnectionKeywords } from '../conninfo.ts'
+import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { walDirectory } from '../data-directory.ts'
 import { childrenOfOne, killTree, titleOf } from '../process-table.ts'
@@ -20,12 +22,10 @@ import { complaintOf } from '../tool-complaint.ts'
 import { toolArguments } from '../tool-options.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { substituted } from './archive.ts'
-import type { RecoveryParts } from './server-recovery.ts'
 
-type RewindContext = Pick<
-  RecoveryParts,
-  'commands' | 'config' | 'files' | 'log' | 'passwordFile' | 'clock' | 'settings'
->
+type RewindContext = Pick<Context, 'commands' | 'config' | 'log' | 'passwordFile' | 'clock' | 'settings'> & {
+  readonly files: ConfigurationFiles
+}
 
 /** More segments than this are no gap in the local WAL but a broken archive. */
 const FETCHED_SEGMENTS_MAX = 100_000

@@ -1,9 +1,10 @@
 import { type Lsn, maxLsn, printLsn } from '../../cluster/lsn.ts'
 import { budgetOf } from '../../ports/clock.ts'
+import type { Context } from '../context.ts'
 import { failureText, type SqlConnection } from '../sql.ts'
-import type { SlotParts } from './slots.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
 
-type AdvanceParts = Pick<SlotParts, 'clock' | 'log' | 'sql'>
+type AdvanceParts = Pick<Context, 'clock' | 'log'> & { readonly sql: SqlSessions }
 
 const ADVANCE_LIMIT_MS = 3_600_000
 /** `undefined_file`: the WAL that the slot needs is gone. */

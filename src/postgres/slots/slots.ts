@@ -74,7 +74,10 @@ export class ServerSlots implements ReplicationSlots {
     this.#copies = new StandbyCopies(parts)
     this.#steps = new SlotSteps(parts, this.#copies.advance)
     this.#reports = new SlotReports(parts)
-    parts.lifecycle.onPromotion = () => this.#copies.beforePromotion()
+  }
+
+  beforePromotion(): void {
+    this.#copies.beforePromotion()
   }
 
   get states(): SlotStates | null {

@@ -7,14 +7,18 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { printNames } from '../../cluster/values.ts'
 import { leaderMember } from '../../cluster/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
+import type { Lifecycle } from '../lifecycle/lifecycle.ts'
+import type { SqlSessions } from '../sql-sessions.ts'
 import { LogicalAdvance } from './advance.ts'
 import { CopyPauses, copyObstacle, FETCHED_MOST_BYTES, type WalRange } from './copy-limits.ts'
 import { leaderSession, readOriginals, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
 import { OlderWal } from './older-wal.ts'
 import { CopyReadiness } from './readiness.ts'
-import type { SlotParts } from './slots.ts'
 import { type LogicalSlot, type SlotSituation, topOfChain } from './wanted.ts'
+
+type CopiesParts = Context & { readonly sql: SqlSessions; readonly lifecycle: Lifecycle }
 
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 const REPLAY_LIMIT_MS = 3000
@@ -23,7 +27,7 @@ const REPLAY_POLL_MS = 100
 /** The logical slots that the agent keeps on a standby: copies them, advances them, and knows which can be trusted. */
 export class StandbyCopies {
   readonly advance: LogicalAdvance
-  readonly #parts: SlotParts
+  readonly #parts: CopiesParts
   readonly #readiness: CopyReadiness
   readonly #pauses = new CopyPauses()
   /** Those that were there in the last cycle. Any other may be unsafe: of an earlier agent, or from before a crash. */
@@ -31,7 +35,7 @@ export class StandbyCopies {
   #waiting = new Set<string>()
   #segmentBytes = DEFAULT_SEGMENT_BYTES
 
-  constructor(parts: SlotParts) {
+  constructor(parts: CopiesParts) {
     this.#parts = parts
     this.advance = new LogicalAdvance(parts)
     this.#readiness = new CopyReadiness(parts.log)
