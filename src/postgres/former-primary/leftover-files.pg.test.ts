@@ -86,6 +86,7 @@ function each(statement: string, times = 200): string {
 async function followsAsNewCopy(old: TestMember, current: TestMember): Promise<void> {
   assert.equal(await old.lifecycle.follow({ ...ALONE, upstream: current.upstream }, never), 'failed')
   assert.match(old.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? '', /may be left over/)
+  assert.equal(await old.lifecycle.restart({ timeoutMs: null }, never), 'failed', 'a restart keeps the upstream')
   await old.copies.setOldDataAside('kept')
   assert.ok(await old.copies.make({ source: current.upstream, systemIdentifier: null }, never))
   await follow(old, current)
@@ -159,7 +160,6 @@ test('leftovers, in tablespaces too, prevent only a start with an upstream, also
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
   assert.ok(await isUnprepared(member.dataDir))
   assert.equal(await member.lifecycle.follow({ ...ALONE, upstream: member.upstream }, never), 'failed')
-  assert.equal(await member.lifecycle.restart({ timeoutMs: null }, never), 'failed', 'a restart keeps the upstream')
   assert.deepEqual(await suspectsOf(member), [`${table}_init`, index])
   assert.deepEqual(await present(), [true, true])
 })
