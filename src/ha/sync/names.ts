@@ -1,6 +1,7 @@
 import { applicationName } from '../../cluster/application-name.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { pollUntil } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { type Look, observation, walPosition } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
@@ -9,7 +10,7 @@ import { noteNames } from './readiness.ts'
 
 /** How long the server may take to read a changed parameter. */
 const RELOAD_MS = 1000
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /** Makes commits wait for `count` of these, `null`: for nobody; in force when this returns, as far as the server is a primary. */
 export async function setNames(c: Pick<Cycle, 'signal' | 'configuration'>, text: string | null): Promise<void> {
@@ -41,13 +42,11 @@ export async function assignNames(
   )
   did(c, 'set synchronous_standby_names', { text })
   await setNames(c, text)
-  const limit = clock.now() + RELOAD_MS
-  for (;;) {
+  await pollUntil(clock, { everyMs: POLL_MS, limitMs: RELOAD_MS, signal: c.signal }, async () => {
     sql.forgetObservation()
     const seen = await observation(c)
-    if (!seen || seen.inRecovery || seen.synchronousStandbyNames === (text ?? '') || clock.now() >= limit) break
-    await clock.sleep(LOOK_MS, c.signal)
-  }
+    return !seen || seen.inRecovery || seen.synchronousStandbyNames === (text ?? '')
+  })
   if (!text?.includes(STRICT_PLACEHOLDER)) await noteNamesChanged(c)
 }
 
@@ -65,18 +64,13 @@ function hurryCheckpoint({ sql, signal }: Look, seen: Observation | null): void 
 
 /** For a standby that has run without names: in a standby cluster, in asynchronous mode, or under another agent. */
 export async function awaitEnforcement(c: Look & Pick<Cycle, 'clock'>): Promise<boolean> {
-  const { sql, clock } = c
-  const limit = clock.now() + insideCycleMs(c, RELOAD_MS)
-  for (;;) {
-    sql.forgetObservation()
-    const seen = await observation(c)
-    if (isEnforcing(c, seen)) return true
-    if (clock.now() >= limit || c.signal.aborted) {
-      hurryCheckpoint(c, seen)
-      return false
-    }
-    await clock.sleep(LOOK_MS, c.signal)
-  }
+  const polling = { everyMs: POLL_MS, limitMs: insideCycleMs(c, RELOAD_MS), signal: c.signal }
+  const isEnforced = await pollUntil(c.clock, polling, async () => {
+    c.sql.forgetObservation()
+    return isEnforcing(c, await observation(c))
+  })
+  if (!isEnforced) hurryCheckpoint(c, await observation(c))
+  return isEnforced ?? false
 }
 
 /** Forgets who was ready under the names before, and makes standbys report under the new ones (spec ha.md 16.2). */
