@@ -20,7 +20,7 @@ export interface CopyRequest {
   readonly onProgress: ReportProgress
   /** Called when the files are there, and no server has run on them. */
   readonly beforeStart?: () => Promise<void>
-  /** The member on this host, whose superuser looks at the copy; `null`: there is none. */
+  /** The member on this host, whose superuser checks the copy; `null`: there is none. */
   readonly member: { readonly dataDir: string; readonly superuser: string; readonly password: string | null } | null
 }
 
