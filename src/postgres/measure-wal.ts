@@ -4,7 +4,8 @@ import { parseEndOfWal, recordEnd, type WalRecord } from '../pg-tools/wal-record
 import type { LastChange, MeasuredWal } from '../ports/postgres-recovery.ts'
 import type { Commands, RunResult } from './command-runner.ts'
 import type { LocalDataDirectory } from './data-directory.ts'
-import { endOfWrittenPages, type LocalWal, readLocalWal, runsFrom, type SegmentRun } from './diverged/local-wal.ts'
+import { endOfWrittenPages, type LocalWal, readLocalWal, runsFrom } from './diverged/local-wal.ts'
+import type { SegmentRun } from './waldump.ts'
 import { readWal, readWalRecord, type WalQuery } from './waldump.ts'
 
 interface WalParts {

@@ -3,7 +3,19 @@ import type { Timeline } from '../cluster/timeline.ts'
 import { parseWalRecord, type WalRecord } from '../pg-tools/wal-record.ts'
 import type { Commands, RunResult } from './command-runner.ts'
 import { C_LOCALE } from './control-data.ts'
-import type { SegmentRun } from './diverged/local-wal.ts'
+
+export interface Segment {
+  readonly name: string
+  readonly timeline: Timeline
+  readonly begin: Lsn
+}
+
+/** What one run of pg_waldump can read: consecutive segments of one timeline. */
+export interface SegmentRun {
+  readonly segments: readonly Segment[]
+  readonly from: Lsn
+  readonly to: Lsn
+}
 
 /** A timeline of a data directory, or certain segments of a WAL directory. */
 export type WalSource =

@@ -7,13 +7,8 @@ import type { WalSizes } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import { walSizes } from '../control-data.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import type { Segment, SegmentRun } from '../waldump.ts'
 import { type Ancestry, spansFrom } from './fork.ts'
-
-export interface Segment {
-  readonly name: string
-  readonly timeline: Timeline
-  readonly begin: Lsn
-}
 
 /** The WAL directory of a stopped server. */
 export interface LocalWal extends Ancestry, WalSizes {
@@ -23,13 +18,6 @@ export interface LocalWal extends Ancestry, WalSizes {
   readonly historyFiles: readonly string[]
   /** By the control file the WAL goes at least so far. */
   readonly knownEnd: Lsn
-}
-
-/** What one run of pg_waldump can read: consecutive segments of one timeline. */
-export interface SegmentRun {
-  readonly segments: readonly Segment[]
-  readonly from: Lsn
-  readonly to: Lsn
 }
 
 /** Works without a control file too: a damaged data directory is a common reason for a new copy. @returns `null`: it has no WAL */

@@ -3,8 +3,9 @@ import { isSegmentSwitch, parseEndOfWal, recordEnd } from '../../pg-tools/wal-re
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { lastLine } from '../rewind/pg-rewind.ts'
+import type { SegmentRun } from '../waldump.ts'
 import { readWal, type WalQuery } from '../waldump.ts'
-import type { LocalWal, SegmentRun } from './local-wal.ts'
+import type { LocalWal } from './local-wal.ts'
 import { CommitTally } from './tally.ts'
 
 /** The rejoin waits for the scan. */
