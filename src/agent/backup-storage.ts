@@ -1,10 +1,9 @@
 import { StorageKeeper } from '../backup/storage/keeper.ts'
 import { parseBackupPlan } from '../cluster/backup-plan.ts'
 import { hostOf, isLoopback } from '../cluster/host-port.ts'
-import { isObject, type JsonObject } from '../cluster/json.ts'
+import { sectionOf } from '../cluster/json.ts'
 import { textForm } from '../cluster/values.ts'
 import { isSystemIdentifier, lockOwner } from '../cluster/view.ts'
-import { at } from '../config/document-path.ts'
 import { defaultUser } from '../config/system-user.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
@@ -77,11 +76,9 @@ export function archivingConflict(
   { local, document }: Pick<Config, 'local' | 'document'>,
   file: string,
 ): string | null {
-  const sectionIn = (tree: JsonObject, name: string): JsonObject => {
-    const found = at(tree, ['postgresql', name])
-    return isObject(found) ? found : {}
-  }
-  const configured = ['parameters', 'recovery_conf'].flatMap((name) => Object.entries(sectionIn(document, name)))
+  const configured = ['parameters', 'recovery_conf'].flatMap((name) =>
+    Object.entries(sectionOf(sectionOf(document, 'postgresql'), name)),
+  )
   const commands = [...settings.map(({ name, value }) => [name, value] as const), ...configured]
   const [foreign] =
     commands.find(([name, value]) => {
@@ -93,7 +90,9 @@ export function archivingConflict(
   for (const { name, value, isAltered } of settings) {
     if (name === 'archive_library' || (name === 'archive_mode' && value !== 'off')) continue
     if (isAltered) return `ALTER SYSTEM has set ${name}, which overrides the cluster's: ALTER SYSTEM RESET ${name}`
-    if (['parameters', 'parameters_primary'].some((section) => name in sectionIn(local, section)))
+    if (
+      ['parameters', 'parameters_primary'].some((section) => name in sectionOf(sectionOf(local, 'postgresql'), section))
+    )
       return `its configuration file sets ${name}, which overrides the cluster's. Remove it there, and reload`
   }
   return null

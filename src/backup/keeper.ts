@@ -397,7 +397,7 @@ export class BackupScheduler implements BackupApi {
     const { leads, timeline, archiving, binDir, source } = this.#parts.facts()
     if (leads && withWal) {
       const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
-      await this.#watch.look(tool, found, present, signal)
+      await this.#watch.refresh(tool, found, present, signal)
       const text = this.#watch.problem
       if (this.#watch.window?.unknown === null && problems.report('archive_gap', text)) log.error(String(text))
     }

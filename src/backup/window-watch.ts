@@ -14,7 +14,7 @@ const GAP_REPORT_MS = 24 * 3_600_000
 /** However often clients ask, listing a large archive takes at most one part in so many of the time. */
 const LISTING_SHARE = 20
 const QUICK_MS = 1000
-/** The first look after a start fetches a segment for each. */
+/** The first refresh after a start fetches a segment for each. */
 const ENDS_READ_MAX = 50
 
 /** The leader's knowledge of the recovery window. */
@@ -31,7 +31,7 @@ export class WindowWatch {
     this.#reader = reader
   }
 
-  /** `null`: it has not looked. */
+  /** `null`: the archive has not been read. */
   get window(): RecoveryWindow | null {
     return this.#window
   }
@@ -40,7 +40,7 @@ export class WindowWatch {
     return this.#verdict
   }
 
-  /** The next look may well find something else. */
+  /** The next refresh is likely to change the window. */
   get isUnsettled(): boolean {
     return this.#verdict !== null && this.#window?.intervals.at(-1)?.isOpen !== true
   }
@@ -63,7 +63,7 @@ export class WindowWatch {
     this.#last = { question: '', goodUntil: LONG_AGO }
   }
 
-  async look(
+  async refresh(
     tool: ReadingTool,
     repository: Repository,
     facts: Present & ReadingHost,
@@ -78,7 +78,7 @@ export class WindowWatch {
     const began = this.#clock.now()
     const tests = backups.map(({ label, test }) => [label, test?.atMs])
     const question = JSON.stringify([tests, facts.timeline, facts.isArchiving])
-    // Nothing that is written now can be restored, and the backup that ends this waits for a second look.
+    // Nothing that is written now can be restored, and the backup that ends this waits for a second listing.
     const suspected = this.#verdict?.brokenSinceMs === null ? this.#broken : null
     const isUrgent = suspected !== null && elapsedMs(suspected.since, began) >= GAP_PATIENCE_MS
     if (question === this.#last.question && began < this.#last.goodUntil && !isUrgent) return

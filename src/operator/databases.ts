@@ -1,16 +1,17 @@
 import type { Client } from 'pg'
+import { errorText } from '../cluster/error-text.ts'
 import { quoteIdentifier, quoteLiteral } from '../cluster/sql.ts'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
 import { closedSourcePooler, membershipProvisions } from './core/databases/memberships.ts'
 import { poolerLookup } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
-import { type Provision } from './core/databases/provision.ts'
+import type { Provision } from './core/databases/provision.ts'
 import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
 import { isLoginOf, likeUser, loginProvisions } from './core/databases/rotation.ts'
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
 import { type Access, inDatabase, withLeader } from './parts/leader-access.ts'
-import { type Look, messageOf } from './parts/look.ts'
+import type { Look } from './parts/look.ts'
 
 interface Role extends Readonly<Record<string, unknown>> {
   readonly rolname: string
@@ -61,7 +62,7 @@ export class Provisioning {
       const changed = (await work()) ?? 0
       this.changes += changed
     } catch (error) {
-      this.failures.push(subject === '' ? messageOf(error) : `${subject}: ${messageOf(error)}`)
+      this.failures.push(subject === '' ? errorText(error) : `${subject}: ${errorText(error)}`)
     }
   }
 }

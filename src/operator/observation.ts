@@ -1,4 +1,5 @@
 import { type ClusterTopology, MatriarchClient, type TopologyMember } from '../client/client.ts'
+import { errorText } from '../cluster/error-text.ts'
 import { parseRole } from '../cluster/instance.ts'
 import { isObject, type JsonObject } from '../cluster/json.ts'
 import { type MemberProblem, parseProblems } from '../cluster/member-problem.ts'
@@ -17,7 +18,7 @@ import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
 import { readData, type Scope } from './origin/variables.ts'
-import { type LookByName, messageOf } from './parts/look.ts'
+import type { LookByName } from './parts/look.ts'
 
 export interface ReachablePod extends Pod {
   readonly ip: string
@@ -84,7 +85,7 @@ export async function observe(
   // A pod that is not ready may be cut off: it answers late, or with an old view.
   const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
   const scope = { api, namespace: manifest.namespace, budget }
-  const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(messageOf) : null
+  const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(errorText) : null
   let distrust = typeof trust === 'string' ? trust : null
   const agents = new Map(
     asked.flatMap(({ name, ip, hasRestTls: isTls }) => {
@@ -94,8 +95,8 @@ export async function observe(
   )
   for (const [pod, agent] of [...agents].slice(0, ASKED_MAX)) {
     const topology = await agent.cluster({ signal }).catch((error: unknown) => {
-      if (/certificate/.test(messageOf(error)))
-        distrust ??= `the REST API of ${pod} is not trusted: ${messageOf(error)}`
+      if (/certificate/.test(errorText(error)))
+        distrust ??= `the REST API of ${pod} is not trusted: ${errorText(error)}`
       return null
     })
     if (topology === null || !Array.isArray(topology.members)) continue

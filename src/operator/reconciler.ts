@@ -1,3 +1,4 @@
+import { errorText } from '../cluster/error-text.ts'
 import type { JsonObject } from '../cluster/json.ts'
 import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
@@ -28,7 +29,7 @@ import { configure } from './parts/configuration.ts'
 import { type Connections, keepConnections } from './parts/connections.ts'
 import { withUnknownDynamicKeys } from './parts/dynamic-fields.ts'
 import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
-import { type Look, messageOf } from './parts/look.ts'
+import type { Look } from './parts/look.ts'
 import { applyObjects, takenName, workKey } from './parts/objects.ts'
 import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
@@ -113,7 +114,7 @@ export class Reconciler {
       (await keepFinalizer(withTime(scope, OBJECTS_MS), object)) ??
       (await make({ ...scope, manifest: parsed.manifest }, report, this.teams).catch((error: unknown) => {
         log.debug(error instanceof Error ? (error.stack ?? '') : '')
-        return messageOf(error)
+        return errorText(error)
       }))
     if (typeof outcome !== 'string') return outcome
     await report.tell((previous, now) => failedStatus({ generation, previous }, outcome, now))

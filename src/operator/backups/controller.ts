@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { budgetOf, type Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
@@ -9,7 +10,6 @@ import { BACKUP_CONDITIONS } from '../core/health.ts'
 import { API_VERSION } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
-import { messageOf } from '../parts/look.ts'
 import { type Lane, WorkQueue } from '../work-queue.ts'
 import { lookAtBackups } from './reconciler.ts'
 
@@ -45,7 +45,7 @@ export class BackupController {
       restMs: REST_MS,
       work: (cluster, signal) =>
         this.#look(cluster, signal).catch((error: unknown) => {
-          log.warning(`Backups of ${keyOf(cluster)}: ${messageOf(error)}`)
+          log.warning(`Backups of ${keyOf(cluster)}: ${errorText(error)}`)
           return RETRY_MS
         }),
     })

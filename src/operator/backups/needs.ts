@@ -1,10 +1,11 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { whyUnusable } from '../core/backups/section.ts'
 import { textAt } from '../core/fields.ts'
 import type { SecretKey } from '../core/manifest/manifest.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
 import { namesPlace } from '../core/origin/place.ts'
 import { readObject, readPlace, type Scope } from '../origin/variables.ts'
-import { type Look, messageOf } from '../parts/look.ts'
+import type { Look } from '../parts/look.ts'
 
 /**
  * Before the template changes: a pod that lacks a Secret or a claim of `spec.backup` would not start, and by then the old one is gone.
@@ -29,7 +30,7 @@ export async function whyNoBackupSection({
         ? null
         : `spec.envFrom, pod_environment_configmap or pod_environment_secret has ${name} beside spec.backup: configure backups in one of the two ways`
     }),
-  ]).catch((error: unknown) => [messageOf(error)])
+  ]).catch((error: unknown) => [errorText(error)])
   return problems.filter((one) => one !== null).join('; ') || null
 }
 

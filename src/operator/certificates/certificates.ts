@@ -1,8 +1,9 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { type KeyPair, newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
 import { troubleOf } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
 import { authoritySecret, certificateSecret, hostNames, podsService, restSecret } from '../core/names.ts'
-import { type Look, messageOf } from '../parts/look.ts'
+import type { Look } from '../parts/look.ts'
 import { obstacleAt } from '../parts/objects.ts'
 import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
 import { DAY_MS, renewal } from './renewal.ts'
@@ -36,7 +37,7 @@ export function keepRestCertificate(look: Look): Promise<string | null> {
 }
 
 function troubleWith(secret: string): (error: unknown) => string {
-  return (error) => `certificates: Secret ${secret}: ${messageOf(error)}`
+  return (error) => `certificates: Secret ${secret}: ${errorText(error)}`
 }
 
 /** A pod whose Secret is missing would not start. */

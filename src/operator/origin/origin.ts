@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { findLeader } from '../backups/leader.ts'
 import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
@@ -11,7 +12,7 @@ import { statefulSet } from '../core/objects/stateful-set.ts'
 import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
 import { hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
-import { type Look, messageOf } from '../parts/look.ts'
+import type { Look } from '../parts/look.ts'
 import type { Store } from '../store.ts'
 import { readData, readObject, readPlace, type Scope, writeSecret } from './variables.ts'
 
@@ -59,7 +60,7 @@ export async function prepareOrigin(
     await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, variables)
     return null
   } catch (error) {
-    return messageOf(error)
+    return errorText(error)
   }
 }
 

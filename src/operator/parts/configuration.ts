@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import type { MemberProblem } from '../../cluster/member-problem.ts'
 import { troubleOf } from '../api.ts'
@@ -6,7 +7,7 @@ import { podsService } from '../core/names.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
 import { configurationPatch, type ManagedPaths, managedPaths } from '../core/steps/configuration-patch.ts'
 import type { Observation } from '../observation.ts'
-import { type Look, messageOf } from './look.ts'
+import type { Look } from './look.ts'
 
 /** Annotations of a Service that lives as long as the cluster: the values that come from the manifest, and when they last changed. */
 const MANAGED = 'matriarch/managed-configuration'
@@ -60,7 +61,7 @@ export async function configure(
     log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(patch).join(', ')}`)
     return agent.configure(patch, { signal: budget.signal }).then(
       () => ({ isSpreading: true, problems: [] }),
-      (error: unknown) => `configuration: ${messageOf(error)}`,
+      (error: unknown) => `configuration: ${errorText(error)}`,
     )
   }
   const changedMs = Number(textAt(notes, CHANGED))

@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import {
   type InfrastructureRole,
   infrastructureRoles,
@@ -10,7 +11,7 @@ import type { Manifest } from '../core/manifest/manifest.ts'
 import { secretOf } from '../core/names.ts'
 import { readData } from '../origin/variables.ts'
 import { ensureSecret, updateSecret } from '../secrets.ts'
-import { type Look, messageOf } from './look.ts'
+import type { Look } from './look.ts'
 import { yamlValue } from './yaml-value.ts'
 
 /** Adds the infrastructure roles to the manifest's users, and copies their passwords into the cluster's Secrets. A bad source stops no other. */
@@ -39,7 +40,7 @@ export async function addInfrastructureRoles(
         roles.push(role)
       }
     } catch (error) {
-      failures.push(`infrastructure roles in Secret ${namespace}/${name}: ${messageOf(error)}`)
+      failures.push(`infrastructure roles in Secret ${namespace}/${name}: ${errorText(error)}`)
     }
   }
   return { manifest: withInfrastructureRoles(manifest, roles), failures }

@@ -18,7 +18,3 @@ export interface Look {
 
 /** For the parts that need only the name of the cluster. */
 export type LookByName = Pick<Look, 'api' | 'budget'> & { readonly manifest: Pick<Manifest, 'namespace' | 'name'> }
-
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
-}

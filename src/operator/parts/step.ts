@@ -1,7 +1,8 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { troubleOf } from '../api.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import type { Observation } from '../observation.ts'
-import { type LookByName, messageOf } from './look.ts'
+import type { LookByName } from './look.ts'
 import { statefulSetOf } from './stateful-set.ts'
 
 /** Carries out one step for the members. @param onRestart called if PostgreSQL was really restarted @returns what went wrong */
@@ -46,6 +47,6 @@ export async function perform(
 function attempt(what: string, work: () => Promise<void>): Promise<string | null> {
   return work().then(
     () => null,
-    (error: unknown) => `${what}: ${messageOf(error)}`,
+    (error: unknown) => `${what}: ${errorText(error)}`,
   )
 }

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Client } from 'pg'
+import { errorText } from '../../cluster/error-text.ts'
 import {
   type AppliedPasswords,
   appliedAfter,
@@ -13,7 +14,7 @@ import type { Observation } from '../observation.ts'
 import { readData } from '../origin/variables.ts'
 import { ensureSecret, updateSecret } from '../secrets.ts'
 import { type Access, inDatabase, withLeader } from './leader-access.ts'
-import { type Look, messageOf } from './look.ts'
+import type { Look } from './look.ts'
 
 const INVALID_PASSWORD = '28P01'
 
@@ -59,7 +60,7 @@ export async function applySystemPasswords(
       ).then(
         () => null,
         (error: unknown) =>
-          `the system passwords, such as in Secret ${secretOf(manifest, settings.super_username, settings)}, cannot be set: ${messageOf(error)}`,
+          `the system passwords, such as in Secret ${secretOf(manifest, settings.super_username, settings)}, cannot be set: ${errorText(error)}`,
       ),
     )
     if (failure !== null) return failure

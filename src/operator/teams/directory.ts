@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import type { JsonObject } from '../../cluster/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { VERSION } from '../../cluster/version.ts'
@@ -7,7 +8,7 @@ import { type Budget, budgetOf } from '../../ports/clock.ts'
 import { POSTGRES_TEAM, type TeamMappings, teamMappings, teamsOf } from '../core/teams/mappings.ts'
 import { type Roster, readTeamAnswer, rosterOf, type TeamAnswer } from '../core/teams/roster.ts'
 import { readData } from '../origin/variables.ts'
-import { type Look, messageOf } from '../parts/look.ts'
+import type { Look } from '../parts/look.ts'
 
 type Deps = Pick<Look, 'api' | 'clock' | 'settings'> & {
   /** Whose `PostgresTeam` objects count. An empty name stands for all. */
@@ -93,7 +94,7 @@ export class TeamDirectory {
       // The status quotes it.
       return readTeamAnswer(answer.status, token.length < 8 ? answer.body : answer.body.replaceAll(token, '***'))
     } catch (error) {
-      return { kind: 'failed', reason: messageOf(error) }
+      return { kind: 'failed', reason: errorText(error) }
     }
   }
 

@@ -1,3 +1,4 @@
+import { errorText } from '../../cluster/error-text.ts'
 import { isTruthy } from '../../cluster/values.ts'
 import {
   generationInForce,
@@ -15,7 +16,7 @@ import { CONSENT, judgeUpgrade, mayGoOn, type UpgradeFacts } from '../core/upgra
 import type { Observation } from '../observation.ts'
 import { readObject, readPlace } from '../origin/variables.ts'
 import { withLeader } from '../parts/leader-access.ts'
-import { type Look, messageOf } from '../parts/look.ts'
+import type { Look } from '../parts/look.ts'
 import { statefulSetOf } from '../parts/stateful-set.ts'
 import { type Store, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
@@ -107,7 +108,7 @@ async function gatherFacts(
     isInWindow: isInWindow(manifest.spec.windows, look.clock.wallMs()),
     statistics: needsStatistics ? await keepStatistics(look, situation) : null,
     hasWalG,
-    obstacle: obstacleOf(manifest, situation) ?? (hasWalG ? await obstacleOfWalG(look).catch(messageOf) : null),
+    obstacle: obstacleOf(manifest, situation) ?? (hasWalG ? await obstacleOfWalG(look).catch(errorText) : null),
     reservation: reservationOf(look),
   }
 }
@@ -118,7 +119,7 @@ async function keepStatistics(look: Look, { store, seen: { leader }, passwords }
   if (!leader) return 'the address of the leader is not known'
   return recent.unlessDone(`${manifest.uid} statistics`, store.system, () =>
     withLeader(look, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
-      (error: unknown) => `statistics cannot be gathered: ${messageOf(error)}`,
+      (error: unknown) => `statistics cannot be gathered: ${errorText(error)}`,
     ),
   )
 }
