@@ -57,6 +57,8 @@ type Moment = 'settled' | 'during a fault' | 'after a fault'
 interface Sample {
   readonly moment: Moment
   readonly told: Forecast
+  /** No WAL moved between the question and the loss, so only the named winners count as right. */
+  readonly isStill: boolean
   /** `null`: the forecast was right, or unknown. */
   readonly wrong: string | null
 }
@@ -177,7 +179,7 @@ async function loseOneHost(seed: string): Promise<Sample | null> {
     const seen = await whatHappens(stage)
     const found = mistakes(state, told, seen, { isStill, mustSurvive: voters.length >= 3 })
     const story = { seed, found, moment, fault, config, tags, voters, lost: [...lost], told, seen }
-    sample = { moment, told, wrong: found.length === 0 ? null : JSON.stringify(story) }
+    sample = { moment, told, isStill, wrong: found.length === 0 ? null : JSON.stringify(story) }
   }
   const options = { writeEveryMs: 1000 }
   const scenario = { name: seed, members, tags, config, options, guard: { name: 'none', out: {} }, play }
@@ -197,6 +199,7 @@ test('the forecast for the loss of a member or a witness is what then happens, o
     const figures = (['continue', 'stop', 'unknown'] as const).map((writes) => `${count(moment, writes)} ${writes}`)
     t.diagnostic(`${moment}: ${figures.join(', ')}`)
   }
+  t.diagnostic(`${samples.filter(({ isStill }) => isStill).length} of ${samples.length} without a write in between`)
   const wrong = samples.flatMap((one) => one.wrong ?? [])
   assert.equal(wrong.join('\n'), '')
   const settled = samples.filter(({ moment }) => moment === 'settled').length
