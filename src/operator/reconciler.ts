@@ -7,6 +7,7 @@ import { keepCertificates } from './certificates/certificates.ts'
 import type { AppliedPasswords, SystemPasswords } from './core/databases/applied-passwords.ts'
 import { deletionAwaits } from './core/deletion-guard.ts'
 import { stepEvent } from './core/events.ts'
+import { failoverRecheckMs } from './core/failover-ready.ts'
 import { textAt, valueAt } from './core/fields.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { withinPolicy } from './core/manifest/policy.ts'
@@ -281,7 +282,7 @@ async function advance(scope: Look, report: Report, state: ClusterState): Promis
   // Only in a cluster that is well, so that a new password works at once.
   const rotated = await rotatePasswords(last)
   if (rotated) return typeof rotated === 'string' ? rotated : 0
-  return parts.againMs
+  return failoverRecheckMs(report.status, last.clock.wallMs()) ?? parts.againMs
 }
 
 type Members = Observation & { readonly isSynchronous: boolean; readonly isInWindow: boolean }
