@@ -80,7 +80,7 @@ told('a host that is awaited is unfinished work, and one that was removed raises
   await gone.killHost()
   await statusSays(1, new RegExp(`${gone.name}: has not answered`))
   await until('it is removed', LIMIT_MS, async () => {
-    return (await ctl(cluster, ['raft', 'remove', raftAddress(gone), '--force'])).code === 0
+    return (await ctl(cluster, ['raft', 'remove', raftAddress(gone)])).code === 0
   })
   const said = await statusSays(0, /Nothing to do/)
   assert.notEqual(await cluster.store.get(cluster.key(`members/${gone.name}`)), null)
