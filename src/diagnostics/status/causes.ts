@@ -64,6 +64,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   },
   cannot_start: { own: [...CANNOT_RUN, 'disk_stalled', 'processes_hang'] },
   crash_loop: { own: ['disk_full'] },
+  cannot_reach_leader: { own: ['disk_full', 'disk_stalled'] },
   no_answer: {
     own: [
       'connections_full',

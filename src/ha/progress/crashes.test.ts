@@ -22,3 +22,10 @@ test('a long recovery is no crash loop, and neither are several restarts', () =>
   assert.ok(!isLoop([1, null, null], [1, 10, null], [1, 10, 11], [1, 10, 11], [1, null, 11]))
   assert.ok(!isLoop([1, 10, 11], [2, 20, 21], [3, 30, 31], [4, 40, 41]))
 })
+
+test('a quick loop ends after 30 s without a crash, and a slow one lasts between its crashes', () => {
+  const lasts = (crashSeconds: readonly number[], second: number): boolean =>
+    crashLoop({ at: crashSeconds.map((one) => (one * 1000) as Instant), last: null }, (second * 1000) as Instant)
+      .length > 0
+  assert.deepEqual([lasts([0, 2, 4], 30), lasts([0, 2, 4], 40), lasts([0, 80, 160], 260)], [true, false, true])
+})

@@ -16,6 +16,7 @@ export const NO_CRASHES: Crashes = { at: [], last: null }
 
 const WINDOW_MS = 300_000
 const LOOP_CRASHES = 3
+const QUIET_MS = 30_000
 
 /** After the crash of one backend the postmaster restarts all its children, often between two cycles: the checkpointer is a new one. */
 export function seenRunning(before: Crashes, seen: Observation): Crashes {
@@ -45,9 +46,15 @@ export function seenStarting(before: Crashes, seen: StartingProcesses, now: Inst
 
 export function crashLoop(crashes: Crashes, now: Instant): readonly StallSign[] {
   const at = recent(crashes, now)
-  if (at[0] === undefined || at.length < LOOP_CRASHES) return []
+  if (at[0] === undefined || at.length < LOOP_CRASHES || isOver(at, now)) return []
   const detail = `PostgreSQL has crashed at least ${at.length} times in the last 5 minutes`
   return [{ cause: 'crash_loop', since: at[0], confirmed: true, detail }]
+}
+
+/** A loop is over when the server has gone without a crash for twice as long as it did between any two of them. */
+function isOver(at: readonly Instant[], now: Instant): boolean {
+  const gapsMs = at.map((one, i) => elapsedMs(one, at[i + 1] ?? now))
+  return (gapsMs.pop() ?? 0) > Math.max(QUIET_MS, 2 * Math.max(...gapsMs))
 }
 
 function recent({ at }: Crashes, now: Instant): readonly Instant[] {

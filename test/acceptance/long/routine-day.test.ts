@@ -1,0 +1,121 @@
+// Routine work raises no problem that outlasts its command: status is asked once, as soon as the command has returned.
+import assert from 'node:assert/strict'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before } from 'node:test'
+import { Cluster } from '../../harness/cluster.ts'
+import { ctl } from '../../harness/ctl.ts'
+import { THIS_HOST } from '../../harness/host.ts'
+import { Member } from '../../harness/member.ts'
+import { giveTo, serverUser } from '../../harness/server-user.ts'
+import { until } from '../../harness/wait.ts'
+import { Writer } from '../../harness/writer.ts'
+import { assertNothingLost } from '../../support/looks.ts'
+import { withoutPgBackRest } from '../../support/pgbackrest.ts'
+import { healed, readStatus } from '../../support/single-faults.ts'
+import { story } from '../../support/story.ts'
+
+const LIMIT_MS = 240_000
+
+let cluster: Cluster
+let writer: Writer
+
+function folder(name: string): string {
+  const path = join(cluster.folder, name)
+  mkdirSync(path, { recursive: true })
+  giveTo(serverUser(), path)
+  return path
+}
+
+/** `backups --setup` writes to one path on every host, so each member sees its own directory there. */
+function onOwnHost(member: Member): Member {
+  const { name, config, pgPort, apiPort } = member
+  const { uid, gid } = serverUser() ?? assert.fail('only root gives each member its own directories')
+  const enter = `mount --bind "$0" "$1" && shift && exec setpriv --reuid=${uid} --regid=${gid} --clear-groups "$@"`
+  const directories = [folder(`etc-${name}`), folder('etc-n1')]
+  const agentCommand = ['unshare', '--mount', 'sh', '-c', enter, ...directories, cluster.programs.agent, '{cfg}']
+  Object.assign(config['restapi'] as object, { authentication: { username: 'admin', password: 'rest' } })
+  member.writeConfig()
+  const env = { MATRIARCH_NODE: cluster.programs.node, HOME: member.folder }
+  const place = { name, scope: cluster.scope, folder: member.folder, host: THIS_HOST, pgPort, apiPort, user: null }
+  const moved = new Member({ ...place, agentCommand, env }, config)
+  cluster.members[cluster.members.indexOf(member)] = moved
+  return moved
+}
+
+before(async () => {
+  assert.equal(withoutPgBackRest(process.env['PGBIN']), false)
+  cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: 'raft',
+    scope: 'routine',
+    members: ['n1', 'n2', 'n3'],
+    timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
+    purpose: 'routine-day',
+    dcs: { synchronous_mode: 'quorum', synchronous_mode_strict: true },
+  })
+  cluster.members.forEach(onOwnHost)
+  await cluster.bootstrap(LIMIT_MS)
+  await healed(cluster)
+  writer = await Writer.start(cluster)
+})
+
+after(async () => {
+  await writer?.stop()
+  await cluster?.destroy()
+})
+
+async function run(...args: readonly string[]): Promise<void> {
+  const { code, stdout, stderr } = await ctl(cluster, args, { stdin: 'y\n', limitMs: LIMIT_MS })
+  assert.equal(code, 0, stdout + stderr)
+  assert.doesNotMatch(stdout, /Problem of/)
+}
+
+/** The codes that a member's journal has last recorded as its problems. */
+async function journalledProblems(member: Member): Promise<string> {
+  const answer = await member.rest('GET', '/journal?limit=1000', undefined, LIMIT_MS)
+  assert.equal(answer?.status, 200, answer?.text)
+  return [...answer.text.matchAll(/"codes":\[(.*?)\]/g)].at(-1)?.[1] ?? ''
+}
+
+function routine(title: string, work: () => Promise<void>): void {
+  const tell = async (): Promise<void> => {
+    await work()
+    const { exit, text } = await readStatus(cluster)
+    assert.equal(exit, 0, text)
+    for (const member of cluster.members.filter(({ isRunning }) => isRunning))
+      assert.equal(await journalledProblems(member), '', member.name)
+  }
+  story(title, () => cluster, tell, 2 * LIMIT_MS)
+}
+
+routine('a switchover', () => run('switchover', '--force'))
+
+routine('a rolling restart', async () => {
+  const before = cluster.members.map((member) => member.postmasterPid())
+  await run('restart', cluster.scope, 'n1', 'n2', 'n3', '--rolling', '--force')
+  for (const member of cluster.members) assert.ok(!before.includes(member.postmasterPid()), member.name)
+})
+
+routine('a member is added', async () => {
+  await onOwnHost(await cluster.addMember('n4')).start()
+  await cluster.healthy(LIMIT_MS)
+})
+
+routine('that member is removed', async () => {
+  const leaving = cluster.member('n4')
+  await leaving.stop(LIMIT_MS)
+  await run('raft', 'remove', (leaving.config['raft'] as { self_addr: string }).self_addr)
+})
+
+routine('backups are turned on', () =>
+  run('backups', '--setup', folder('repository'), '--config-dir', folder('etc-n1')),
+)
+
+routine('a switchover with backups', async () => {
+  await run('switchover', '--force')
+  const leader = await cluster.writable(LIMIT_MS)
+  await until('the new primary takes commits', LIMIT_MS, () => leader.sql('SELECT txid_current()'))
+  await writer.stop()
+  assertNothingLost(await writer.account())
+})
