@@ -103,7 +103,9 @@ function doubtAboutOthers(facts: ClusterFacts, lost: string, obstacle: Obstacle 
     if (!hearsStore(facts, name)) return 'does not reach the DCS'
     if (!memberNamed(facts.view, name)) return 'has no member key yet'
     if (obstacle === 'no standby' && report.inRecovery && !report.isStreaming) return 'does not stream yet'
-    if (report.action !== null || report.state === 'starting') return `is not ready: ${report.action ?? report.state}`
+    // Its agent starts a server that has ended.
+    const mayComeUp = report.state !== 'running' && !report.state.endsWith('failed')
+    if (report.action !== null || mayComeUp) return `is not ready: ${report.action ?? report.state}`
     return doubtAboutVerdict(facts, name)
   }
   const doubts = facts.members.flatMap((member) => {
