@@ -44,6 +44,8 @@ export default {
       provider: 'local',
       options: {
         detailedView: true,
+        // The name of a setting or a problem code is one word, with its underscores.
+        miniSearch: { options: { tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u) } },
         _render: (text, env, markdown) => (isSearched(env.relativePath) ? markdown.render(text, env) : ''),
       },
     },

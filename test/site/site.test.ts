@@ -89,6 +89,8 @@ test('the manual builds, its search finds a task, and its pages fit a phone', as
 
   await page.goto(`${root}index.html`, { waitUntil: 'networkidle' })
   await page.getByRole('button', { name: 'Search' }).click()
+  await page.getByRole('searchbox').fill('wraparound_near')
+  await page.locator(`.results li:first-child a[href="${BASE}docs/problems.html#codes"]`).waitFor()
   await page.getByRole('searchbox').fill('recover deleted rows')
   await page.locator(`.results li:first-child a[href^="${BASE}docs/backups.html#"]`).click()
   await page.getByRole('heading', { name: /^Backups and point-in-time recovery/ }).waitFor()

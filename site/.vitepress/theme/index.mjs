@@ -1,4 +1,5 @@
+import theme from 'vitepress/theme-without-fonts'
 // oxlint-disable-next-line import/no-unassigned-import -- Vite bundles the style sheets that a theme imports.
 import './style.css'
 
-export { default } from 'vitepress/theme-without-fonts'
+export default theme
