@@ -1,3 +1,4 @@
+import type { Problem } from '../../src/cluster/problem.ts'
 import type { Member } from '../harness/member.ts'
 import { sleep } from '../harness/wait.ts'
 import type { Violation } from './checker.ts'
@@ -47,16 +48,17 @@ export class ClaimKeeper {
     while (!this.#stop.signal.aborted) {
       const askedAt = now()
       const answer = await member.rest('GET', '/dashboard/state', undefined, ANSWER_LIMIT_MS)
-      const state = answer?.json as
-        | (Pick<Claim, 'problems'> & { readonly verdict?: Pick<Claim, 'code' | 'sentence'> })
-        | null
+      const state = answer?.json as {
+        readonly problems: readonly Problem[]
+        readonly verdict?: Pick<Claim, 'code' | 'sentence'>
+      } | null
       if (state?.verdict)
         this.claims.push({
           teller: member.name,
           askedAt,
           answeredAt: now(),
           ...state.verdict,
-          problems: state.problems,
+          problems: state.problems.flatMap((one) => [one, ...(one.consequences ?? [])]),
         })
       await sleep(Math.max(1, ASK_EVERY_MS - (now() - askedAt)))
     }
