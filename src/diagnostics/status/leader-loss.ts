@@ -118,10 +118,14 @@ function doubtAboutOthers(facts: ClusterFacts, lost: string, obstacle: Obstacle 
 /** Why the election's verdict on a member that answers may not hold, after its name. */
 export function doubtAboutVerdict({ candidates, members }: ClusterFacts, name: string): string | null {
   const candidate = candidates.find(({ member }) => member === name)
-  // Its agent reads the timeline once a cycle, so this is usual just after a change of leader.
-  const mayBeStale =
-    candidate?.verdict === 'old-timeline' && members.some((one) => one.name === name && one.report?.isStreaming)
-  return candidate?.unknown ?? (mayBeStale ? "streams, but has not reported the leader's timeline yet" : null)
+  const report = members.find((one) => one.name === name)?.report
+  // Both are usual for a cycle: after a start of its server, and after a change of leader.
+  const isUnproven = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
+  if (isUnproven && !report.problems.some(({ code }) => code === 'wal_incomplete'))
+    return 'has not proven the end of its WAL yet'
+  if (candidate?.verdict === 'old-timeline' && report?.isStreaming)
+    return "streams, but has not reported the leader's timeline yet"
+  return candidate?.unknown ?? null
 }
 
 /** The leader's forecast in words. `null`: nobody leads, or nobody could take over, which are problems of their own. */
