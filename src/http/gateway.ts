@@ -62,6 +62,10 @@ interface Deps {
   readonly meaning?: (answer: HttpAnswer) => Meaning
   /** Brings `access` up to date before each round of attempts, for a store whose credentials are replaced while we run. @returns why it cannot */
   readonly refresh?: (budget: Budget) => Promise<string | null>
+  /** No server has answered a call: what is believed about the store may be outdated. */
+  readonly failedHard?: () => void
+  /** A call was answered by another server than the last one that was asked before. */
+  readonly movedOn?: () => void
 }
 
 const NOWHERE_TO_GO = { kind: 'failed', reason: 'no server is known', sent: false, stale: false } as const
@@ -89,10 +93,6 @@ const REPEAT_COMPLAINT_MS = 10_000
 export class Gateway {
   /** Replaced when the configuration is read again. */
   access: Access
-  /** No server has answered a call: what is believed about the store may be outdated. */
-  failedHard: () => void = () => {}
-  /** A call was answered by another server than the last one that was asked before. */
-  movedOn: () => void = () => {}
   readonly #deps: Deps
   #current = 0
   #complaint: { readonly text: string; readonly at: Instant } | null = null
@@ -129,7 +129,7 @@ export class Gateway {
         const limits = { ...atMost(clock, budget, division?.perTryMs ?? 0), connectMs: division?.connectMs ?? 0 }
         const attempt = await this.#try(request, limits)
         if (attempt.kind === 'answer') {
-          if (this.#endpoint !== before) this.movedOn()
+          if (this.#endpoint !== before) this.#deps.movedOn?.()
           return { ...attempt, doubtful: doubtful || attempt.doubtful }
         }
         doubtful ||= attempt.doubtful
@@ -143,7 +143,7 @@ export class Gateway {
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       await clock.sleep(pauseMs, budget.signal)
     }
-    if (!isCancelled(clock, budget)) this.failedHard()
+    if (!isCancelled(clock, budget)) this.#deps.failedHard?.()
     return { kind: 'unreachable', reason: reason ?? 'no time left', doubtful }
   }
 

@@ -41,7 +41,12 @@ export function assemble(
   const timing = { now: identity.timing }
   const common = { clock, log, timing: () => timing.now }
   const current = { options }
-  const gateway = new Gateway(accessBy(options, deps), { ...common, random, meaning: meaningOf })
+  const gateway = new Gateway(accessBy(options, deps), {
+    ...common,
+    random,
+    meaning: meaningOf,
+    failedHard: () => mirror?.drop('the DCS does not answer'),
+  })
   const notify: Parts['notify'] = { listener: () => {} }
   const closing = new AbortController()
   const reload = (section: JsonObject): void => {
@@ -54,11 +59,13 @@ export function assemble(
     void clock.sleep(timing.now.loopWaitMs + timing.now.retryTimeoutMs, closing.signal).then(() => http.close())
   }
   const rest = { name, prefix, clock, log, timing, gateway, notify, closing, reload }
-  if (identity.mode === 'client') return { ...rest, member: null, service: null }
-
   const source = new PrefixSource({ ...common, gateway, prefix, consistency: () => current.options.consistency })
-  const mirror = new Mirror(source, { ...common, store: 'consul', notify: (event) => notify.listener(event) })
-  gateway.failedHard = () => mirror.drop('the DCS does not answer')
+  const mirror: Mirror | null =
+    identity.mode === 'client'
+      ? null
+      : new Mirror(source, { ...common, store: 'consul', notify: (event) => notify.listener(event) })
+  if (!mirror) return { ...rest, member: null, service: null }
+
   const session = new OwnSession({
     ...common,
     gateway,

@@ -41,20 +41,26 @@ export function assemble(
     { tls: () => loadTls(options.tls, 'full'), userAgent: deps.userAgent, lookup: bootstrap.names.lookup },
     clock,
   )
-  const gateway = new Gateway({ http, endpoints: [], headers: headersFor(options), query: {} }, { ...common, random })
+  const gateway = new Gateway(
+    { http, endpoints: [], headers: headersFor(options), query: {} },
+    {
+      ...common,
+      random,
+      movedOn: () => mirror?.drop('another server is in use'),
+      failedHard: () => {
+        mirror?.drop('the DCS does not answer')
+        servers.refresh(true)
+      },
+    },
+  )
   const closing = new AbortController()
-  const servers = new Servers(options, { ...common, bootstrap, gateway, closing: closing.signal })
+  const servers: Servers = new Servers(options, { ...common, bootstrap, gateway, closing: closing.signal })
   const source = new PrefixSource({ ...common, gateway, prefix })
   const notify: Parts['notify'] = { listener: () => {} }
-  const mirror =
+  const mirror: Mirror | null =
     identity.mode === 'client'
       ? null
       : new Mirror(source, { ...common, store: 'etcd', notify: (event) => notify.listener(event) })
-  gateway.movedOn = () => mirror?.drop('another server is in use')
-  gateway.failedHard = () => {
-    mirror?.drop('the DCS does not answer')
-    servers.refresh(true)
-  }
   return { prefix, clock, log, timing, gateway, servers, source, mirror, notify, closing }
 }
 

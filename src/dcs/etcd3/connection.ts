@@ -26,6 +26,13 @@ export interface AttemptLimits extends HttpLimits {
   readonly connectMs: number
 }
 
+interface Listener {
+  /** Every good answer passes here: a sign of life of that endpoint. */
+  readonly heard: (header: Header) => void
+  /** The store is not the one that we knew. */
+  readonly replaced: () => void
+}
+
 /**
  * Speaks with single endpoints: adds the token, reads answers, and refuses a server that lags behind what we have
  * heard from others already (spec dcs.md 3.1, stale node guard).
@@ -34,20 +41,18 @@ export class Connection {
   readonly #http: HttpClient
   readonly #clock: Clock
   readonly #log: Log
+  readonly #listener: Listener
   readonly #terms: TermGuard
   /** Path of the API by the version of the cluster: `/v3`, `/v3beta`, `/v3alpha`. */
   apiPrefix = '/v3'
   /** From authentication; `null` where none is needed. */
   token: string | null = null
-  /** Every good answer passes here: a sign of life of that endpoint. */
-  heard: (header: Header) => void = () => {}
-  /** The store is not the one that we knew. */
-  replaced: () => void = () => {}
 
-  constructor(http: HttpClient, clock: Clock, log: Log) {
+  constructor(http: HttpClient, clock: Clock, log: Log, listener: Listener) {
     this.#http = http
     this.#clock = clock
     this.#log = log
+    this.#listener = listener
     this.#terms = new TermGuard(log)
   }
 
@@ -93,12 +98,12 @@ export class Connection {
         return false
       case 'other-cluster':
         this.token = null
-        this.replaced()
+        this.#listener.replaced()
         break
       case 'fine':
         break
     }
-    this.heard(header)
+    this.#listener.heard(header)
     return true
   }
 
@@ -107,7 +112,7 @@ export class Connection {
     this.#log.warning('All etcd servers have a lower term than before: the DCS was restored or replaced')
     this.#terms.forget()
     this.token = null
-    this.replaced()
+    this.#listener.replaced()
   }
 
   #post(endpoint: string, path: string, body: JsonObject) {

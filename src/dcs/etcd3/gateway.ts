@@ -40,6 +40,8 @@ interface Deps {
   readonly timing: () => DcsTiming
   /** Ends what is done in the background. */
   readonly closing: AbortSignal
+  /** A call has failed on every endpoint: what is believed about the store may be outdated. */
+  readonly failedHard: () => void
 }
 
 const REPEAT_COMPLAINT_MS = 10_000
@@ -48,8 +50,6 @@ const REPEAT_COMPLAINT_MS = 10_000
 export class Gateway {
   readonly #deps: Deps
   readonly #complaints = new Map<string, { readonly text: string; readonly at: Instant }>()
-  /** A call has failed on every endpoint: what is believed about the store may be outdated. */
-  failedHard: () => void = () => {}
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -69,7 +69,7 @@ export class Gateway {
       this.#rediscover(budget)
       await clock.sleep(pauseMs, budget.signal)
     }
-    if (!isCancelled(clock, budget)) this.failedHard()
+    if (!isCancelled(clock, budget)) this.#deps.failedHard()
     return { kind: 'unreachable', reason: progress.reason ?? 'no time left', doubtful: progress.doubtful }
   }
 

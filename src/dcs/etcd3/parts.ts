@@ -54,8 +54,16 @@ export function assemble(
     },
     clock,
   )
-  const connection = new Connection(http, clock, log)
-  const topology = new Topology(options, connection, { ...bootstrap, clock, random })
+  const connection = new Connection(http, clock, log, {
+    heard: (header) => mirror?.heard(header.revision),
+    replaced: () => mirror?.forget(),
+  })
+  const topology = new Topology(options, connection, {
+    ...bootstrap,
+    clock,
+    random,
+    changed: () => mirror?.drop('another server is in use'),
+  })
   const session = new Session(options.credentials, {
     connection,
     topology,
@@ -72,9 +80,19 @@ export function assemble(
     log,
     timing: () => timing.now,
     closing: closing.signal,
+    failedHard: () => mirror?.drop('the DCS does not answer'),
   })
   const notify: Parts['notify'] = { listener: () => {} }
   const { prefix } = identity
+  const watching = { connection, topology, session, clock, log, timing: () => timing.now }
+  const source: Source = {
+    list: (budget) => readKeys(gateway, prefix, budget),
+    follow: (revision, sink, signal) => new WatchRound(watching, signal).run(prefix, revision, sink),
+  }
+  const mirror: Mirror | null =
+    identity.mode === 'client'
+      ? null
+      : new Mirror(source, { ...watching, store: 'etcd', notify: (event) => notify.listener(event) })
   const common = {
     prefix,
     useProxies: options.useProxies,
@@ -88,18 +106,8 @@ export function assemble(
     notify,
     closing,
   }
-  if (identity.mode === 'client') return { ...common, writes: new Writes(gateway, prefix, null), member: null }
+  if (!mirror) return { ...common, writes: new Writes(gateway, prefix, null), member: null }
 
-  const watching = { connection, topology, session, clock, log, timing: () => timing.now }
-  const source: Source = {
-    list: (budget) => readKeys(gateway, prefix, budget),
-    follow: (revision, sink, signal) => new WatchRound(watching, signal).run(prefix, revision, sink),
-  }
-  const mirror = new Mirror(source, { ...watching, store: 'etcd', notify: (event) => notify.listener(event) })
-  topology.changed = () => mirror.drop('another server is in use')
-  gateway.failedHard = () => mirror.drop('the DCS does not answer')
-  connection.heard = (header) => mirror.heard(header.revision)
-  connection.replaced = () => mirror.forget()
   const lease = new OwnLease(gateway, clock, log, identity.timing)
   const member = { lease, mirror }
   return { ...common, writes: new Writes(gateway, prefix, member), member }

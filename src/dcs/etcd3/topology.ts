@@ -19,6 +19,8 @@ interface Deps extends BootstrapDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
+  /** The server in use has changed. */
+  readonly changed: () => void
 }
 
 /** Which servers there are, and which of them is the one in use. */
@@ -32,8 +34,6 @@ export class Topology {
   #refreshedAt: Instant = LONG_AGO
   #running: Promise<DiscoveryOutcome> | null = null
   dialect: Dialect = { apiPrefix: '/v3', watches: true, authenticates: true }
-  /** The server in use has changed. */
-  changed: (endpoint: string) => void = () => {}
 
   constructor(options: EtcdOptions, connection: Connection, deps: Deps) {
     this.#options = options
@@ -64,7 +64,7 @@ export class Topology {
     if (endpoint === this.#current) return
     this.#current = endpoint
     this.#deps.log.info(`Selected new etcd server ${endpoint}`)
-    this.changed(endpoint)
+    this.#deps.changed()
   }
 
   /** Goes on to the next in the list: this one has failed. */

@@ -71,6 +71,7 @@ export function assemble(
       http.access = access
       return null
     },
+    failedHard: () => mirror?.drop('the DCS does not answer'),
   })
   const gateway = new Gateway(http)
   const places = new Places(options, scope, group)
@@ -115,10 +116,9 @@ export function assemble(
     closing,
     reload,
   }
-  if (!pod) return { ...rest, member: null }
-  const mirror = new Mirror(source, { ...common, store: 'kubernetes', notify: (event) => notify.listener(event) })
-  http.failedHard = () => mirror.drop('the DCS does not answer')
-  return { ...rest, member: { pod, mirror } }
+  const mirror: Mirror | null =
+    pod && new Mirror(source, { ...common, store: 'kubernetes', notify: (event) => notify.listener(event) })
+  return { ...rest, member: pod && mirror && { pod, mirror } }
 }
 
 /** Nobody tells when a lock has run out: this does, in the moment that it has. */

@@ -180,7 +180,11 @@ export class Session {
     if (tls?.kind === 'failed') return tls
     const { id = 0n, password = NO_PASSWORD, askedMs = this.#deps.timing().ttlMs } = this.#held ?? {}
     const greeting: Hello = { sessionId: id, password, timeoutMs: askedMs, lastSeen: this.#lastSeen }
-    const opened = await Connection.open(server, tls?.settings ?? null, greeting, { clock: this.#deps.clock, budget })
+    const opened = await Connection.open(server, tls?.settings ?? null, greeting, {
+      clock: this.#deps.clock,
+      budget,
+      onAnswer: (from, zxid, sentAt) => this.#answered(from, zxid, sentAt),
+    })
     if (opened.kind === 'failed' || opened.welcome.timeoutMs <= 0) return opened
     for (const { scheme, credential } of this.#deps.credentials) {
       const reply = await opened.connection.authenticate(scheme, credential, budget)
@@ -204,14 +208,17 @@ export class Session {
     this.#held = { id: welcome.sessionId, password: welcome.password, askedMs, lifetime }
     this.#connection = connection
     this.#lastAnswerAt = clock.now()
-    connection.onAnswer = (zxid, requestSentAt) => {
-      const now = clock.now()
-      if (zxid > this.#lastSeen) this.#lastSeen = zxid
-      this.#lastAnswerAt = now
-      lifetime.answered(requestSentAt, now)
-    }
     void this.#beat(connection, lifetime)
     return connection
+  }
+
+  #answered(from: Connection, zxid: bigint, sentAt: Instant): void {
+    // Answers to the credentials come before the connection is adopted, and do not count.
+    if (from !== this.#connection) return
+    const now = this.#deps.clock.now()
+    if (zxid > this.#lastSeen) this.#lastSeen = zxid
+    this.#lastAnswerAt = now
+    this.#held?.lifetime.answered(sentAt, now)
   }
 
   /**

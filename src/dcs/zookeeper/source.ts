@@ -40,6 +40,14 @@ export class NodeSource implements Source {
     if (signal.aborted) return DROPPED
     if (typeof connection === 'string') return trouble(connection)
     const news = new News(connection, signal)
+    try {
+      return await this.#follow(connection, news, sink, signal)
+    } finally {
+      news.unsubscribe()
+    }
+  }
+
+  async #follow(connection: Connection, news: News, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
     const lasting = this.#hasLastingWatch ? await this.#watch(connection, signal) : false
     if (typeof lasting === 'string') return trouble(lasting)
     // From here on each change is told, by this list or after it.
@@ -117,16 +125,17 @@ export class NodeSource implements Source {
 
 /** Paths that the server has told of and that nobody has looked at yet. */
 class News {
+  readonly unsubscribe: () => void
   readonly #ended: readonly AbortSignal[]
   #paths = new Set<string>()
   #wake: () => void = () => {}
 
   constructor(connection: Connection, signal: AbortSignal) {
     this.#ended = [connection.gone, signal]
-    connection.onEvent = (path) => {
+    this.unsubscribe = connection.onEvent((path) => {
       this.#paths.add(path)
       this.#wake()
-    }
+    })
     for (const end of this.#ended) end.addEventListener('abort', () => this.#wake(), { once: true })
   }
 

@@ -38,20 +38,24 @@ interface Waiting {
   readonly answer: (reply: Reply) => void
 }
 
+interface Deps {
+  readonly clock: Clock
+  /** An answer: the last change that the server knew of, and when the request had left. */
+  readonly onAnswer?: (from: Connection, zxid: bigint, sentAt: Instant) => void
+}
+
 /** Numbers that stand for no request of ours. */
 const XID = { event: -1, ping: -2, auth: -4 } as const
 
 /** One connection to one server. Answers come in the order of the requests; the first that makes no sense ends it. */
 export class Connection {
   readonly server: string
-  /** A change that a watch tells of: the whole path. */
-  onEvent: (path: string) => void = () => {}
-  /** An answer: the last change that the server knew of, and when the request had left. */
-  onAnswer: (zxid: bigint, sentAt: Instant) => void = () => {}
   /** Why there is no connection any more. */
   ended: string | null = null
   readonly #socket: Socket
   readonly #clock: Clock
+  readonly #onAnswer: Deps['onAnswer']
+  readonly #watchers = new Set<(path: string) => void>()
   readonly #frames = new Frames()
   readonly #end = new AbortController()
   #waiting: Waiting[] = []
@@ -60,9 +64,10 @@ export class Connection {
   #lastXid = 0
   #welcomed: ((welcome: Welcome) => void) | null = null
 
-  private constructor(socket: Socket, server: string, clock: Clock) {
+  private constructor(socket: Socket, server: string, { clock, onAnswer }: Deps) {
     this.#socket = socket
     this.#clock = clock
+    this.#onAnswer = onAnswer
     this.server = server
     socket.on('data', (piece: Buffer) => this.#read(piece))
     socket.on('error', (error) => this.close(failureReason(error)))
@@ -74,14 +79,15 @@ export class Connection {
     { address, port, name }: Server,
     tls: TlsSettings | null,
     greeting: Hello,
-    { clock, budget }: { readonly clock: Clock; readonly budget: Budget },
+    deps: Deps & { readonly budget: Budget },
   ): Promise<Opened> {
+    const { clock, budget } = deps
     const server = `${name.includes(':') ? `[${name}]` : name}:${port}`
     const expected = isIP(name) === 0 ? { servername: name } : {}
     const place = { host: address, port }
     const socket = tls ? connectSecure({ ...tls, ...expected, ...place }) : connectPlain(place)
     socket.setNoDelay(true)
-    const connection = new Connection(socket, server, clock)
+    const connection = new Connection(socket, server, deps)
     let sentAt = clock.now()
     socket.once(tls ? 'secureConnect' : 'connect', () => {
       sentAt = clock.now()
@@ -107,6 +113,12 @@ export class Connection {
   get owesSince(): Instant | null {
     const owed = [this.#waiting[0]?.sentAt, this.#pings[0], this.#auth?.sentAt].filter((at) => at !== undefined)
     return owed.length > 0 ? (Math.min(...owed) as Instant) : null
+  }
+
+  /** Reports the whole path of each watch event. @returns what ends the subscription */
+  onEvent(watcher: (path: string) => void): () => void {
+    this.#watchers.add(watcher)
+    return () => this.#watchers.delete(watcher)
   }
 
   /** Where the budget ends first the answer is `lost`, and the connection stays. */
@@ -192,12 +204,13 @@ export class Connection {
       // What kind of change, and the state of the session.
       body.int()
       body.int()
-      this.onEvent(body.text())
+      const path = body.text()
+      for (const watcher of this.#watchers) watcher(path)
       return
     }
     const sentAt = xid === XID.ping ? this.#pings.shift() : this.#take(xid, { fault, zxid, body })
     if (sentAt === undefined) throw new Malformed(`an answer to nothing that was asked: ${xid}`)
-    if (fault !== FAULT.sessionExpired) this.onAnswer(zxid, sentAt)
+    if (fault !== FAULT.sessionExpired) this.#onAnswer?.(this, zxid, sentAt)
   }
 
   #take(xid: number, content: Pick<Extract<Reply, { kind: 'reply' }>, 'fault' | 'zxid' | 'body'>): Instant | undefined {
