@@ -36,6 +36,8 @@ test('the password of the rewind user is wrong: the replica says so and whom it 
   )
   assert.match(s.problems.list[0]?.text ?? '', /cannot log in as rewind_user.*It may hold the real data/)
   assert.equal(s.log.filter((line) => line.startsWith('ERROR This member cannot follow')).length, 1)
+  const line = s.log.find((one) => one.startsWith('ERROR This member cannot follow')) ?? ''
+  assert.equal(line.match(/cannot follow the leader/g)?.length, 1, line)
 })
 
 test('a replica that has diverged where pg_rewind is off or missing says what is in the way', async () => {

@@ -11,6 +11,8 @@ import type { Ha } from './world.ts'
 const REASON_MAX = 160
 /** Leaves room for the longer advice within a problem's text. */
 const SHORT_REASON_MAX = 80
+/** The problem's text needs these words; the log line has them already. */
+const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
@@ -42,7 +44,8 @@ export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
 export function reportDeadTimeline(ha: Pick<Ha, 'memory' | 'log' | 'postgres' | 'problems'>): void {
   const { log, problems, postgres } = ha
   const text = postgres.role === 'primary' || postgres.role === 'promoted' ? null : unrepairedText(ha)
-  if (problems.report('cannot_rewind', text)) log.error(`This member cannot follow the leader: ${text}`)
+  if (problems.report('cannot_rewind', text))
+    log.error(`This member cannot follow the leader: ${text?.replace(CANNOT_FOLLOW, '')}`)
 }
 
 function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
@@ -55,7 +58,7 @@ function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
   const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
   if (diskError)
     return `a disk error (${diskError}) keeps it from rejoining: ${because}. Check the disk and the kernel log`
-  if (mayHoldRealData(verdict)) return `it cannot follow the leader: ${because}. ${advice}`
+  if (mayHoldRealData(verdict)) return `${CANNOT_FOLLOW}${because}. ${advice}`
   if (hasDiverged) {
     const where =
       position.timeline === null || position.lsn === null
