@@ -4,7 +4,7 @@ import type { ClusterView } from '../cluster/view.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
-import type { Dashboard } from './dashboard/survey.ts'
+import type { CommitWatch } from './dashboard/commit-watch.ts'
 import type { Observer } from './observer.ts'
 import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
@@ -17,7 +17,7 @@ export interface Call {
   readonly log: Log
   readonly observer: Observer
   readonly statusText: StatusText
-  readonly dashboard: Dashboard
+  readonly dashboard: DashboardQueries
   /** This member when the request came in. */
   readonly status: MemberStatus
   /** Ends what only this client waits for: it is gone, or the server stops. */
@@ -28,6 +28,14 @@ export interface Call {
   readonly access: 'open' | 'guarded'
   /** The page for people, compressed; `null` where it is not installed. */
   readonly page: () => Promise<Buffer | null>
+}
+
+/** What handlers ask of the dashboard, whose state outlives a request. */
+interface DashboardQueries {
+  readonly commits: CommitWatch
+  readonly viewers: { answer(call: Call): ApiResponse }
+  document(call: Call): Promise<string | null>
+  successors(call: Call): number | null
 }
 
 export type Handler = (request: ApiRequest, call: Call) => ApiResponse | Promise<ApiResponse>

@@ -3,55 +3,18 @@ import type { TLSSocket } from 'node:tls'
 import { RESTART_PURPOSES, type RestartPurpose } from '../cluster/journal-event.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { inOneLine } from '../cluster/values.ts'
-import type { RestapiConfig } from '../config/types.ts'
-import type { Clock } from '../ports/clock.ts'
-import type { AgentControl, MemberStatus } from '../ports/control.ts'
-import type { Log } from '../ports/log.ts'
+import type { MemberStatus } from '../ports/control.ts'
 import { type Client, clientAddress } from './access.ts'
-import type { Allowlist } from './allowlist.ts'
-import type { Connections } from './connections.ts'
-import type { Dashboard } from './dashboard/survey.ts'
 import { denial, knownHosts } from './guard.ts'
-import { type HeaderSettings, headerList } from './headers.ts'
+import { headerList } from './headers.ts'
 import { LiveCall } from './live-call.ts'
-import type { Observer } from './observer.ts'
 import { pour } from './pour.ts'
 import { knownTarget, NO_BODY, type RequestBody, type Target } from './request.ts'
 import { type ApiResponse, bare, errorPage, text, unsupportedMethod } from './response.ts'
 import { findRoute, type Route } from './routes.ts'
-import type { StatusText } from './status-text.ts'
-import type { UnreadAnswers } from './unread.ts'
+import type { Service, Transport } from './service.ts'
 import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 import { isFromForeignPage } from './web-page.ts'
-
-/** What all requests share. The configuration is swapped as a whole at a reload. */
-export interface Transport {
-  readonly version: string
-  readonly clock: Clock
-  readonly log: Log
-  readonly allowlist: Allowlist
-  readonly openApi: () => Promise<Buffer | null>
-  readonly page: () => Promise<Buffer | null>
-  readonly connections: Connections
-  readonly unread: UnreadAnswers
-  /** Of all bodies that are being read. */
-  bodyBytes: number
-  config: RestapiConfig
-  headers: HeaderSettings
-  /** No connection is kept any more. */
-  isStopping: boolean
-  /** The agent is ending. Only `GET /patroni` is answered; to balancers and routers this member is gone. */
-  isStatusOnly: boolean
-  /** Those who wait for something and must be told when the server stops. */
-  readonly waiting: Set<AbortController>
-}
-
-export interface Service extends Transport {
-  readonly control: AgentControl
-  readonly observer: Observer
-  readonly statusText: StatusText
-  readonly dashboard: Dashboard
-}
 
 /** That of a running agent, or of one that still waits for its Raft group. */
 export type AnyService = Service | (Transport & { readonly agent: WaitingAgent })

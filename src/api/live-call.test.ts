@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { test } from 'node:test'
 import type { MemberStatus } from '../ports/control.ts'
-import type { Service } from './exchange.ts'
 import { LiveCall } from './live-call.ts'
+import type { Service } from './service.ts'
 
 function callOn(destroyed: boolean) {
   const waiting = new Set<AbortController>()

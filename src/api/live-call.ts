@@ -3,8 +3,8 @@ import type { AgentControl, MemberStatus } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
 import type { Call } from './call.ts'
 import type { Dashboard } from './dashboard/survey.ts'
-import type { Service } from './exchange.ts'
 import type { Observer } from './observer.ts'
+import type { Service } from './service.ts'
 import type { StatusText } from './status-text.ts'
 
 /** What the answer goes out on. */

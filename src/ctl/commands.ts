@@ -1,11 +1,4 @@
-import type { AnyCommand } from './cli/command.ts'
-
-export interface CommandEntry {
-  /** For the list of commands. */
-  readonly summary: string
-  /** Only the command that runs is loaded. */
-  load(): Promise<{ readonly default: AnyCommand }>
-}
+import type { CommandEntry } from './cli/command.ts'
 
 export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   backups: { summary: 'Show the backups of a cluster, make or test one', load: () => import('./commands/backups.ts') },
@@ -21,7 +14,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Copy a cluster from its backups, as it was at a moment',
     load: () => import('./commands/clone.ts'),
   },
-  completion: { summary: 'Print the completion script of a shell', load: () => import('./commands/completion.ts') },
+  completion: {
+    summary: 'Print the completion script of a shell',
+    load: async () => ({ default: (await import('./commands/completion.ts')).completionOf(COMMANDS) }),
+  },
   dashboard: { summary: 'Show all clusters in a browser', load: () => import('./commands/dashboard.ts') },
   'demote-cluster': {
     summary: 'Demote cluster to a standby cluster',

@@ -1,7 +1,7 @@
 import { lastSlotsWords } from '../cluster/last-slots.ts'
 import { longAction } from '../cluster/long-action.ts'
 import { isLocked, leaderMember } from '../cluster/view.ts'
-import type { RequestAnswer } from '../ports/control.ts'
+import type { RequestAnswer } from '../ports/request-answer.ts'
 import type { Upstream } from '../ports/upstream.ts'
 import { usableSlots } from './member-key.ts'
 import { type CopyScope, chooseCloneSource, isPromotionAhead, obstacleToCopy } from './recovery/clone.ts'

@@ -8,7 +8,7 @@ import { type CycleResult, result } from './messages.ts'
 import { noteHandover, noteReplay } from './promotion.ts'
 import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from './step-down.ts'
 import { nameCaughtUpStandbys } from './sync/handover.ts'
-import type { SyncScope } from './sync/observe.ts'
+import type { SyncScope } from './sync/scope.ts'
 import { type Cycle, did, saw } from './world.ts'
 
 /** No client can write meanwhile, so a query that blocks replay gets no longer than this. */

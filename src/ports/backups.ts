@@ -2,7 +2,7 @@ import type { JsonObject } from '../cluster/json.ts'
 import type { RecoveryWindow } from '../cluster/recovery-window.ts'
 import type { BackupStorageApi } from './backup-storage.ts'
 import type { Budget } from './clock.ts'
-import type { RequestAnswer } from './control.ts'
+import type { RequestAnswer } from './request-answer.ts'
 
 export type BackupWork = 'full' | 'incremental' | 'test'
 

@@ -24,6 +24,7 @@ import type { Insight } from './insight.ts'
 import type { CycleRecord } from './journal.ts'
 import type { ProbeAnswer, ProbeQuestion } from './peers.ts'
 import type { ObservationOutcome } from './postgres-sql.ts'
+import type { RequestAnswer } from './request-answer.ts'
 import type { RoutingApi } from './routers.ts'
 import type { WarmingApi } from './warming.ts'
 
@@ -108,11 +109,6 @@ export interface RestartRequest {
   readonly postgresVersion?: string
   readonly timeoutMs?: number
   readonly restartPending?: boolean
-}
-
-export interface RequestAnswer {
-  readonly ok: boolean
-  readonly text: string
 }
 
 /** `null`: no verdict in time, PostgreSQL is still starting. */

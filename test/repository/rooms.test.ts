@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { ROOMS, violations } from './rooms.ts'
+import { importCycles, ROOMS, violations } from './rooms.ts'
 
 test('imports between the rooms go downwards only', () => {
   const files = ['src', 'test/simulation', 'test/harness', 'bench', 'test/chaos'].flatMap(sourcesIn)
@@ -45,6 +45,23 @@ test('the order of the rooms has no circle', () => {
     for (const next of ROOMS[`src/${room}`]?.rooms ?? []) if (next !== room) below(next, [...seen, room])
   }
   for (const room of Object.keys(ROOMS)) below(room.replace(/^src\//, ''), [])
+})
+
+test('no files of src import each other in a cycle, not even for types', () => {
+  const sources = new Map(sourcesIn('src').map((file) => [file, readFileSync(file, 'utf8')]))
+  assert.ok(sources.size > 30, 'the sources were found')
+  assert.deepEqual(importCycles(sources), [])
+})
+
+test('a cycle through a type import, a re-export and a dynamic import is found, and a shared import is none', () => {
+  const sources = new Map([
+    ['src/a.ts', "import type { B } from './x/b.ts'\nimport { c } from './c.ts'"],
+    ['src/x/b.ts', "export * from '../c.ts'"],
+    ['src/c.ts', ''],
+  ])
+  assert.deepEqual(importCycles(sources), [])
+  sources.set('src/c.ts', "await import('./a.ts')")
+  assert.deepEqual(importCycles(sources), ['src/a.ts > src/x/b.ts > src/c.ts > src/a.ts'])
 })
 
 test('the linter bans clocks and globals in every pure room, and none reads the time by `new Date()`', () => {

@@ -172,6 +172,21 @@ export function violations(file: string, source: string): readonly Violation[] {
   })
 }
 
+/** Import cycles among these files, type imports and dynamic imports included. Empty only if there is none. */
+export function importCycles(sources: ReadonlyMap<string, string>): readonly string[] {
+  const cycles: string[] = []
+  const visited = new Set<string>()
+  const visit = (file: string, path: readonly string[]): void => {
+    if (path.includes(file)) cycles.push([...path.slice(path.indexOf(file)), file].join(' > '))
+    if (visited.has(file)) return
+    visited.add(file)
+    for (const { specifier } of importsOf(sources.get(file) ?? ''))
+      if (specifier.startsWith('.')) visit(join(dirname(file), specifier), [...path, file])
+  }
+  for (const file of sources.keys()) visit(file, [])
+  return cycles
+}
+
 function refusal(file: string, room: string, rule: RoomRule, specifier: string): string | null {
   if (!specifier.startsWith('.')) {
     const allowed = file.endsWith('.test.ts') ? [...rule.packages, ...TEST_PACKAGES] : rule.packages

@@ -1,6 +1,13 @@
 import type { Session } from '../session.ts'
 import type { Argument, Option } from './options.ts'
 
+export interface CommandEntry {
+  /** For the list of commands. */
+  readonly summary: string
+  /** Only the command that runs is loaded. */
+  load(): Promise<{ readonly default: AnyCommand }>
+}
+
 export type Options = Readonly<Record<string, Option<unknown>>>
 export type Arguments = Readonly<Record<string, Argument<unknown>>>
 

@@ -1,5 +1,5 @@
 import { later } from '../../cluster/time.ts'
-import { defineCommand } from '../cli/command.ts'
+import { type AnyCommand, type CommandEntry, defineCommand } from '../cli/command.ts'
 import { choice, text, word } from '../cli/options.ts'
 import { type CompletedCommand, completionScript } from '../completion.ts'
 import { clusterName, readSnapshot } from '../reading.ts'
@@ -10,40 +10,40 @@ import { allTargets } from '../snapshot.ts'
 const NAMES_MS = 2000
 
 /** For the shell's start-up file: `source <(matriarchctl completion bash)`. */
-export default defineCommand({
-  description:
-    'Print the completion script of a shell. bash: source <(matriarchctl completion bash); zsh: the same; fish: matriarchctl completion fish | source.',
-  arguments: { shell: word(['bash', 'zsh', 'fish']) },
-  options: {
-    names: choice(
-      '--names',
-      ['clusters', 'members'],
-      'What the scripts ask: print names, or nothing in case of an error',
-    ),
-    cluster: text('--cluster', 'With --names members: of this cluster'),
-  },
-  async run(session, { shell }, { names, cluster }) {
-    if (names !== null) {
-      const found = names === 'clusters' ? [session.config.scope ?? ''] : await memberNames(session, cluster)
-      session.terminal.write(found.map((name) => (name === '' ? '' : `${name}\n`)).join(''))
-      return
-    }
-    // The list of commands names this one as well.
-    const { COMMANDS } = await import('../commands.ts')
-    const commands = Object.entries(COMMANDS).map(async ([name, entry]): Promise<CompletedCommand> => {
-      const { default: command } = await entry.load()
-      const options = Object.values(command.options).map(({ names: spelled, metavar, help }) => ({
-        names: spelled,
-        metavar,
-        help,
-      }))
-      const metavars = Object.values(command.arguments).map(({ metavar }) => metavar)
-      const takes = { cluster: metavars.some(isCluster), members: metavars.includes('MEMBER_NAMES') }
-      return { name, summary: entry.summary, options, words: metavars.flatMap(choicesIn), takes }
-    })
-    session.terminal.write(completionScript(shell, session.program, await Promise.all(commands)))
-  },
-})
+export function completionOf(entries: Readonly<Record<string, CommandEntry>>): AnyCommand {
+  return defineCommand({
+    description:
+      'Print the completion script of a shell. bash: source <(matriarchctl completion bash); zsh: the same; fish: matriarchctl completion fish | source.',
+    arguments: { shell: word(['bash', 'zsh', 'fish']) },
+    options: {
+      names: choice(
+        '--names',
+        ['clusters', 'members'],
+        'What the scripts ask: print names, or nothing in case of an error',
+      ),
+      cluster: text('--cluster', 'With --names members: of this cluster'),
+    },
+    async run(session, { shell }, { names, cluster }) {
+      if (names !== null) {
+        const found = names === 'clusters' ? [session.config.scope ?? ''] : await memberNames(session, cluster)
+        session.terminal.write(found.map((name) => (name === '' ? '' : `${name}\n`)).join(''))
+        return
+      }
+      const commands = Object.entries(entries).map(async ([name, entry]): Promise<CompletedCommand> => {
+        const { default: command } = await entry.load()
+        const options = Object.values(command.options).map(({ names: spelled, metavar, help }) => ({
+          names: spelled,
+          metavar,
+          help,
+        }))
+        const metavars = Object.values(command.arguments).map(({ metavar }) => metavar)
+        const takes = { cluster: metavars.some(isCluster), members: metavars.includes('MEMBER_NAMES') }
+        return { name, summary: entry.summary, options, words: metavars.flatMap(choicesIn), takes }
+      })
+      session.terminal.write(completionScript(shell, session.program, await Promise.all(commands)))
+    },
+  })
+}
 
 /** A shell that completes a line is not the place for error messages. */
 async function memberNames(session: Session, cluster: string | null): Promise<readonly string[]> {

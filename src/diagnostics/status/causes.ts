@@ -8,6 +8,9 @@ import type { StallCause } from '../../cluster/progress.ts'
 import { withoutAdvice } from './advice.ts'
 import { treesOf } from './trees.ts'
 
+/** A problem as a check returns it: the caller knows the member. */
+export type Found = Pick<Problem, 'severity' | 'text' | 'todo'> & Partial<Pick<Problem<StatusCode>, 'code' | 'command'>>
+
 /** A problem that a member reports, a stall, or something that `status` concludes. `status`: any other conclusion. */
 export type StatusCode =
   | ProblemCode

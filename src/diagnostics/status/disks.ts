@@ -1,7 +1,6 @@
 import type { ProblemCode } from '../../cluster/member-problem.ts'
 import { bytesText, spanText } from '../../cluster/quantities.ts'
-import type { StatusCode } from './causes.ts'
-import type { Found } from './problems.ts'
+import type { Found, StatusCode } from './causes.ts'
 import type { DiskReport, MemberReport } from './report.ts'
 
 const NEARLY_FULL = 0.05

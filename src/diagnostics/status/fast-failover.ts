@@ -1,8 +1,8 @@
 import { type FastFailoverState, parseFastFailoverState, votersText } from '../../cluster/peer-lease.ts'
 import { spanText } from '../../cluster/quantities.ts'
 import { memberNamed } from '../../cluster/view.ts'
+import type { Found } from './causes.ts'
 import { type ClusterFacts, leaderOf } from './facts.ts'
-import type { Found } from './problems.ts'
 
 /** As the leader has published it; `null`: the setting is off, or there is no leader. */
 function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {

@@ -1,9 +1,9 @@
 import { isInterrupted, ofSlot, requiredSlots } from '../../cluster/logical-slots.ts'
 import { memberNamed } from '../../cluster/view.ts'
+import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import { type ClusterFacts, type HeardMember, slotWords } from './facts.ts'
-import type { Found } from './problems.ts'
 
 /** A standby that would lose a slot, or that can still close a gap. */
 export function logicalSlotProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {

@@ -5,7 +5,7 @@ import { quoteLiteral } from '../../cluster/sql.ts'
 import { isNofailover } from '../../cluster/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { adviceOn, agentAdvice, logCommand, strictModeAdvice } from './advice.ts'
-import { byCause, type StatusCode } from './causes.ts'
+import { byCause, type Found, type StatusCode } from './causes.ts'
 import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
@@ -20,9 +20,6 @@ import type { SlotReport } from './report.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { isAsIntended, type Verdict, verdictOf } from './verdict.ts'
 import { notWarmed } from './warmth.ts'
-
-/** A problem as a check returns it: the caller knows the member. */
-export type Found = Pick<Problem, 'severity' | 'text' | 'todo'> & Partial<Pick<Problem<StatusCode>, 'code' | 'command'>>
 
 /** What is wrong, worst first, each cause with its consequences. */
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {

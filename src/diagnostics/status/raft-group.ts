@@ -3,10 +3,10 @@ import { hostsIn, rulesIn } from '../../cluster/listed-hosts.ts'
 import { namesText } from '../../cluster/quantities.ts'
 import { lockOwner, memberNamed } from '../../cluster/view.ts'
 import { majority } from '../../raft/core/membership.ts'
+import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, hearsStore, type SeenMember } from './facts.ts'
 import { foreignDataText } from './outsiders.ts'
-import type { Found } from './problems.ts'
 
 interface Votes {
   readonly present: readonly string[]

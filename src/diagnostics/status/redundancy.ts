@@ -1,9 +1,10 @@
 /** The problems that the forecast raises: a cluster that should outlast the loss of one host is not green unless it would. */
+
 import type { Problem } from '../../cluster/problem.ts'
+import type { Found } from './causes.ts'
 import { type ClusterFacts, hearsStore, leaderOf, type SeenMember, successors } from './facts.ts'
 import { type Layout, singlePointsOfFailure } from './forecast.ts'
 import { layoutOf } from './leader-loss.ts'
-import type { Found } from './problems.ts'
 import { absentVoters } from './raft-group.ts'
 import { candidateWords, takeoverOf } from './takeover.ts'
 import { isAsIntended, verdictOf } from './verdict.ts'

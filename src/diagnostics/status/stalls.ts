@@ -1,10 +1,10 @@
 import { type Stall, type StallCause, type StallFailover, writeStall } from '../../cluster/progress.ts'
 import { spanText } from '../../cluster/quantities.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
+import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'
 import { type ClusterFacts, type HeardMember, successors } from './facts.ts'
 import { suspensionAdvice } from './fast-failover.ts'
-import type { Found } from './problems.ts'
 import type { MemberReport } from './report.ts'
 
 const ADVICE: Readonly<Record<StallCause, string>> = {

@@ -1,7 +1,7 @@
 import { mayBePromoted } from '../../cluster/member.ts'
 import { memberNamed } from '../../cluster/view.ts'
+import type { Found } from './causes.ts'
 import type { ClusterFacts, HeardMember } from './facts.ts'
-import type { Found } from './problems.ts'
 
 /** A note, because a cold standby takes over as safely as a warm one. */
 export function notWarmed({ name, report }: HeardMember, { settings, view }: ClusterFacts): Found | null {

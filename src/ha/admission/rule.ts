@@ -12,8 +12,7 @@ import { isSyncLeader, isVoter } from '../../cluster/sync-state.ts'
 import { isNosync } from '../../cluster/tags.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
-import type { ClusterFacts } from '../leadership/facts.ts'
-import type { WalPosition } from '../leadership/lost-bytes.ts'
+import type { ClusterFacts, WalPosition } from '../leadership/facts.ts'
 import { isSyncActive } from '../sync/active.ts'
 
 export interface Leader extends ClusterFacts {

@@ -5,6 +5,7 @@ import type { Timeline } from '../../cluster/timeline.ts'
 import type { WalEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { inability } from './member-rules.ts'
+import type { Note } from './rule.ts'
 import { type SiteRanks, siteAdvantage } from './site-preference.ts'
 
 /** What a member compares the answers of the others with. */
@@ -39,11 +40,6 @@ export type Standing =
   | 'equal'
   | 'equal-with-priority'
   | 'equal-in-preferred-site'
-
-export interface Note {
-  readonly level: 'info' | 'warning'
-  readonly text: string
-}
 
 /** What one answer means for the member that asked. */
 interface Weighed {

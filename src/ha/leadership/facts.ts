@@ -2,12 +2,21 @@ import type { FailoverRequest } from '../../cluster/failover-request.ts'
 import type { ClusterSettings } from '../../cluster/settings.ts'
 import type { Tags } from '../../cluster/tags.ts'
 import type { Instant } from '../../cluster/time.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
 import type { ClusterView } from '../../cluster/view.ts'
+import type { WalEnd } from '../../cluster/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import type { DcsTrust } from './dcs-trust.ts'
-import type { WalPosition } from './lost-bytes.ts'
+
+/** Where a member is in the WAL. */
+export interface WalPosition {
+  readonly lsn: WalEnd
+  /** `null`: that of the cluster, or not known. */
+  readonly timeline: Timeline | null
+  /** Where it left the timelines before, by its own files; `null`: not known. */
+  readonly cameBy: readonly TimelineSwitch[] | null
+}
 
 /** The cluster as the store shows it in one cycle. */
 export interface ClusterFacts {

@@ -1,19 +1,8 @@
 import { sharedWalEnd } from '../../cluster/history.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import { slotName } from '../../cluster/slot-name.ts'
-import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
-import type { WalEnd } from '../../cluster/wal-end.ts'
 import { isSyncActive } from '../sync/active.ts'
-import type { ClusterFacts } from './facts.ts'
-
-/** Where a member is in the WAL. */
-export interface WalPosition {
-  readonly lsn: WalEnd
-  /** `null`: that of the cluster, or not known. */
-  readonly timeline: Timeline | null
-  /** Where it left the timelines before, by its own files; `null`: not known. */
-  readonly cameBy: readonly TimelineSwitch[] | null
-}
+import type { ClusterFacts, WalPosition } from './facts.ts'
 
 /**
  * How many bytes of what the last leader published are lost with a member that is promoted at this position, for

@@ -3,8 +3,8 @@ import type { Lsn } from '../../cluster/lsn.ts'
 import { isNofailover } from '../../cluster/tags.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
-import type { ClusterFacts } from './facts.ts'
-import { acknowledgedEnd, lostBytesIfPromoted, type WalPosition } from './lost-bytes.ts'
+import type { ClusterFacts, WalPosition } from './facts.ts'
+import { acknowledgedEnd, lostBytesIfPromoted } from './lost-bytes.ts'
 import { bytesShortOfShutdown } from './shutdown-wal.ts'
 
 /** What speaks against a member by itself, whoever else there is. The names are those of the journal. */

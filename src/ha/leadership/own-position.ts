@@ -8,7 +8,7 @@ import { type Look, learnTimeline, noteMeasuring, noteWalEnd, observation } from
 import { isSyncActive } from '../sync/active.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
-import type { WalPosition } from './lost-bytes.ts'
+import type { WalPosition } from './facts.ts'
 
 export type PositionSources = Look & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
 

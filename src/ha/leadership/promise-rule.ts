@@ -5,12 +5,13 @@
  * Invariant: when the promotion begins, the old primary has too few standbys left to acknowledge a commit that the winner lacks.
  * A voter returns to it only after that member has taken the lock again.
  */
+
 import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/sync-state.ts'
 import type { Timeline } from '../../cluster/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isAhead, isConfirming } from './comparison.ts'
+import type { WalPosition } from './facts.ts'
 import { mayRunWithoutStore } from './failsafe-members.ts'
-import type { WalPosition } from './lost-bytes.ts'
 
 export interface PromiseFacts {
   readonly name: string

@@ -5,12 +5,12 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { failsafeMembers, memberNamed } from '../../cluster/view.ts'
 import { isQuorumActive, isQuorumMode, isSyncActive } from '../sync/active.ts'
 import { compareWith } from './best-copy.ts'
-import type { Note } from './comparison.ts'
 import type { RaceFacts } from './facts.ts'
 import { isLeftOut, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
 import { inability, inabilityWords, isUnproven, type MemberObjection, tooFarBehind } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
+import type { Note } from './rule.ts'
 import { consideredAs, judgeSuccession } from './succession.ts'
 
 const warning = (text: string): Note => ({ level: 'warning', text })

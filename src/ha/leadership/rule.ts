@@ -1,6 +1,10 @@
 import type { Verdict as MemberVerdict, Position } from '../../cluster/journal-event.ts'
 import type { Instant } from '../../cluster/time.ts'
-import type { Note } from './comparison.ts'
+
+export interface Note {
+  readonly level: 'info' | 'warning'
+  readonly text: string
+}
 
 /**
  * One reason why a member takes the lock, or leaves it. Rules stand in tables, in the order in which they are asked; the first

@@ -1,7 +1,7 @@
 import { printLsn } from '../../cluster/lsn.ts'
 import { isSyncActive } from '../sync/active.ts'
-import type { ClusterFacts, RaceFacts } from './facts.ts'
-import { bytesShortOf, type WalPosition } from './lost-bytes.ts'
+import type { ClusterFacts, RaceFacts, WalPosition } from './facts.ts'
+import { bytesShortOf } from './lost-bytes.ts'
 import type { Rule } from './rule.ts'
 
 /**

@@ -6,12 +6,11 @@ import { isVoter } from '../../cluster/sync-state.ts'
 import { memberNamed } from '../../cluster/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
-import type { Note } from './comparison.ts'
 import type { ClusterFacts } from './facts.ts'
 import { addressesOf } from './known-members.ts'
 import { bytesShortOf } from './lost-bytes.ts'
 import { dataObjection, inability, inabilityWords, type MemberObjection, positionOf } from './member-rules.ts'
-import type { Considered } from './rule.ts'
+import type { Considered, Note } from './rule.ts'
 
 /** What a leader asks before it gives up: could another member take over now (spec ha.md 12.3)? */
 export interface SuccessionQuestion extends ClusterFacts {

@@ -10,8 +10,8 @@ import type { Cycle, Ha } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { knownSync, writeSync } from './key.ts'
 import { assignNames, memberNames } from './names.ts'
-import type { SyncScope } from './observe.ts'
 import { forgetReadiness, noteNameUses, notePromoting } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
 import { canConfirm, foreignSenderText, holdsSlotOf, judgeName, type NameUse } from './sender-identity.ts'
 
 /**

@@ -2,7 +2,8 @@ import { NameSet } from '../../cluster/name-set.ts'
 import { parseStandbyNames } from '../../cluster/standby-names.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
-import { type SyncScope, standbySamples } from './observe.ts'
+import { standbySamples } from './observe.ts'
+import type { SyncScope } from './scope.ts'
 
 /**
  * A server that is still being promoted has only cascading standbys, which PostgreSQL never calls synchronous, so the `sync` key

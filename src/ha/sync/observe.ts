@@ -7,7 +7,7 @@ import { NO_STANDBY_NAMES, parseStandbyNames, type StandbyNames } from '../../cl
 import { isVoter } from '../../cluster/sync-state.ts'
 import { isNofailover, isNosync, replicatefrom, syncPriority } from '../../cluster/tags.ts'
 import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
-import { type Look, observation, walPosition } from '../local-server.ts'
+import { observation, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { orderBySite, type SitedStandby, type SitePolicy, votersBySite } from './by-site.ts'
@@ -15,6 +15,7 @@ import { compareBySlots, type SlottedStandby } from './by-slots.ts'
 import { speaksFor } from './foreign-senders.ts'
 import { memberNames, noteNamesChanged } from './names.ts'
 import { noteReady } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
 import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
 
 /** What PostgreSQL shows of synchronous replication at one moment (spec ha.md 16.2). */
@@ -28,10 +29,6 @@ export interface SyncObservation {
   /** Those of them of which it is certain that commits wait for them. */
   readonly confirmed: NameSet
 }
-
-/** What the steps of synchronous replication see and change. */
-export type SyncScope = Look &
-  Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'journal' | 'log' | 'configuration' | 'identity'>
 
 interface Candidate {
   readonly member: Member

@@ -1,8 +1,8 @@
 import { NameSet } from '../../cluster/name-set.ts'
 import { did } from '../world.ts'
 import { knownSync, writeSync } from './key.ts'
-import type { SyncScope } from './observe.ts'
 import { forgetReadiness } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
 
 /**
  * While ALTER SYSTEM overrode `synchronous_standby_names`, commits may have been acknowledged without the standbys in the `sync`

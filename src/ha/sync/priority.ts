@@ -5,7 +5,8 @@ import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
 import { assignNames } from './names.ts'
-import { observeSync, type SyncObservation, type SyncScope, waitForConfirmation } from './observe.ts'
+import { observeSync, type SyncObservation, waitForConfirmation } from './observe.ts'
+import type { SyncScope } from './scope.ts'
 import { holdInStrictMode } from './strict.ts'
 
 /** How long a standby gets to become synchronous within the same cycle. */

@@ -7,10 +7,11 @@ import type { Cycle } from '../world.ts'
 import { quorumHoldsAllCommits } from './holders.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
 import { assignNames } from './names.ts'
-import { observeSync, type SyncObservation, type SyncScope, waitForConfirmation } from './observe.ts'
+import { observeSync, type SyncObservation, waitForConfirmation } from './observe.ts'
 import { ownTheKey } from './priority.ts'
 import { planQuorum } from './quorum-plan.ts'
 import type { PlanStep } from './quorum-state.ts'
+import type { SyncScope } from './scope.ts'
 import { holdInStrictMode } from './strict.ts'
 
 /** How long standbys get to become synchronous before the plan is made anew, within the same cycle. */

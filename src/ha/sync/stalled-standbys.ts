@@ -1,8 +1,9 @@
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { observation } from '../local-server.ts'
 import { type Cycle, saw } from '../world.ts'
-import { type SyncScope, standbySamples } from './observe.ts'
+import { standbySamples } from './observe.ts'
 import { noteProgress } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
 import { conditionOf, isStalled, judgeStandbys, type ReplicationProgress } from './standby-progress.ts'
 
 /** The WAL writer flushes an asynchronous commit within three times `wal_writer_delay` (200 ms). */

@@ -8,8 +8,9 @@ import { isQuorumMode } from './active.ts'
 import { isSiteExcluded } from './by-site.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
 import { assignNames, setNames } from './names.ts'
-import { type SyncObservation, type SyncScope, sitePolicy } from './observe.ts'
+import { type SyncObservation, sitePolicy } from './observe.ts'
 import { noteAwaited, noteTooFewStandbys } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
 
 /**
  * Too few standbys for strict mode: commits go on waiting for those that were promised, who stay electable

@@ -15,7 +15,8 @@ import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
 import { knownSync, votersOf } from './key.ts'
 import { assignNames } from './names.ts'
-import { observeSync, type SyncScope } from './observe.ts'
+import { observeSync } from './observe.ts'
+import type { SyncScope } from './scope.ts'
 
 const MEASURE_MS = 500
 const POLL_MS = 1000

@@ -3,8 +3,8 @@ import type { Json } from '../../cluster/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { ClusterView } from '../../cluster/view.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
-import type { RequestAnswer } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
+import type { RequestAnswer } from '../../ports/request-answer.ts'
 import type { Routers } from '../../ports/routers.ts'
 import {
   closedSince,

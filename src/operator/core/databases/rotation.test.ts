@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { RotationWay } from '../manifest/manifest.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'
-import { isLoginOf, type RotationWay, rotationOf } from './rotation.ts'
+import { isLoginOf, rotationOf } from './rotation.ts'
 
 const at = (way: RotationWay, nextRotation: string) =>
   rotationOf({ user: 'app', way, secret: { nextRotation } }, DEFAULT_SETTINGS, Date.parse('2030-01-01'))

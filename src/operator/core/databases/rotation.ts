@@ -1,11 +1,8 @@
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
-import type { ClusterSpec } from '../manifest/manifest.ts'
+import type { ClusterSpec, RotationWay } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { type Provision, roleOid } from './provision.ts'
-
-/** `new login`: a role with the day in its name, while the one before goes on working. `in place`: the old password ends at once. */
-export type RotationWay = 'new login' | 'in place' | 'never'
 
 const DAY_MS = 86_400_000
 /** Six digits have to fit into the 63 characters of a role's name. */

@@ -1,11 +1,13 @@
 import type { Json, JsonObject } from '../../../cluster/json.ts'
 import type { PreparedDatabase } from '../databases/prepared.ts'
-import type { RotationWay } from '../databases/rotation.ts'
 import type { CloneSpec } from '../origin/clone.ts'
 import type { ClaimSpec } from '../storage/spec.ts'
 import type { PodOptions } from './pod-options.ts'
 import type { FieldProblem } from './reader.ts'
 import type { Window } from './windows.ts'
+
+/** `new login`: a role with the day in its name, while the one before goes on working. `in place`: the old password ends at once. */
+export type RotationWay = 'new login' | 'in place' | 'never'
 
 export const API_GROUP = 'acid.zalan.do'
 export const API_VERSION = `${API_GROUP}/v1`

@@ -2,7 +2,7 @@ import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
 import { textForm } from '../../../cluster/values.ts'
 import { withBackupSection } from '../backups/section.ts'
 import { preparedRoles, readPreparedDatabases } from '../databases/prepared.ts'
-import { ROTATED_NAME_MAX, type RotationWay } from '../databases/rotation.ts'
+import { ROTATED_NAME_MAX } from '../databases/rotation.ts'
 import { deletionAwaits, isGuarded } from '../deletion-guard.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
@@ -22,6 +22,7 @@ import {
   type PoolerSpec,
   ROLE_FLAGS,
   type RoleFlag,
+  type RotationWay,
   type ServiceSpec,
   type ServicesSpec,
   type StandbySpec,

@@ -1,0 +1,4 @@
+export interface RequestAnswer {
+  readonly ok: boolean
+  readonly text: string
+}
