@@ -71,6 +71,9 @@ story('a manifest becomes a cluster with its users and databases, where only res
   assert.equal(await orders.ask(leader, owner), 'app')
   assert.equal(await clients('orders').ask('SHOW max_connections'), '200')
   assert.equal(await clients('orders').ask('SHOW data_checksums'), 'on')
+  await until('the forecast says that a failover would work', SETTLE_MS, async () =>
+    (await orders.read()).status?.conditions.some(({ type, status }) => type === 'FailoverReady' && status === 'True'),
+  )
 })
 
 story('a member can change neither its image nor objects of others, and its agent obeys no stranger', async () => {
