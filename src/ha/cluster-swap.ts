@@ -2,7 +2,7 @@ import { parseClusterSwap, withClusterSwap } from '../cluster/cluster-swap.ts'
 import { type Lsn, printLsn } from '../cluster/lsn.ts'
 import { lockOwner } from '../cluster/view.ts'
 import { isLeader } from './lease.ts'
-import { type Look, observation, walPosition } from './local-server.ts'
+import { observation, type ServerScope, walPosition } from './local-server.ts'
 import { type Cycle, inStore } from './world.ts'
 
 /**
@@ -34,7 +34,7 @@ export async function publishShutdownForSwap(
  * The promotion was ordered for a standby leader that had the shutdown checkpoint, but the lock may have moved since.
  * @returns why this member must not be promoted; `null`: it may
  */
-export async function swapObjectionToPromotion(c: Look & Pick<Cycle, 'settings'>): Promise<string | null> {
+export async function swapObjectionToPromotion(c: ServerScope & Pick<Cycle, 'settings'>): Promise<string | null> {
   const swap = c.settings.clusterSwap
   if (swap?.phase !== 'promoted' || !swap.shutdown) return null
   const seen = await observation(c)

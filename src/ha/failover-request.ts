@@ -11,7 +11,7 @@ import { objectionBeforeStop } from './handover.ts'
 import { cleanRequest } from './leadership/operator-request.ts'
 import { isSwitchoverPossible } from './leadership/successors.ts'
 import { isLeader } from './lease.ts'
-import { isPrimary, type Look, observation } from './local-server.ts'
+import { isPrimary, observation, type ServerScope } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
 import { type CycleResult, result } from './messages.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from './recovery/start.ts'
@@ -51,7 +51,7 @@ function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverR
 }
 
 /** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. @returns whether one is */
-export async function hurryForFailover(c: Look & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<boolean> {
+export async function hurryForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<boolean> {
   if (!manualFailover(c)) return false
   await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
   return true

@@ -6,7 +6,7 @@ import { type ClusterView, failsafeMembers, isLocked } from '../cluster/view.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { PeerAddress } from '../ports/peers.ts'
 import { extendLease, guardLease, isLeader } from './lease.ts'
-import { type Look, observation, slotPositions } from './local-server.ts'
+import { observation, type ServerScope, slotPositions } from './local-server.ts'
 import type { Memory } from './memory.ts'
 import type { Consent } from './state/consent.ts'
 import { type Cycle, did, type Ha, inStore } from './world.ts'
@@ -58,7 +58,7 @@ export async function publishFailsafeRecord(
  * before the question was asked, so that no promise ends first.
  */
 export async function allMembersConsent(
-  c: Look & Pick<Cycle, 'name' | 'clock' | 'identity' | 'peers' | 'fence' | 'journal'>,
+  c: ServerScope & Pick<Cycle, 'name' | 'clock' | 'identity' | 'peers' | 'fence' | 'journal'>,
 ): Promise<boolean> {
   const { memory, clock, identity, peers } = c
   // Members go by the record that the store has: everybody whom the last one read or the last one written names.

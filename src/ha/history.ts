@@ -1,10 +1,10 @@
 import { type HistoryRecord, withPassedOver } from '../cluster/history.ts'
-import { type Look, observation } from './local-server.ts'
+import { observation, type ServerScope } from './local-server.ts'
 import { type Cycle, inStore } from './world.ts'
 
 /** Keeps the `history` key in step with the local timeline history (spec ha.md 18.1). */
 export async function maintainHistory(
-  c: Look & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'dataDirectory'>,
+  c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'dataDirectory'>,
 ): Promise<void> {
   const seen = await observation(c)
   if (!seen || seen.timeline === 0) return

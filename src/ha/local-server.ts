@@ -12,8 +12,8 @@ export const NO_POSITION: OwnPosition = { lsn: null, previousLsn: null, timeline
 
 type Known = Pick<Memory, 'position'>
 
-/** What looking into the local server takes. */
-export type Look = Pick<Cycle, 'postgres' | 'sql' | 'memory' | 'signal'>
+/** What a query of the local server needs. */
+export type ServerScope = Pick<Cycle, 'postgres' | 'sql' | 'memory' | 'signal'>
 
 function change(memory: Known, changes: Partial<OwnPosition>): void {
   memory.position = { ...memory.position, ...changes }
@@ -25,7 +25,7 @@ export function beginCycle(memory: Known): void {
 }
 
 /** Looks into the running server, once per cycle, and remembers how far it is. `null`: it cannot be asked now. */
-export async function observation(c: Look): Promise<Observation | null> {
+export async function observation(c: ServerScope): Promise<Observation | null> {
   if (!c.postgres.isAlive()) return null
   const outcome = await c.sql.observe(c.signal)
   return outcome.kind === 'observed' ? remembered(c.memory, outcome.observation) : null
@@ -41,7 +41,7 @@ function remembered(memory: Known, seen: Observation): Observation {
  * Whether the local server is a primary now. A server that does not answer counts as what it was last: asking is not
  * allowed to end a primary (spec ha.md 1.4).
  */
-export async function isPrimary(c: Look & Pick<Cycle, 'log'>): Promise<boolean> {
+export async function isPrimary(c: ServerScope & Pick<Cycle, 'log'>): Promise<boolean> {
   const { postgres, sql, log } = c
   if (!postgres.isAlive() || isStarting(postgres.state)) return false
   const outcome = await sql.observe(c.signal)
@@ -56,7 +56,7 @@ export async function isPrimary(c: Look & Pick<Cycle, 'log'>): Promise<boolean> 
  * A promotion that was asked for cannot be taken back, however long it takes: a member that must not become a primary any
  * more has to stop this server, as if it were one already.
  */
-export async function isPrimaryOrPromoting(c: Look & Pick<Cycle, 'log'>): Promise<boolean> {
+export async function isPrimaryOrPromoting(c: ServerScope & Pick<Cycle, 'log'>): Promise<boolean> {
   return (c.postgres.isAlive() && c.postgres.role === 'promoted') || isPrimary(c)
 }
 

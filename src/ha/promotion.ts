@@ -7,7 +7,7 @@ import type { Instant } from '../cluster/time.ts'
 import { highestCredible, type Timeline, timeline, timelineHex } from '../cluster/timeline.ts'
 import { lastLsnAfterElection } from './leadership/own-position.ts'
 import { isLeader } from './lease.ts'
-import { isPrimary, type Look, observation, walPosition } from './local-server.ts'
+import { isPrimary, observation, type ServerScope, walPosition } from './local-server.ts'
 import { beginOrBusy } from './long-action.ts'
 import type { Memory } from './memory.ts'
 import type { CycleResult } from './messages.ts'
@@ -134,7 +134,7 @@ export async function reserveTimeline(
     Cycle,
     'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal' | 'settings' | 'slots'
   > &
-    Look &
+    ServerScope &
     Pick<Cycle, 'archiveWatch'>,
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
@@ -171,7 +171,10 @@ export async function reserveTimeline(
 }
 
 /** In a switchover the former primary archives its WAL itself. A record of another timeline is left over from an earlier leader. */
-async function inheritBacklog(c: Look & Pick<Cycle, 'name' | 'view' | 'archiveWatch'>, own: Timeline): Promise<void> {
+async function inheritBacklog(
+  c: ServerScope & Pick<Cycle, 'name' | 'view' | 'archiveWatch'>,
+  own: Timeline,
+): Promise<void> {
   const { leader, lastLsn } = c.view.status
   const oldest = leader?.unarchived
   if (!oldest?.startsWith(timelineHex(own)) || leader?.name === c.name || c.view.failover?.leader) return

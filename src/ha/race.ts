@@ -8,7 +8,7 @@ import { noteFreeLock } from './leadership/free-lock.ts'
 import { settleRequest } from './leadership/operator-request.ts'
 import { shouldTakeLock } from './leadership/take-lock.ts'
 import { isLeader } from './lease.ts'
-import { isPrimary, isReceiving, type Look, observation } from './local-server.ts'
+import { isPrimary, isReceiving, observation, type ServerScope } from './local-server.ts'
 import { acquireLock, releaseLock } from './lock.ts'
 import { type CycleResult, result } from './messages.ts'
 import { enforcePrimary } from './primary-role.ts'
@@ -74,7 +74,7 @@ async function standBack(c: Cycle): Promise<CycleResult> {
  * (spec ha.md 6.1).
  */
 async function raceBackoff(
-  c: Look & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'log'>,
+  c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'log'>,
 ): Promise<CycleResult | null> {
   const { settings, memory, clock, name } = c
   const { previousLsn } = memory.position

@@ -3,14 +3,14 @@ import { longAction } from '../cluster/long-action.ts'
 import { slotName } from '../cluster/slot-name.ts'
 import { type ClusterView, leaderMember } from '../cluster/view.ts'
 import { isFailsafeActive } from './failsafe.ts'
-import { isPrimary, type Look } from './local-server.ts'
+import { isPrimary, type ServerScope } from './local-server.ts'
 import { type CycleResult, result } from './messages.ts'
 import { requestDivergenceCheck } from './recovery/divergence.ts'
 import type { Cycle, Ha } from './world.ts'
 
 /** What every good cycle does last: slots, and the first callback (spec ha.md 3.11). */
 export async function syncSlotsAndFirstCallback(
-  c: Look & Pick<Cycle, 'view' | 'settings' | 'actions' | 'clock' | 'log' | 'slots' | 'callbacks' | 'recovery'>,
+  c: ServerScope & Pick<Cycle, 'view' | 'settings' | 'actions' | 'clock' | 'log' | 'slots' | 'callbacks' | 'recovery'>,
   outcome: CycleResult,
 ): Promise<CycleResult> {
   const { actions, settings, postgres, slots, callbacks } = c

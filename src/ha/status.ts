@@ -7,12 +7,12 @@ import { type LastLeader, NO_STATUS, type Status, withSlotRecords } from '../clu
 import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../cluster/timeline.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { publishFailsafeRecord } from './failsafe.ts'
-import { type Look, observation, slotPositions, walPosition } from './local-server.ts'
+import { observation, type ServerScope, slotPositions, walPosition } from './local-server.ts'
 import { retainedSlots } from './retention.ts'
 import { type Cycle, type Ha, inStore } from './world.ts'
 
 /** What `status` is made of, and written with. */
-export type StatusScope = Look &
+export type StatusScope = ServerScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'identity' | 'log' | 'slots'>
 
 /** What a renewal may wait for, so that its store needs one request instead of two. */

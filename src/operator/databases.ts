@@ -11,7 +11,7 @@ import { isLoginOf, likeUser, loginProvisions } from './core/databases/rotation.
 import type { Manifest, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
 import { type Access, inDatabase, withLeader } from './parts/leader-access.ts'
-import type { Look } from './parts/look.ts'
+import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
 interface Role extends Readonly<Record<string, unknown>> {
   readonly rolname: string
@@ -30,18 +30,18 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
 
 /** Users and databases follow the manifest, as soon as there is a primary. @returns what went wrong */
 export async function keepDatabases(
-  look: Look,
+  scope: ReconcileScope,
   { leader, members }: Pick<Observation, 'leader' | 'members'>,
   passwords: ReadonlyMap<string, string>,
 ): Promise<string | null> {
-  const { manifest, settings, log, recent } = look
+  const { manifest, settings, log, recent } = scope
   const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
   if (!isReady || !leader || manifest.spec.standby || !settings.enable_database_access) return null
   const input = [manifest.generation, leader.ip, ...passwords, ...manifest.spec.grants]
   return recent.unlessDone(`${manifest.uid} databases`, input, async () => {
     const work = new Provisioning()
     await work.attempt('', () =>
-      withLeader(look, leader, passwords, (access) => syncDatabases(look, access, passwords, work)),
+      withLeader(scope, leader, passwords, (access) => syncDatabases(scope, access, passwords, work)),
     )
     if (work.changes > 0)
       log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to users and databases`)
@@ -72,7 +72,7 @@ export class Provisioning {
  * @param passwords by user
  */
 async function syncDatabases(
-  { manifest, settings, clock }: Pick<Look, 'manifest' | 'settings' | 'clock'>,
+  { manifest, settings, clock }: Pick<ReconcileScope, 'manifest' | 'settings' | 'clock'>,
   access: Access,
   passwords: ReadonlyMap<string, string>,
   work: Provisioning,
@@ -162,7 +162,7 @@ async function serverFacts(client: Client, roles: readonly Role[]): Promise<Serv
   }
 }
 
-/** Whether the server knows this password already: else it would be set, logged and replicated at each look. */
+/** Whether the server knows this password already: else it would be set, logged and replicated at each reconcile. */
 function isPasswordOf(secret: string, password: string): boolean {
   const salt = /^SCRAM-SHA-256\$4096:([^$]+)\$/.exec(secret)?.[1]
   return salt !== undefined && scramSecret(password, Buffer.from(salt, 'base64')) === secret

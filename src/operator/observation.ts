@@ -18,7 +18,7 @@ import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
 import { readData, type Scope } from './origin/variables.ts'
-import type { LookByName } from './parts/look.ts'
+import type { ScopeByName } from './parts/reconcile-scope.ts'
 
 export interface ReachablePod extends Pod {
   readonly ip: string
@@ -73,7 +73,7 @@ interface Known {
 }
 
 export async function observe(
-  { api, manifest, settings, budget }: LookByName & { readonly settings: Settings },
+  { api, manifest, settings, budget }: ScopeByName & { readonly settings: Settings },
   { pods: items, revisions, password }: Known,
 ): Promise<Observation> {
   const { signal } = budget

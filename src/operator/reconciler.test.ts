@@ -100,11 +100,11 @@ test('the old manifest of a promoted standby cluster does not demote it', async 
   const { deps, manifest } = site({ standby: { standby_host: 'source' } }, { 'services/shop-pods': {} })
   const agent = new MatriarchClient({ url: 'http://127.0.0.1:1' })
   const { mock } = t.mock.method(agent, 'configure', async () => ({}))
-  const look = { ...deps, manifest: manifest(), budget: budgetOf(clock, null, signal) }
-  const told = await configure(look, { agent, configuration: { ttl: 30, standby_cluster: {} }, problems: [] })
+  const scope = { ...deps, manifest: manifest(), budget: budgetOf(clock, null, signal) }
+  const told = await configure(scope, { agent, configuration: { ttl: 30, standby_cluster: {} }, problems: [] })
   assert.equal(mock.callCount(), 0)
   assert.match(JSON.stringify(told), /spec.standby/)
-  await configure(look, { agent, configuration: { ttl: 30, standby_cluster: { host: 'earlier' } }, problems: [] })
+  await configure(scope, { agent, configuration: { ttl: 30, standby_cluster: { host: 'earlier' } }, problems: [] })
   assert.equal(mock.callCount(), 1)
 })
 

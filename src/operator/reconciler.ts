@@ -30,12 +30,12 @@ import { configure } from './parts/configuration.ts'
 import { type Connections, keepConnections } from './parts/connections.ts'
 import { withUnknownDynamicKeys } from './parts/dynamic-fields.ts'
 import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
-import type { Look } from './parts/look.ts'
 import { applyObjects, takenName, workKey } from './parts/objects.ts'
 import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
 import { observeWithEither } from './parts/previous-password.ts'
 import { RecentWork } from './parts/recent-work.ts'
+import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import { Report } from './parts/report.ts'
 import { answerSwitchover } from './parts/requested-switchover.ts'
 import { rotatePasswords } from './parts/rotation.ts'
@@ -52,7 +52,7 @@ import { TEAMS_VALID_MS, TeamDirectory } from './teams/directory.ts'
 import { keepTeamRoles } from './teams/team-roles.ts'
 import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
 
-type Deps = Pick<Look, 'api' | 'clock' | 'log' | 'settings'>
+type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings'>
 
 const NO_IMAGE = 'no image is named: set docker_image in the settings of the operator, or spec.dockerImage'
 
@@ -125,7 +125,7 @@ export class Reconciler {
 }
 
 /** The same scope with a deadline of its own. */
-function withTime<T extends Pick<Look, 'clock' | 'budget'>>(scope: T, limitMs: number): T {
+function withTime<T extends Pick<ReconcileScope, 'clock' | 'budget'>>(scope: T, limitMs: number): T {
   return { ...scope, budget: budgetOf(scope.clock, limitMs, scope.budget.signal) }
 }
 
@@ -148,7 +148,7 @@ interface Foundation {
  * @returns why the pods cannot follow the manifest, as text
  */
 async function keepFoundation(
-  scope: Look,
+  scope: ReconcileScope,
   store: Store,
   lastVersion: string,
   report: Pick<Report, 'note'>,
@@ -206,7 +206,7 @@ async function keepFoundation(
  * Everything that the cluster consists of, and then the next step for its members.
  * @returns when to reconcile again; as text: why this reconcile has ended early
  */
-async function make(given: Look, report: Report, directory: TeamDirectory): Promise<number | null | string> {
+async function make(given: ReconcileScope, report: Report, directory: TeamDirectory): Promise<number | null | string> {
   const { settings } = given
   if (settings.docker_image === '' && given.manifest.spec.image === null) return NO_IMAGE
   const first = withTime(given, OBJECTS_MS)
@@ -240,7 +240,7 @@ interface ClusterState extends Foundation {
 }
 
 /** The parts that need the members, the status, and at most one step. No failure of a part stops another. */
-async function advance(scope: Look, report: Report, state: ClusterState): Promise<number | null | string> {
+async function advance(scope: ReconcileScope, report: Report, state: ClusterState): Promise<number | null | string> {
   const { manifest, clock } = scope
   const { seen } = state
   const members = {
@@ -302,7 +302,7 @@ interface Parts {
 
 /** Disruption budgets, dynamic configuration, volumes, passwords, databases, team roles, poolers and optional objects. */
 async function keepParts(
-  scope: Look,
+  scope: ReconcileScope,
   report: Report,
   state: ClusterState,
   members: Members,
@@ -363,7 +363,7 @@ function rolloutStep(
 
 /** Performs the step, and records a restart or a failure in the status. @returns whether it succeeded */
 async function takeStep(
-  scope: Look,
+  scope: ReconcileScope,
   report: Report,
   { set, seen }: ClusterState,
   step: RolloutStep,

@@ -7,13 +7,13 @@ import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
 import { POD_MONITOR } from './core/objects/monitoring.ts'
 import { NETWORK_POLICY } from './core/objects/network-policy.ts'
-import type { Look } from './parts/look.ts'
+import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import { foreignSecretLabels, secretReference } from './secrets.ts'
 
 /** Kubernetes keeps an object with it until we have removed what belongs to the cluster. */
 const FINALIZER = 'postgres-operator.acid.zalan.do'
 
-type Scope = Pick<Look, 'api' | 'log' | 'settings' | 'budget'>
+type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
 type Kind = readonly [apiVersion: string, kind: string]
 
 /** @param object of the kind `postgresql` @returns what went wrong */

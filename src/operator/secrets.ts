@@ -9,11 +9,11 @@ import { listAt, mapAt, textAt } from './core/fields.ts'
 import type { Manifest } from './core/manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
 import { inheritedMetadata } from './core/objects/metadata.ts'
-import type { Look } from './parts/look.ts'
 import { isOwn } from './parts/objects.ts'
+import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import type { Report } from './parts/report.ts'
 
-type Scope = Pick<Look, 'api' | 'manifest' | 'settings' | 'recent' | 'budget'>
+type Scope = Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'recent' | 'budget'>
 
 /** The entries of a Secret, decoded. */
 export type SecretData = Readonly<Record<string, string>>

@@ -1,7 +1,7 @@
 import { type JsonObject, parseJson } from '../cluster/json.ts'
 import { type Reference, troubleOf } from './api.ts'
 import { mapAt, textAt } from './core/fields.ts'
-import type { Look } from './parts/look.ts'
+import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
 /** What the agents of a cluster keep in their object `NAME-config`. It can be read while none of them runs. */
 export interface Store {
@@ -18,7 +18,7 @@ export async function readStore({
   manifest,
   settings,
   budget,
-}: Pick<Look, 'api' | 'manifest' | 'settings' | 'budget'>): Promise<Store | string> {
+}: Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>): Promise<Store | string> {
   const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
   const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name: `${manifest.name}-config` }
   const found = await api.get(reference, budget)
@@ -34,7 +34,7 @@ export async function readStore({
 
 /** Only if the object is still as it was read. @returns what went wrong */
 export async function writeConfiguration(
-  { api, budget }: Pick<Look, 'api' | 'budget'>,
+  { api, budget }: Pick<ReconcileScope, 'api' | 'budget'>,
   { reference, resourceVersion }: Store,
   configuration: JsonObject,
 ): Promise<string | null> {

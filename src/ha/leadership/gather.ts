@@ -2,7 +2,7 @@ import { isStarting } from '../../cluster/instance.ts'
 import { isVoter } from '../../cluster/sync-state.ts'
 import { failsafeMembers } from '../../cluster/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { isPrimary, type Look, observation } from '../local-server.ts'
+import { isPrimary, observation, type ServerScope } from '../local-server.ts'
 import { doubtText } from '../recovery/wal-doubt.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { noteTimelines } from '../view-loading.ts'
@@ -22,7 +22,7 @@ import { unattendedServer } from './unattended-server.ts'
 
 /** What the facts of an election are gathered from. */
 export type ElectionSources = SuccessorSearch &
-  Look &
+  ServerScope &
   Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery' | 'fastFailover'>
 
 /** What this member knows without asking the others. */

@@ -4,13 +4,13 @@ import type { Voter } from '../../cluster/vote.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../cluster/wal-end.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { type Look, learnTimeline, noteMeasuring, noteWalEnd, observation } from '../local-server.ts'
+import { learnTimeline, noteMeasuring, noteWalEnd, observation, type ServerScope } from '../local-server.ts'
 import { isSyncActive } from '../sync/active.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import type { WalPosition } from './facts.ts'
 
-export type PositionSources = Look & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
+export type PositionSources = ServerScope & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
 
 const IN_CYCLE_MS = 5000
 /** With more WAL than can be read in this time, the next measurement begins where replay is by then. */
@@ -35,7 +35,7 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
  * given up: no client had it acknowledged, or an operator has accepted the loss. It must not count as lag in the next election.
  * After an automatic asynchronous failover it still counts, or two failovers could lose twice `maximum_lag_on_failover`.
  */
-export async function lastLsnAfterElection(c: Look & Pick<Cycle, 'view' | 'settings'>): Promise<Lsn> {
+export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' | 'settings'>): Promise<Lsn> {
   const { lease, freeLock, position } = c.memory
   const { lastLsn } = c.view.status
   const isGivenUp = isSyncActive(c) || (lease.taken && freeLock.win === 'order')

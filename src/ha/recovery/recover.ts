@@ -6,7 +6,7 @@ import { type StoppedPrimary, startReadOnlyIfAhead } from '../admission/stopped-
 import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { isFailoverPossible, type SuccessorSearch } from '../leadership/successors.ts'
-import type { Look } from '../local-server.ts'
+import type { ServerScope } from '../local-server.ts'
 import { deleteLock, renewLock, stepAside } from '../lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -83,7 +83,7 @@ async function recover(c: Cycle): Promise<CycleResult> {
 }
 
 async function recoveryFacts(
-  c: SuccessorSearch & Look & Pick<Cycle, 'dataDirectory' | 'recovery' | 'identity'>,
+  c: SuccessorSearch & ServerScope & Pick<Cycle, 'dataDirectory' | 'recovery' | 'identity'>,
   hasLock: boolean,
 ): Promise<RecoveryFacts> {
   const { dataDirectory, recovery, sql, postgres, memory, settings, log, signal } = c

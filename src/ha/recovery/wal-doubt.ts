@@ -1,7 +1,7 @@
 import { later } from '../../cluster/time.ts'
 import { isLocked, leaderMember } from '../../cluster/view.ts'
 import type { WalDoubt } from '../../cluster/wal-end.ts'
-import { type Look, observation, streamedTimeline, walPosition } from '../local-server.ts'
+import { observation, type ServerScope, streamedTimeline, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isReliedOn } from './wal-check-plan.ts'
 
@@ -35,7 +35,7 @@ function remember({ memory, problems, log }: DoubtScope, doubt: WalDoubt | null)
 
 /** Reads the doubt that an earlier agent has left, and ends one that no longer holds. */
 export async function settleDoubt(
-  c: DoubtScope & Look & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'alarm'>,
+  c: DoubtScope & ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'alarm'>,
 ): Promise<void> {
   const { memory, view, name } = c
   if (!memory.wal.isRead) remember(c, await c.recovery.readDoubt())

@@ -3,7 +3,7 @@ import { NameSet } from '../../cluster/name-set.ts'
 import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { type Look, observation, walPosition } from '../local-server.ts'
+import { observation, type ServerScope, walPosition } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import { type Cycle, did } from '../world.ts'
 import { noteNames } from './readiness.ts'
@@ -57,13 +57,13 @@ export function isEnforcing({ memory }: Pick<Cycle, 'memory'>, seen: Observation
 }
 
 /** Before 14 a spread checkpoint shows no wait event, so the proof would have to wait for its end. */
-function hurryCheckpoint({ sql, signal }: Look, seen: Observation | null): void {
+function hurryCheckpoint({ sql, signal }: ServerScope, seen: Observation | null): void {
   if (seen?.syncDoubt && sql.serverVersion < 140000 && seen.activity?.checkpointerWait === null)
     void sql.checkpoint(signal)
 }
 
 /** For a standby that has run without names: in a standby cluster, in asynchronous mode, or under another agent. */
-export async function awaitEnforcement(c: Look & Pick<Cycle, 'clock'>): Promise<boolean> {
+export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>): Promise<boolean> {
   const polling = { everyMs: POLL_MS, limitMs: insideCycleMs(c, RELOAD_MS), signal: c.signal }
   const isEnforced = await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()

@@ -5,7 +5,7 @@ import type { SecretKey } from '../core/manifest/manifest.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
 import { namesPlace } from '../core/origin/place.ts'
 import { readObject, readPlace, type Scope } from '../origin/variables.ts'
-import type { Look } from '../parts/look.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 
 /**
  * Before the template changes: a pod that lacks a Secret or a claim of `spec.backup` would not start, and by then the old one is gone.
@@ -16,7 +16,7 @@ export async function whyNoBackupSection({
   budget,
   manifest,
   settings,
-}: Pick<Look, 'api' | 'budget' | 'manifest' | 'settings'>): Promise<string | null> {
+}: Pick<ReconcileScope, 'api' | 'budget' | 'manifest' | 'settings'>): Promise<string | null> {
   const { backup } = manifest.spec
   if (backup === null) return null
   const scope = { api, budget, namespace: manifest.namespace }

@@ -3,8 +3,8 @@ import { type KeyPair, newAuthority, newServerCertificate, type Validity } from 
 import { troubleOf } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
 import { authoritySecret, certificateSecret, hostNames, podsService, restSecret } from '../core/names.ts'
-import type { Look } from '../parts/look.ts'
 import { obstacleAt } from '../parts/objects.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
 import { DAY_MS, renewal } from './renewal.ts'
 
@@ -15,24 +15,25 @@ const SERVER_DAYS = 365
 const REST_DAYS = 10 * 365
 
 /** Sees to it that the pods have a certificate to mount. @returns what went wrong */
-export function keepCertificates(look: Look): Promise<string | null> {
-  const { manifest, settings, recent } = look
+export function keepCertificates(scope: ReconcileScope): Promise<string | null> {
+  const { manifest, settings, recent } = scope
   const { tls } = manifest.spec.pod
   const own = { name: certificateSecret(manifest.name), hosts: hostNames(manifest, settings), days: SERVER_DAYS }
   return recent.unlessDone(`${manifest.uid} certificates`, tls, () =>
-    tls ? checkGiven(look, tls) : keepOwn(look, own).catch(troubleWith(own.name)),
+    tls ? checkGiven(scope, tls) : keepOwn(scope, own).catch(troubleWith(own.name)),
   )
 }
 
 /** The same for the REST API. @returns what went wrong */
-export function keepRestCertificate(look: Look): Promise<string | null> {
-  const { manifest, recent } = look
+export function keepRestCertificate(scope: ReconcileScope): Promise<string | null> {
+  const { manifest, recent } = scope
   const own = { name: restSecret(manifest.name), hosts: [podsService(manifest.name)], days: REST_DAYS }
   return recent.unlessDone(
     `${manifest.uid} REST certificate`,
     null,
     async () =>
-      (await obstacleAt(look, secretReference(manifest, own.name))) ?? keepOwn(look, own).catch(troubleWith(own.name)),
+      (await obstacleAt(scope, secretReference(manifest, own.name))) ??
+      keepOwn(scope, own).catch(troubleWith(own.name)),
   )
 }
 
@@ -41,7 +42,7 @@ function troubleWith(secret: string): (error: unknown) => string {
 }
 
 /** A pod whose Secret is missing would not start. */
-async function checkGiven({ api, manifest, budget }: Look, tls: TlsSpec): Promise<string | null> {
+async function checkGiven({ api, manifest, budget }: ReconcileScope, tls: TlsSpec): Promise<string | null> {
   const needed = [
     [tls.secret, tls.certificateFile],
     [tls.secret, tls.privateKeyFile],
@@ -59,25 +60,25 @@ async function checkGiven({ api, manifest, budget }: Look, tls: TlsSpec): Promis
 }
 
 async function keepOwn(
-  look: Look,
+  scope: ReconcileScope,
   { name, hosts, days }: { readonly name: string; readonly hosts: readonly string[]; readonly days: number },
 ): Promise<string | null> {
-  const { manifest, clock, log } = look
+  const { manifest, clock, log } = scope
   const nowMs = clock.wallMs()
   // The clocks of clients may be behind ours.
   const lasting = (count: number): Validity => ({ fromMs: nowMs - DAY_MS, untilMs: nowMs + count * DAY_MS })
-  const kept = await ensureSecret(look, authoritySecret(manifest.name), () =>
+  const kept = await ensureSecret(scope, authoritySecret(manifest.name), () =>
     filesOf(newAuthority(`${manifest.name} CA`, lasting(AUTHORITY_DAYS))),
   )
   if (typeof kept === 'string') return kept
   const authority = { certificate: kept['tls.crt'] ?? '', key: kept['tls.key'] ?? '' }
   const issue = (): SecretData => filesOf(newServerCertificate(authority, hosts, lasting(days)))
-  const server = await ensureSecret(look, name, () => ({ ...issue(), 'ca.crt': authority.certificate }))
+  const server = await ensureSecret(scope, name, () => ({ ...issue(), 'ca.crt': authority.certificate }))
   if (typeof server === 'string') return server
   const changes = renewal(server, { authority: authority.certificate, hosts, nowMs }, issue)
   if (changes === null) return null
   log.info(`${manifest.namespace}/${manifest.name}: Secret ${name} is renewed: ${Object.keys(changes).join(', ')}`)
-  return updateSecret(look, name, changes)
+  return updateSecret(scope, name, changes)
 }
 
 function filesOf({ certificate, key }: KeyPair): SecretData {

@@ -12,7 +12,7 @@ import { statefulSet } from '../core/objects/stateful-set.ts'
 import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
 import { hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
-import type { Look } from '../parts/look.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import type { Store } from '../store.ts'
 import { readData, readObject, readPlace, type Scope, writeSecret } from './variables.ts'
 
@@ -31,7 +31,7 @@ interface NewCluster {
  * @returns why the pods cannot be made yet
  */
 export async function prepareOrigin(
-  { api, budget, manifest, settings }: Pick<Look, 'api' | 'budget' | 'manifest' | 'settings'>,
+  { api, budget, manifest, settings }: Pick<ReconcileScope, 'api' | 'budget' | 'manifest' | 'settings'>,
   { system }: Store,
 ): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }

@@ -7,7 +7,7 @@ import { podsService } from '../core/names.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
 import { configurationPatch, type ManagedPaths, managedPaths } from '../core/steps/configuration-patch.ts'
 import type { Observation } from '../observation.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 /** Annotations of a Service that lives as long as the cluster: the values that come from the manifest, and when they last changed. */
 const MANAGED = 'matriarch/managed-configuration'
@@ -32,7 +32,7 @@ export interface Configured {
 
 /** Makes the dynamic configuration follow the manifest. @returns what went wrong, as text */
 export async function configure(
-  { api, clock, log, manifest, settings, budget }: Omit<Look, 'recent'>,
+  { api, clock, log, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
   { agent, configuration, problems }: Pick<Observation, 'agent' | 'configuration' | 'problems'>,
 ): Promise<Configured | string> {
   if (!agent || !configuration) return { isSpreading: agent !== null, problems: [] }

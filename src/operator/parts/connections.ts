@@ -9,8 +9,8 @@ import { changesCertificate, hasRestTls, poolerVerifies, withConnections } from 
 import { waitForEnd } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { secretReference } from '../secrets.ts'
-import type { Look } from './look.ts'
 import { poolerPods } from './poolers.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 export interface Connections {
   /** With `secureConnections` and `verifiesServers` decided. */
@@ -29,7 +29,7 @@ export interface Connections {
  * @returns what went wrong, as text
  */
 export async function keepConnections(
-  look: Look,
+  scope: ReconcileScope,
   facts: {
     readonly before: JsonObject | undefined
     readonly pods: readonly JsonObject[]
@@ -38,19 +38,19 @@ export async function keepConnections(
   },
 ): Promise<Connections | string> {
   const { before, pods, hasData, applied } = facts
-  const reference = secretReference(look.manifest, restSecret(look.manifest.name))
-  const earlier = !before && hasData ? await look.api.get(reference, look.budget) : null
+  const reference = secretReference(scope.manifest, restSecret(scope.manifest.name))
+  const earlier = !before && hasData ? await scope.api.get(reference, scope.budget) : null
   if (earlier && 'reason' in earlier) return troubleOf(reference, earlier)
   const hadRestTls = earlier && earlier.kind === 'done'
-  const manifest = withConnections(look.manifest, look.settings, { before, pods, hadRestTls })
+  const manifest = withConnections(scope.manifest, scope.settings, { before, pods, hadRestTls })
   const isInUse = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
-  const trouble = isInUse ? await keepRestCertificate(look) : null
+  const trouble = isInUse ? await keepRestCertificate(scope) : null
   const isRotating = applied !== null && applied.nextRouters.length > 0
   let hold: Wait | null = null
   if (changesCertificate(manifest, pods))
-    hold = await unfitPooler(look, poolerVerifies, 'would refuse the new certificate')
+    hold = await unfitPooler(scope, poolerVerifies, 'would refuse the new certificate')
   if (isRotating)
-    hold ??= await unfitPooler(look, (pod) => lacksNextRouter(pod, applied), 'lacks the new router-password')
+    hold ??= await unfitPooler(scope, (pod) => lacksNextRouter(pod, applied), 'lacks the new router-password')
   // A pooler that expects TLS gets ready only when the leader has it, and the leader would wait for that pooler.
   const ofPoolers = isRotating && !pods.every(hasRestTls) ? withPlainRest(manifest) : manifest
   return trouble ?? { manifest, ofPoolers, hasRestTls: isInUse, hold }
@@ -61,12 +61,16 @@ function withPlainRest({ spec, ...rest }: Manifest): Manifest {
 }
 
 /** Such a pod, even a draining one, could not serve its clients once the leader has the new template. */
-async function unfitPooler(look: Look, isUnfit: (pod: JsonObject) => boolean, why: string): Promise<Wait | null> {
+async function unfitPooler(
+  scope: ReconcileScope,
+  isUnfit: (pod: JsonObject) => boolean,
+  why: string,
+): Promise<Wait | null> {
   for (const role of ['primary', 'replica'] as const) {
-    const pods = await poolerPods(look, role)
+    const pods = await poolerPods(scope, role)
     if (typeof pods === 'string') return { kind: 'wait', reason: pods }
     const pod = pods.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')))
-    if (pod) return waitForEnd(pod, why, look.clock.wallMs())
+    if (pod) return waitForEnd(pod, why, scope.clock.wallMs())
   }
   return null
 }

@@ -11,14 +11,14 @@ import type { Manifest } from '../core/manifest/manifest.ts'
 import { secretOf } from '../core/names.ts'
 import { readData } from '../origin/variables.ts'
 import { ensureSecret, updateSecret } from '../secrets.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 import { yamlValue } from './yaml-value.ts'
 
 /** Adds the infrastructure roles to the manifest's users, and copies their passwords into the cluster's Secrets. A bad source stops no other. */
 export async function addInfrastructureRoles(
-  look: Look,
+  scope: ReconcileScope,
 ): Promise<{ readonly manifest: Manifest; readonly failures: readonly string[] }> {
-  const { api, manifest, settings, budget } = look
+  const { api, manifest, settings, budget } = scope
   const roles: InfrastructureRole[] = []
   const failures: string[] = []
   for (const source of infrastructureSources(settings)) {
@@ -36,7 +36,7 @@ export async function addInfrastructureRoles(
       for (const role of found) {
         if (isReserved(role.name, manifest, settings))
           throw new Error(`${role.name} is a system user or a protected role`)
-        await copyPassword(look, role)
+        await copyPassword(scope, role)
         roles.push(role)
       }
     } catch (error) {
@@ -46,10 +46,10 @@ export async function addInfrastructureRoles(
   return { manifest: withInfrastructureRoles(manifest, roles), failures }
 }
 
-async function copyPassword(look: Look, { name: username, password }: InfrastructureRole): Promise<void> {
-  const name = secretOf(look.manifest, username, look.settings)
-  const stored = await ensureSecret(look, name, () => ({ username, password }))
+async function copyPassword(scope: ReconcileScope, { name: username, password }: InfrastructureRole): Promise<void> {
+  const name = secretOf(scope.manifest, username, scope.settings)
+  const stored = await ensureSecret(scope, name, () => ({ username, password }))
   if (typeof stored === 'string') throw new Error(stored)
-  const trouble = stored['password'] === password ? null : await updateSecret(look, name, { username, password })
+  const trouble = stored['password'] === password ? null : await updateSecret(scope, name, { username, password })
   if (trouble !== null) throw new Error(trouble)
 }

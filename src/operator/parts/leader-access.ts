@@ -6,7 +6,7 @@ import { certificateSecret } from '../core/names.ts'
 import type { ReachablePod } from '../observation.ts'
 import { readData } from '../origin/variables.ts'
 import { guardedClient } from './connection.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 /** How the operator logs in to the leader of a cluster. */
 export interface Access {
@@ -25,7 +25,7 @@ const WORK_MS = 90_000
 
 /** Lets `work` use the leader as its superuser, for a limited time. @param passwords by user */
 export async function withLeader<T>(
-  { api, clock, manifest, settings, budget }: Look,
+  { api, clock, manifest, settings, budget }: ReconcileScope,
   leader: ReachablePod,
   passwords: ReadonlyMap<string, string>,
   work: (access: Access) => Promise<T>,

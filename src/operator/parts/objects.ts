@@ -4,11 +4,11 @@ import { textAt } from '../core/fields.ts'
 import { certificateSecret } from '../core/names.ts'
 import { changeableNames } from '../core/objects/access.ts'
 import { withInheritance } from '../core/objects/metadata.ts'
-import type { Look, LookByName } from './look.ts'
+import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 
 const FORBIDDEN = 403
 
-type Scope = Pick<Look, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
+type Scope = Pick<ReconcileScope, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
 
 /**
  * Makes the objects be as they are wanted, in their order: a binding needs its role. An object of that name which is not the
@@ -75,7 +75,7 @@ export async function obstacleAt(scope: Scope, reference: Reference): Promise<st
 }
 
 export function isOwn(
-  { manifest, settings }: Pick<LookByName, 'manifest'> & Pick<Look, 'settings'>,
+  { manifest, settings }: Pick<ScopeByName, 'manifest'> & Pick<ReconcileScope, 'settings'>,
   object: JsonObject,
 ): boolean {
   return textAt(object, 'metadata', 'labels', settings.cluster_name_label) === manifest.name
@@ -83,7 +83,7 @@ export function isOwn(
 
 /** Says that an object is in the way. */
 export function foreign(
-  { manifest, settings }: Pick<Look, 'manifest' | 'settings'>,
+  { manifest, settings }: Pick<ReconcileScope, 'manifest' | 'settings'>,
   { kind, name }: Reference,
 ): string {
   return `${kind} ${name} exists and is not part of this cluster: it lacks the label ${settings.cluster_name_label}=${manifest.name}`

@@ -8,17 +8,17 @@ import {
 } from '../core/objects/logical-backup.ts'
 import { POD_MONITOR, podMonitor } from '../core/objects/monitoring.ts'
 import { NETWORK_POLICY, networkPolicy } from '../core/objects/network-policy.ts'
-import type { Look } from './look.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
 import { missingPullSecrets } from './pull-secrets.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 /** Applies or deletes the logical backup, the PodMonitor and the NetworkPolicy, and looks for the pull secrets. @returns what went wrong */
-export async function keepOptionalObjects(look: Look, hasRestTls: boolean): Promise<readonly string[]> {
-  const { manifest, settings } = look
+export async function keepOptionalObjects(scope: ReconcileScope, hasRestTls: boolean): Promise<readonly string[]> {
+  const { manifest, settings } = scope
   const { namespace, name } = manifest
   const keep = (wanted: readonly (JsonObject | null)[], all: readonly Reference[]): Promise<readonly string[]> => {
     const objects = wanted.filter((one) => one !== null)
-    return objects.length > 0 ? applyObjects(look, objects) : deleteObjects(look, all)
+    return objects.length > 0 ? applyObjects(scope, objects) : deleteObjects(scope, all)
   }
   const backup = [
     { ...CRON_JOB, namespace, name: logicalBackupName(name, settings) },
@@ -29,7 +29,7 @@ export async function keepOptionalObjects(look: Look, hasRestTls: boolean): Prom
     settings.logical_backup_docker_image === '' ? [] : keep(logicalBackupObjects(manifest, settings), backup),
     keep([podMonitor(manifest, settings, hasRestTls)], [{ ...POD_MONITOR, namespace, name }]),
     keep([networkPolicy(manifest, settings)], [{ ...NETWORK_POLICY, namespace, name }]),
-    missingPullSecrets(look),
+    missingPullSecrets(scope),
   ])
   return failures.flat()
 }

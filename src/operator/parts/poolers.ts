@@ -7,8 +7,8 @@ import { poolerObjects, poolerReferences } from '../core/objects/pooler.ts'
 import type { PoolerState } from '../core/status.ts'
 import { isRolling, poolerRollout } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
-import type { Look, LookByName } from './look.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
+import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 
 export interface KeptPoolers {
   readonly poolers: readonly PoolerState[]
@@ -19,7 +19,7 @@ export interface KeptPoolers {
 
 /** Makes the poolers that the manifest wants, and removes the others. */
 export async function keepPoolers(
-  scope: Omit<Look, 'clock' | 'log'>,
+  scope: Omit<ReconcileScope, 'clock' | 'log'>,
   applied: AppliedPasswords | null,
 ): Promise<KeptPoolers> {
   const { api, manifest, settings, budget } = scope
@@ -46,7 +46,7 @@ export async function keepPoolers(
 }
 
 /** Reads the Deployment again: this reconcile may have changed its template. */
-async function rolloutOf(scope: LookByName, role: Role): Promise<Wait | null> {
+async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
   const reference = poolerReferences(scope.manifest, role).deployment
   const found = await scope.api.get(reference, scope.budget)
   if ('reason' in found) return { kind: 'wait', reason: troubleOf(reference, found) }
@@ -57,7 +57,7 @@ async function rolloutOf(scope: LookByName, role: Role): Promise<Wait | null> {
 
 /** @returns what went wrong, as text */
 export async function poolerPods(
-  { api, manifest, budget }: LookByName,
+  { api, manifest, budget }: ScopeByName,
   role: Role,
 ): Promise<readonly JsonObject[] | string> {
   const selector = { 'connection-pooler': poolerName(manifest.name, role) }
@@ -71,7 +71,7 @@ export async function poolerPods(
  * @returns what went wrong
  */
 async function takeOver(
-  { api, settings, budget }: Pick<Look, 'api' | 'settings' | 'budget'>,
+  { api, settings, budget }: Pick<ReconcileScope, 'api' | 'settings' | 'budget'>,
   found: JsonObject,
   wanted: JsonObject,
 ): Promise<string | null> {

@@ -1,13 +1,13 @@
 import { troubleOf } from '../api.ts'
 import { secretReference } from '../secrets.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 /** Kubernetes accepts a pod whose pull secret is missing, and fails only when a node lacks the image. @returns what is wrong */
 export async function missingPullSecrets({
   api,
   manifest,
   budget,
-}: Pick<Look, 'api' | 'manifest' | 'budget'>): Promise<readonly string[]> {
+}: Pick<ReconcileScope, 'api' | 'manifest' | 'budget'>): Promise<readonly string[]> {
   const troubles = manifest.spec.pod.options.pullSecrets.map(async (name) => {
     const reference = secretReference(manifest, name)
     const found = await api.get(reference, budget)

@@ -4,9 +4,9 @@ import { type Budget, budgetOf } from '../../ports/clock.ts'
 import { type Reference, referenceOf } from '../api.ts'
 import { type ClusterEvent, eventObject, statusEvents } from '../core/events.ts'
 import { mapAt, textAt } from '../core/fields.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
-type Scope = Pick<Look, 'api' | 'clock' | 'log' | 'budget'>
+type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'budget'>
 
 /** Of its own: the step whose failure is reported may have used up the time of the reconcile. */
 const WRITE_MS = 15_000

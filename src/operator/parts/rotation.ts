@@ -2,14 +2,14 @@ import { usersOf } from '../core/databases/roles.ts'
 import { rotationOf, rotationWay } from '../core/databases/rotation.ts'
 import { secretNamespaceOf, secretOf } from '../core/names.ts'
 import { newPassword, secretData, secretReference, updateSecret } from '../secrets.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 /**
- * Writes new passwords into the Secrets that are due. The next look gives them to the server.
+ * Writes new passwords into the Secrets that are due. The next reconcile gives them to the server.
  * @returns whether there is a new one; what went wrong, as text
  */
-export async function rotatePasswords(look: Omit<Look, 'recent'>): Promise<boolean | string> {
-  const { api, clock, log, manifest, settings, budget } = look
+export async function rotatePasswords(scope: Omit<ReconcileScope, 'recent'>): Promise<boolean | string> {
+  const { api, clock, log, manifest, settings, budget } = scope
   const { spec } = manifest
   if (spec.standby || spec.instances === 0 || !settings.enable_database_access) return false
   for (const user of usersOf(spec).keys()) {

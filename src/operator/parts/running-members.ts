@@ -15,8 +15,8 @@ import { mayGoOn } from '../core/upgrade/verdict.ts'
 import { type Observation, observe } from '../observation.ts'
 import { secretData, secretReference } from '../secrets.ts'
 import { growAsNeeded } from '../storage/volumes.ts'
-import type { Look } from './look.ts'
 import { isOwn } from './objects.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 import { answerSwitchover } from './requested-switchover.ts'
 import { perform } from './step.ts'
@@ -27,7 +27,7 @@ import { perform } from './step.ts'
  * @returns whether nothing is left to do
  */
 export async function serveRunningMembers(
-  { api, clock, log, settings, recent, budget }: Omit<Look, 'manifest'>,
+  { api, clock, log, settings, recent, budget }: Omit<ReconcileScope, 'manifest'>,
   object: JsonObject,
   report: Report,
 ): Promise<boolean> {

@@ -11,10 +11,10 @@ import { statefulSet } from '../core/objects/stateful-set.ts'
 import { IMAGE_REVISIONS, sameButForImages, withoutImages } from '../core/steps/lazy-image.ts'
 import { whyWalVolumeStays, withSizesInForce } from '../core/storage/claims.ts'
 import { helpStalledSet, readClaims } from '../storage/claims.ts'
-import type { Look } from './look.ts'
 import { foreign, isOwn } from './objects.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
-type Scope = Pick<Look, 'api' | 'log' | 'recent' | 'manifest' | 'settings' | 'budget'>
+type Scope = Pick<ReconcileScope, 'api' | 'log' | 'recent' | 'manifest' | 'settings' | 'budget'>
 
 export interface StatefulSetState {
   readonly replicas: number

@@ -2,12 +2,12 @@ import { errorText } from '../../cluster/error-text.ts'
 import { troubleOf } from '../api.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import type { Observation } from '../observation.ts'
-import type { LookByName } from './look.ts'
+import type { ScopeByName } from './reconcile-scope.ts'
 import { statefulSetOf } from './stateful-set.ts'
 
 /** Carries out one step for the members. @param onRestart called if PostgreSQL was really restarted @returns what went wrong */
 export async function perform(
-  { api, manifest, budget }: LookByName,
+  { api, manifest, budget }: ScopeByName,
   step: RolloutStep,
   { agents }: Pick<Observation, 'agents'>,
   onRestart: () => void = () => {},

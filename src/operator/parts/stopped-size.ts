@@ -1,21 +1,21 @@
 import { type Reference, troubleOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
-import type { LookByName } from './look.ts'
+import type { ScopeByName } from './reconcile-scope.ts'
 
 /** On a Service that lives as long as the cluster: the StatefulSet may be made anew. */
 const STOPPED_WITH = 'matriarch/stopped-with'
 const COUNT = /^(\d\d?|100)$/
 
 /** Notes how many pods a cluster has, before it is stopped. @returns what went wrong */
-export async function noteStoppedSize({ api, manifest, budget }: LookByName, pods: number): Promise<string | null> {
+export async function noteStoppedSize({ api, manifest, budget }: ScopeByName, pods: number): Promise<string | null> {
   const service = serviceOf(manifest)
   const outcome = await api.merge(service, { metadata: { annotations: { [STOPPED_WITH]: String(pods) } } }, budget)
   return outcome.kind === 'done' ? null : troubleOf(service, outcome)
 }
 
 /** @returns 0: the cluster was never stopped; as text: why it is not known */
-export async function readStoppedSize({ api, manifest, budget }: LookByName): Promise<number | string> {
+export async function readStoppedSize({ api, manifest, budget }: ScopeByName): Promise<number | string> {
   const service = serviceOf(manifest)
   const found = await api.get(service, budget)
   if ('reason' in found) return troubleOf(service, found)
@@ -23,6 +23,6 @@ export async function readStoppedSize({ api, manifest, budget }: LookByName): Pr
   return COUNT.test(noted) ? Number(noted) : 0
 }
 
-function serviceOf({ namespace, name }: LookByName['manifest']): Reference {
+function serviceOf({ namespace, name }: ScopeByName['manifest']): Reference {
   return { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
 }

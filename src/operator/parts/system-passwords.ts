@@ -14,20 +14,20 @@ import type { Observation } from '../observation.ts'
 import { readData } from '../origin/variables.ts'
 import { ensureSecret, updateSecret } from '../secrets.ts'
 import { type Access, inDatabase, withLeader } from './leader-access.ts'
-import type { Look } from './look.ts'
+import type { ReconcileScope } from './reconcile-scope.ts'
 
 const INVALID_PASSWORD = '28P01'
 
 /** @returns `null`: none are recorded yet. @throws when the API server does not answer */
-export async function readApplied({ api, manifest, budget }: Look): Promise<AppliedPasswords | null> {
+export async function readApplied({ api, manifest, budget }: ReconcileScope): Promise<AppliedPasswords | null> {
   return parseApplied(
     await readData({ api, namespace: manifest.namespace, budget }, 'Secret', appliedSecret(manifest.name)),
   )
 }
 
 /** Pods read their passwords from the record, so it has to be there before them. @returns what went wrong */
-export async function recordFirstPasswords(look: Look, wanted: SystemPasswords): Promise<string | null> {
-  const stored = await ensureSecret(look, appliedSecret(look.manifest.name), () =>
+export async function recordFirstPasswords(scope: ReconcileScope, wanted: SystemPasswords): Promise<string | null> {
+  const stored = await ensureSecret(scope, appliedSecret(scope.manifest.name), () =>
     printApplied(appliedAfter(null, wanted)),
   )
   return typeof stored === 'string' ? stored : null
@@ -38,13 +38,13 @@ export async function recordFirstPasswords(look: Look, wanted: SystemPasswords):
  * @returns whether the record has changed; what went wrong, as text
  */
 export async function applySystemPasswords(
-  look: Look,
+  scope: ReconcileScope,
   { leader, members, isPaused }: Pick<Observation, 'leader' | 'members' | 'isPaused'>,
   before: AppliedPasswords | null,
   wanted: SystemPasswords,
   areMembersCurrent: boolean,
 ): Promise<boolean | string> {
-  const { manifest, settings, recent, log } = look
+  const { manifest, settings, recent, log } = scope
   const after = appliedAfter(before, wanted, areMembersCurrent)
   const changes = after.memberChanges + after.poolerChanges
   const isChange = before !== null && changes > before.memberChanges + before.poolerChanges
@@ -55,8 +55,8 @@ export async function applySystemPasswords(
     if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return false
     const candidates = [wanted.superuser, before?.superuser ?? '', before?.previousSuperuser ?? '']
     const failure = await recent.unlessDone(`${manifest.uid} system passwords`, [wanted, leader.uid], () =>
-      withLeader(look, leader, new Map(), (access) =>
-        loggedIn(access, candidates, (client) => setAll(client, look, wanted)),
+      withLeader(scope, leader, new Map(), (access) =>
+        loggedIn(access, candidates, (client) => setAll(client, scope, wanted)),
       ).then(
         () => null,
         (error: unknown) =>
@@ -67,13 +67,13 @@ export async function applySystemPasswords(
   }
   const name = appliedSecret(manifest.name)
   const data = printApplied(after)
-  const stored = await ensureSecret(look, name, () => data)
+  const stored = await ensureSecret(scope, name, () => data)
   if (typeof stored === 'string') return stored
   if (isChange) log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
-  return (isDeepStrictEqual(parseApplied(stored), after) ? null : await updateSecret(look, name, data)) ?? isChange
+  return (isDeepStrictEqual(parseApplied(stored), after) ? null : await updateSecret(scope, name, data)) ?? isChange
 }
 
-async function setAll(client: Client, { manifest, settings }: Look, wanted: SystemPasswords): Promise<void> {
+async function setAll(client: Client, { manifest, settings }: ReconcileScope, wanted: SystemPasswords): Promise<void> {
   const { rows } = await client.query<{ rolname: string; rolpassword: string | null }>(
     'SELECT rolname, rolpassword FROM pg_authid',
   )

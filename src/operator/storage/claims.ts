@@ -4,9 +4,9 @@ import { textAt } from '../core/fields.ts'
 import { labelsOf } from '../core/names.ts'
 import { type Claim, readClaim } from '../core/storage/claims.ts'
 import { workOfStalledSet } from '../core/storage/stalled-set.ts'
-import type { Look, LookByName } from '../parts/look.ts'
+import type { ReconcileScope, ScopeByName } from '../parts/reconcile-scope.ts'
 
-type Scope = LookByName & Pick<Look, 'settings'>
+type Scope = ScopeByName & Pick<ReconcileScope, 'settings'>
 
 const CLAIM = { apiVersion: 'v1', kind: 'PersistentVolumeClaim' } as const
 

@@ -17,11 +17,11 @@ import {
 } from '../core/storage/spec.ts'
 import type { Observation, ReachablePod } from '../observation.ts'
 import { inDatabase, withLeader } from '../parts/leader-access.ts'
-import type { Look, LookByName } from '../parts/look.ts'
+import type { ReconcileScope, ScopeByName } from '../parts/reconcile-scope.ts'
 import type { Report } from '../parts/report.ts'
 import { claimReference, readClaims } from './claims.ts'
 
-type Scope = LookByName & Pick<Look, 'settings' | 'recent'>
+type Scope = ScopeByName & Pick<ReconcileScope, 'settings' | 'recent'>
 
 export interface Volumes {
   /** What the largest data claim asks for; `null`: there is none. */
@@ -188,13 +188,13 @@ const DATABASES_MS = 5000
 
 /** @param passwords by user @returns empty where the leader does not tell */
 export async function databaseSizes(
-  look: Look,
+  scope: ReconcileScope,
   leader: ReachablePod | null,
   passwords: ReadonlyMap<string, string>,
 ): Promise<string> {
   if (!leader) return ''
-  const answer = await withBudget(look.clock, DATABASES_MS, look.budget.signal, (budget) =>
-    withLeader({ ...look, budget }, leader, passwords, (access) =>
+  const answer = await withBudget(scope.clock, DATABASES_MS, scope.budget.signal, (budget) =>
+    withLeader({ ...scope, budget }, leader, passwords, (access) =>
       inDatabase(access, 'postgres', (client) => client.query<Record<'name' | 'bytes' | 'total', string>>(DATABASES)),
     ),
   ).catch(() => null)

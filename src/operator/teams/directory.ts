@@ -8,9 +8,9 @@ import { type Budget, budgetOf } from '../../ports/clock.ts'
 import { POSTGRES_TEAM, type TeamMappings, teamMappings, teamsOf } from '../core/teams/mappings.ts'
 import { type Roster, readTeamAnswer, rosterOf, type TeamAnswer } from '../core/teams/roster.ts'
 import { readData } from '../origin/variables.ts'
-import type { Look } from '../parts/look.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 
-type Deps = Pick<Look, 'api' | 'clock' | 'settings'> & {
+type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'settings'> & {
   /** Whose `PostgresTeam` objects count. An empty name stands for all. */
   readonly namespaces: readonly string[]
 }
@@ -114,10 +114,10 @@ export class TeamDirectory {
 
 /** Results by key, also while they are awaited. */
 class Remembered<T> {
-  readonly #clock: Look['clock']
+  readonly #clock: ReconcileScope['clock']
   readonly #entries = new Map<string, { readonly at: Instant; readonly value: Promise<T> }>()
 
-  constructor(clock: Look['clock']) {
+  constructor(clock: ReconcileScope['clock']) {
     this.#clock = clock
   }
 

@@ -7,7 +7,7 @@ import type { Roster } from '../core/teams/roster.ts'
 import { Provisioning, provide } from '../databases.ts'
 import type { Observation } from '../observation.ts'
 import { inDatabase, withLeader } from '../parts/leader-access.ts'
-import type { Look } from '../parts/look.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import type { TeamDirectory } from './directory.ts'
 
 const PROBLEMS_MAX = 3
@@ -17,12 +17,12 @@ const PROBLEMS_MAX = 3
  * @returns `null`: the operator manages no team roles in this cluster
  */
 export async function keepTeamRoles(
-  look: Look,
+  scope: ReconcileScope,
   directory: TeamDirectory,
   { leader, members }: Pick<Observation, 'leader' | 'members'>,
   passwords: ReadonlyMap<string, string>,
 ): Promise<TeamsState | null> {
-  const { manifest, settings, log, recent } = look
+  const { manifest, settings, log, recent } = scope
   if (!hasTeams(settings) || manifest.spec.standby || !settings.enable_database_access) return null
   if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return 'unknown'
   const roster = await directory.roster(manifest.spec.team)
@@ -30,8 +30,8 @@ export async function keepTeamRoles(
   const failure = await recent.unlessDone(`${manifest.uid} teams`, input, async () => {
     const work = new Provisioning()
     await work.attempt('', () =>
-      withLeader(look, leader, passwords, (access) =>
-        inDatabase(access, 'postgres', (client) => syncTeamRoles(look, client, roster, work)),
+      withLeader(scope, leader, passwords, (access) =>
+        inDatabase(access, 'postgres', (client) => syncTeamRoles(scope, client, roster, work)),
       ),
     )
     if (work.changes > 0) log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to team roles`)
@@ -52,12 +52,17 @@ const ROLES = `SELECT rolname AS name, rolcanlogin AS "canLogIn", rolsuper AS "i
 /** The image writes this file when the container starts. */
 const LOGIN_PROBLEM = "SELECT pg_read_file('/run/login-problem', 0, 1000, true) AS problem"
 
-async function syncTeamRoles(look: Look, client: Client, roster: Roster, work: Provisioning): Promise<undefined> {
+async function syncTeamRoles(
+  scope: ReconcileScope,
+  client: Client,
+  roster: Roster,
+  work: Provisioning,
+): Promise<undefined> {
   const { rows } = await client.query<ServerRole & { readonly name: string }>(ROLES)
-  const { steps, members, conflicts } = teamPlan(roster, new Map(rows.map((row) => [row.name, row])), look)
+  const { steps, members, conflicts } = teamPlan(roster, new Map(rows.map((row) => [row.name, row])), scope)
   work.failures.push(...conflicts)
   for (const { role, sql } of steps) await work.attempt(`role ${role}`, () => client.query(sql).then(() => 1))
-  const parameters = Object.entries(look.settings.team_api_role_configuration)
+  const parameters = Object.entries(scope.settings.team_api_role_configuration)
   for (const role of members) {
     const provisions = parameters.map(([name, value]) => parameter(role, name, value))
     await work.attempt(`role ${role}`, () => provide(client, provisions))

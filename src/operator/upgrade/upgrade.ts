@@ -16,12 +16,12 @@ import { CONSENT, judgeUpgrade, mayGoOn, type UpgradeFacts } from '../core/upgra
 import type { Observation } from '../observation.ts'
 import { readObject, readPlace } from '../origin/variables.ts'
 import { withLeader } from '../parts/leader-access.ts'
-import type { Look } from '../parts/look.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { statefulSetOf } from '../parts/stateful-set.ts'
 import { type Store, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
 
-/** What an upgrade makes of one look. */
+/** What an upgrade makes of one reconcile. */
 interface UpgradeOutcome {
   readonly step: RolloutStep
   readonly failure: string | null
@@ -56,34 +56,34 @@ function recordOf({ configuration, system }: Store): InPlaceRecord | null {
 }
 
 /** Makes the major version follow the manifest. */
-export async function keepVersion(look: Look, situation: Situation): Promise<UpgradeOutcome> {
+export async function keepVersion(scope: ReconcileScope, situation: Situation): Promise<UpgradeOutcome> {
   const { store, seen, step } = situation
   const record = recordOf(store)
   const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
   const previousMajorVersion = record && !isOver(record) ? String(record.old.major) : null
   const usual = { step, failure: null, majorVersion, previousMajorVersion }
-  if (majorVersion === null || (previousMajorVersion === null && majorVersion === look.manifest.spec.version))
+  if (majorVersion === null || (previousMajorVersion === null && majorVersion === scope.manifest.spec.version))
     return usual
-  const facts = await gatherFacts(look, situation, record)
+  const facts = await gatherFacts(scope, situation, record)
   const verdict = facts && judgeUpgrade({ ...facts, running: Number(majorVersion) })
   if (verdict?.kind === 'nothing') return usual
   if (verdict?.kind === 'refused') return { ...usual, failure: verdict.reason }
   const waiting = { ...usual, step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const }
   if (!verdict?.write) return mayGoOn(step, record, seen.pods.length) ? usual : waiting
-  look.log.info(`${look.manifest.namespace}/${look.manifest.name}: ${verdict.reason}`)
+  scope.log.info(`${scope.manifest.namespace}/${scope.manifest.name}: ${verdict.reason}`)
   return {
     ...waiting,
-    failure: await writeConfiguration(look, store, withInPlaceRecord(store.configuration, verdict.write)),
+    failure: await writeConfiguration(scope, store, withInPlaceRecord(store.configuration, verdict.write)),
   }
 }
 
 /** @returns `null`: the agent that has answered a moment ago does not */
 async function gatherFacts(
-  look: Look,
+  scope: ReconcileScope,
   situation: Situation,
   record: InPlaceRecord | null,
 ): Promise<Omit<UpgradeFacts, 'running'> | null> {
-  const { manifest, budget } = look
+  const { manifest, budget } = scope
   const { store, seen, step } = situation
   const members = seen.agent ? (await seen.agent.cluster({ signal: budget.signal }).catch(() => null))?.members : []
   if (!members) return null
@@ -105,20 +105,23 @@ async function gatherFacts(
       ({ name, problems }) => name === record?.kept && problems?.some(({ code }) => code === 'way_back'),
     ),
     isSettled: step.kind === 'nothing',
-    isInWindow: isInWindow(manifest.spec.windows, look.clock.wallMs()),
-    statistics: needsStatistics ? await keepStatistics(look, situation) : null,
+    isInWindow: isInWindow(manifest.spec.windows, scope.clock.wallMs()),
+    statistics: needsStatistics ? await keepStatistics(scope, situation) : null,
     hasWalG,
-    obstacle: obstacleOf(manifest, situation) ?? (hasWalG ? await obstacleOfWalG(look).catch(errorText) : null),
-    reservation: reservationOf(look),
+    obstacle: obstacleOf(manifest, situation) ?? (hasWalG ? await obstacleOfWalG(scope).catch(errorText) : null),
+    reservation: reservationOf(scope),
   }
 }
 
-async function keepStatistics(look: Look, { store, seen: { leader }, passwords }: Situation): Promise<string | null> {
-  const { manifest, settings, recent, clock } = look
+async function keepStatistics(
+  scope: ReconcileScope,
+  { store, seen: { leader }, passwords }: Situation,
+): Promise<string | null> {
+  const { manifest, settings, recent, clock } = scope
   if (!settings.enable_database_access) return null
   if (!leader) return 'the address of the leader is not known'
   return recent.unlessDone(`${manifest.uid} statistics`, store.system, () =>
-    withLeader(look, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
+    withLeader(scope, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
       (error: unknown) => `statistics cannot be gathered: ${errorText(error)}`,
     ),
   )
@@ -134,12 +137,12 @@ function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | nu
 }
 
 /** By the template: the upgrade begins only when all pods have it. */
-async function obstacleOfWalG({ api, budget, manifest }: Look): Promise<string | null> {
+async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
   const set = await readObject(scope, statefulSetOf(manifest), manifest.name)
   return whyOneArchive(await readPlace(scope, mapAt(set, 'spec', 'template')))
 }
 
-function reservationOf({ settings: { major_version_upgrade_mode: mode } }: Look): string | null {
+function reservationOf({ settings: { major_version_upgrade_mode: mode } }: ReconcileScope): string | null {
   return mode === 'manual' || mode === 'full' ? null : `the setting major_version_upgrade_mode is ${mode}`
 }

@@ -5,8 +5,8 @@ import type { Manifest } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import type { RecentWork } from './recent-work.ts'
 
-/** What the parts of one look at one cluster work with. */
-export interface Look {
+/** What the parts of one reconcile of one cluster work with. */
+export interface ReconcileScope {
   readonly api: KubernetesApi
   readonly clock: Clock
   readonly log: Log
@@ -17,4 +17,6 @@ export interface Look {
 }
 
 /** For the parts that need only the name of the cluster. */
-export type LookByName = Pick<Look, 'api' | 'budget'> & { readonly manifest: Pick<Manifest, 'namespace' | 'name'> }
+export type ScopeByName = Pick<ReconcileScope, 'api' | 'budget'> & {
+  readonly manifest: Pick<Manifest, 'namespace' | 'name'>
+}
