@@ -1,0 +1,116 @@
+// Single faults that stop writes or fill a disk: the first item of status names each, and doing what that item says heals the cluster.
+import assert from 'node:assert/strict'
+import { closeSync, mkdirSync, openSync, rmSync, statfsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { Cluster } from '../../harness/cluster.ts'
+import type { Member } from '../../harness/member.ts'
+import { giveTo, serverUser } from '../../harness/server-user.ts'
+import { command as shell } from '../../harness/shell.ts'
+import { until } from '../../harness/wait.ts'
+import { FAULT_MS, healed, namesFirst, readStatus, runPrinted } from '../../support/single-faults.ts'
+import { freeMb, onSmallDisks, withoutLoopDevices, writeStep } from '../../support/small-disks.ts'
+import { withLogs } from '../../support/story.ts'
+
+const OPTIONS = { timeout: 8 * FAULT_MS }
+const ON_DISKS = { ...OPTIONS, skip: withoutLoopDevices }
+
+const ALMOST_FULL_MB = 60
+
+const besideData = ({ dataDir }: Member): string => join(dirname(dataDir), 'other')
+
+test('with two servers in strict mode', OPTIONS, async (t) => {
+  const cluster = await Cluster.create({
+    checkout: process.cwd(),
+    scope: 'pair',
+    members: ['n1', 'n2'],
+    timing: { ttl: 20, loopWait: 1, retryTimeout: 3 },
+    purpose: 'single-faults',
+    storeOutages: true,
+    dcs: { synchronous_mode: true },
+  })
+  t.after(() => cluster.destroy())
+  await cluster.bootstrap(2 * FAULT_MS)
+  const logged = (error: unknown): never => {
+    throw withLogs(error, cluster)
+  }
+
+  await t.test('the only standby is stopped', async () => {
+    const [, standby] = await healed(cluster)
+    await runPrinted(cluster, 'matriarchctl edit-config --set synchronous_mode_strict=true')
+    await standby.stop(FAULT_MS)
+    const first = /^(n2: has not answered|.*no synchronous standby).*synchronous_mode_strict=false/
+    const { text } = await namesFirst(cluster, first, /COMMITS WAIT/).catch(logged)
+    await runPrinted(cluster, /^ +\$ (matriarchctl edit-config.*)$/m.exec(text)?.[1] ?? '')
+    await until('a commit succeeds', FAULT_MS, () => cluster.member('n1').sql('SELECT txid_current()'))
+    await standby.start()
+    await healed(cluster).catch(logged)
+  })
+
+  await t.test('the DCS is down', async () => {
+    cluster.store.freeze()
+    try {
+      await namesFirst(cluster, /^n1 has heard nothing from the DCS.*Restore access/, /NO PRIMARY/).catch(logged)
+    } finally {
+      cluster.store.thaw()
+    }
+    await healed(cluster).catch(logged)
+  })
+})
+
+test('on small disks', ON_DISKS, (t) =>
+  onSmallDisks(
+    { dcs: { synchronous_mode: false, primary_start_timeout: 3600, fast_failover: false } },
+    async (cluster) => {
+      await t.test('other files fill the disk of a replica', async () => {
+        const [, replica] = await healed(cluster)
+        await shell(['fallocate', '-l', `${Math.floor(freeMb(replica)) - 8}M`, besideData(replica)])
+        try {
+          await namesFirst(cluster, new RegExp(`^${replica.name}: the disk of its data directory is .*full: make room`))
+        } finally {
+          rmSync(besideData(replica))
+        }
+        await healed(cluster)
+      })
+
+      await t.test('other files take all inodes of the primary, and PostgreSQL crashes again and again', async () => {
+        const [leader] = await healed(cluster)
+        const folder = besideData(leader)
+        mkdirSync(folder)
+        for (let i = 0, left = statfsSync(folder).ffree; i < left; i++) closeSync(openSync(join(folder, `${i}`), 'w'))
+        try {
+          await namesFirst(cluster, new RegExp(`^${leader.name}: .*no free inodes: move other files`), /NOT WRITABLE/)
+          await until('status names the crash loop', 2 * FAULT_MS, async () => {
+            // PostgreSQL panics when it needs a new WAL segment.
+            for (let i = 0; i < 5; i++) await leader.sql('SELECT txid_current(), pg_switch_wal()').catch(() => null)
+            const { text } = await readStatus(cluster)
+            if (!text.includes('crash loop')) throw new Error(text)
+            return true
+          })
+          await namesFirst(cluster, new RegExp(`^${leader.name}: .*no free inodes.*Consequences.*crash loop`))
+        } finally {
+          rmSync(folder, { recursive: true })
+        }
+        await healed(cluster)
+      })
+    },
+  ),
+)
+
+test('a read-only archive almost fills the disk of the primary', ON_DISKS, () => {
+  const parameters = { archive_mode: 'on', archive_command: 'cp %p ../../../archive/%f' }
+  return onSmallDisks({ parameters }, async (cluster) => {
+    const archive = join(cluster.folder, 'archive')
+    mkdirSync(archive, { mode: 0o555 })
+    const leader = await cluster.writable(FAULT_MS)
+    while (freeMb(leader) > ALMOST_FULL_MB) await writeStep(leader, 50)
+    await namesFirst(
+      cluster,
+      /^(\w+: )?WAL is not archived.*Permission denied.*Repair the archive.*Consequences.*almost full/,
+    )
+    assert.doesNotMatch((await readStatus(cluster)).text, /Lower\s+max_wal_size|take\s+a\s+new\s+backup/)
+    giveTo(serverUser(), archive)
+    await shell(['chmod', '755', archive])
+    await healed(cluster)
+  })
+})
