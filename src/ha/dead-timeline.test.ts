@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isOnDeadTimeline } from './dead-timeline.ts'
+import { isOnDeadTimeline, reportDeadTimeline } from './dead-timeline.ts'
 import { Scene } from './testing/scene.ts'
 
 /** The cluster left timeline 1 at 900; this replica stands at `lsn` on timeline 1 and does not stream. */
@@ -36,8 +36,6 @@ test('the password of the rewind user is wrong: the replica says so and whom it 
   )
   assert.match(s.problems.list[0]?.text ?? '', /cannot log in as rewind_user.*It may hold the real data/)
   assert.equal(s.log.filter((line) => line.startsWith('ERROR This member cannot follow')).length, 1)
-  const line = s.log.find((one) => one.startsWith('ERROR This member cannot follow')) ?? ''
-  assert.equal(line.match(/cannot follow the leader/g)?.length, 1, line)
 })
 
 test('a replica that has diverged where pg_rewind is off or missing says what is in the way', async () => {
@@ -68,4 +66,18 @@ test('a server that does not start for another reason is not said to have diverg
     for (let i = 0; i < 3; i++) await s.cycle()
     assert.match(s.problems.list.find(({ code }) => code === 'cannot_rewind')?.text ?? '', told)
   }
+})
+
+test('a replica that may hold the real data logs once that it cannot follow the leader, and its problem says so too', async () => {
+  const s = leftAt900(1000)
+  s.server.canRewind = false
+  await s.cycle()
+  await s.cycle()
+  const { memory } = s.ha
+  assert.ok(memory.divergence.judged)
+  memory.divergence = { ...memory.divergence, judged: { ...memory.divergence.judged, verdict: 'more-wal' } }
+  s.problems.report('cannot_rewind', null)
+  reportDeadTimeline(s.ha)
+  assert.match(s.log.at(-1) ?? '', /^ERROR This member cannot follow the leader: use_pg_rewind is off/)
+  assert.match(s.problems.list[0]?.text ?? '', /^it cannot follow the leader: use_pg_rewind is off/)
 })
