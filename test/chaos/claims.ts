@@ -1,4 +1,3 @@
-import type { Problem } from '../../src/cluster/problem.ts'
 import type { Member } from '../harness/member.ts'
 import { sleep } from '../harness/wait.ts'
 import type { Violation } from './checker.ts'
@@ -49,7 +48,7 @@ export class ClaimKeeper {
       const askedAt = now()
       const answer = await member.rest('GET', '/dashboard/state', undefined, ANSWER_LIMIT_MS)
       const state = answer?.json as {
-        readonly problems: readonly Problem[]
+        readonly problems: readonly (Claim['problems'][number] & { readonly consequences?: Claim['problems'] })[]
         readonly verdict?: Pick<Claim, 'code' | 'sentence'>
       } | null
       if (state?.verdict)
