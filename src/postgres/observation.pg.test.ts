@@ -200,3 +200,20 @@ test('a look does not log in to a server that is shutting down', async (t) => {
   assert.ok(seen.kind === 'unreachable')
   assert.deepEqual([seen.reason, seen.sqlState], ['the database system is shutting down', undefined])
 })
+
+test('standby names come into force without track_activities, which hides wait events before PostgreSQL 14', async (t) => {
+  const cluster = await newCluster()
+  const server = serverOf(cluster)
+  t.after(async () => {
+    await server.lifecycle.stop(STOP, never)
+    server.close()
+    await cluster.remove()
+  })
+  await writeFile(
+    join(cluster.dataDir, 'postgresql.auto.conf'),
+    'track_activities = off\nsynchronous_standby_names = b\n',
+  )
+  assert.equal(await server.lifecycle.start(START, never), 'running')
+  assert.equal((await look(server)).synchronousStandbyNames, 'b')
+  await until(async () => (await look(server)).syncDoubt === undefined, 'the checkpointer is seen idle')
+})

@@ -13,6 +13,9 @@ const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 /** Moments as clients of the REST server know them: ISO 8601 with a blank, microseconds and the offset. */
 const MOMENT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
 
+/** Before PostgreSQL 14, processes report their wait events only with `track_activities`. */
+const TRACKED_WAIT = `CASE WHEN pg_catalog.current_setting('track_activities')::bool THEN wait_event ELSE 'untracked' END`
+
 /**
  * The one statement that asks a server of version 12 or later for everything the agent wants to know
  * (spec postgres.md 3.2). Positions come as text, lists as JSON, so that no number can lose digits on the way.
@@ -75,7 +78,7 @@ FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_sta
       - ${since(160000, "pg_catalog.current_setting('reserved_connections')::int", '0')} - pg_catalog.count(*)::int AS free_connections
     FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') clients,
   (SELECT pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_wait,
-    pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_wait,
+    pg_catalog.max(${since(140000, 'wait_event', TRACKED_WAIT)}) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_wait,
     pg_catalog.max(pid) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_pid
     FROM pg_catalog.pg_stat_get_activity(NULL)) others`
 }

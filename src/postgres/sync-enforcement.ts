@@ -9,7 +9,8 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 
-const IDLE: readonly string[] = ['CheckpointerMain', 'CheckpointWriteDelay']
+/** Without wait events only the process's state counts: one that syncs a file is in uninterruptible sleep. */
+const IDLE: readonly string[] = ['CheckpointerMain', 'CheckpointWriteDelay', 'untracked']
 /** The postmaster signals its children one by one, so a session can show the names before the checkpointer has the signal. */
 const SIGNAL_MS = 100
 
