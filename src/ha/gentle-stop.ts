@@ -41,7 +41,7 @@ export async function objectionToStop(
   const missing = missingRouters(memory.settings, stop.isGentle, routers.present)
   if (missing !== null) return missing
   const unended = async (sinceMs: number): Promise<readonly OpenTransaction[]> =>
-    stop.isGentle ? (await sql.openTransactions(signal)).filter(({ ageMs }) => ageMs >= sinceMs) : []
+    stop.isGentle ? ((await sql.openTransactions(signal)) ?? []).filter(({ ageMs }) => ageMs >= sinceMs) : []
   // All others would wait for the whole limit, and in vain.
   const long = await unended(limitMs)
   if (long.length > 0) return unendedWords(long)

@@ -90,14 +90,14 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
 
 type RestartHooks = Pick<RestartRequest, 'beforeSignal' | 'startInstead'>
 
-/** A start as a standby empties unlogged tables. So a primary takes that way only if its stop interrupts a write. */
+/** A start as a standby empties unlogged tables. So a primary takes that way only if its stop may interrupt a write. */
 function withCatchUp(ha: RestartScope, hook: RestartHooks, timeoutMs: number): RestartHooks {
   if (ha.postgres.role !== 'primary' || syncMode(ha.memory.settings) === 'off') return hook
   let interruptsCommit = true
   return {
     async beforeSignal(signal) {
       await hook.beforeSignal?.(signal)
-      interruptsCommit = (await ha.sql.openTransactions(signal, 'writers')).length > 0
+      interruptsCommit = (await ha.sql.openTransactions(signal, 'writers'))?.length !== 0
     },
     startInstead: async (signal) =>
       interruptsCommit ? startReadOnlyIfAhead(ha, null, timeoutMs || null, signal) : null,
