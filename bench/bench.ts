@@ -59,7 +59,7 @@ export class Bench {
       store: conditions.dcs,
       purpose: 'bench',
       parameters: parametersFor(conditions.load),
-      dcs: agent === 'matriarch' ? { fast_failover: true } : {},
+      dcs: hasFastFailover(agent) ? { fast_failover: true } : {},
       ...(await hosts.place(members)),
     })
     return new Bench(options, cluster, hosts)
@@ -70,7 +70,7 @@ export class Bench {
   }
 
   get hasFastFailover(): boolean {
-    return this.options.agent === 'matriarch'
+    return hasFastFailover(this.options.agent)
   }
 
   /** Patroni's release, or the last commit that changed our programs. */
@@ -163,4 +163,9 @@ async function checkoutOf(commit: string): Promise<string> {
     await buildRelease(commit, folder)
   }
   return folder
+}
+
+/** An earlier commit runs with the settings of the checkout, with which it is compared. */
+function hasFastFailover(agent: string): boolean {
+  return agent === 'matriarch' || !(agent in AGENT_TITLES)
 }

@@ -31,7 +31,7 @@ Measures three members as a client sees them. Each agent gets one cluster, and t
 Each run is added to failover.jsonl, from which failover.md and failover.svg are written.
 
   --agent NAME        may be repeated; default: matriarch and patroni
-                      matriarch (with fast_failover), matriarch-default, patroni, or a commit of this repository
+                      matriarch (with fast_failover), matriarch-default, patroni, or a commit of this repository (with fast_failover)
   --load NAME         may be repeated; default: idle and busy. large is ten times the data and WAL, and needs 50 GB
   --scenario NAME     may be repeated; default: rest and the events
                       events: ${names(EVENTS).join(', ')}
